@@ -17,7 +17,7 @@ use serde_json::{Map, Value, json};
 mod tests;
 
 /// Docker's default stop grace period in seconds. The Kubernetes default is 30.
-const GRACE: u64 = 10;
+const DEFAULT_GRACE_SECONDS: u64 = 10;
 
 /// The output of a conversion in progress.
 #[derive(Debug, Default)]
@@ -40,7 +40,7 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, String>) ->
         export.service(name, service)?;
     }
     for (name, definition) in &file.secrets {
-        let own = own_name(name);
+        let own = kubernetes_name(name);
         let from = definition["file"].as_str().map_or("...", |path| path);
         export.notes.insert(format!("secret {name}: kubectl create secret generic {own} --from-file={own}={from}"));
     }
@@ -62,7 +62,7 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, String>) ->
 }
 
 /// Converts a name to an RFC 1123 label: lowercase letters, digits and `-`.
-fn own_name(name: &str) -> String {
+fn kubernetes_name(name: &str) -> String {
     let name: String =
         name.to_lowercase().chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '-' }).take(63).collect();
     name.trim_matches('-').to_owned()
@@ -95,7 +95,7 @@ impl Export {
         definition: &Value,
         open: &dyn Fn(&str) -> Result<Vec<u8>, String>,
     ) -> Result<(), String> {
-        let own = own_name(name);
+        let own = kubernetes_name(name);
         let Some(path) = definition["file"].as_str() else {
             self.notes.insert(format!("config {name}: it is external; create the ConfigMap {own}"));
             return Ok(());
@@ -110,7 +110,7 @@ impl Export {
     }
 
     fn volume(&mut self, name: &str, definition: &Value) {
-        let own = own_name(name);
+        let own = kubernetes_name(name);
         if definition["external"] == true {
             self.notes.insert(format!("volume {name}: it is external; create the PersistentVolumeClaim {own}"));
             return;
@@ -123,7 +123,7 @@ impl Export {
     }
 
     fn service(&mut self, name: &str, service: &Value) -> Result<(), String> {
-        let own = own_name(name);
+        let own = kubernetes_name(name);
         let (deploy, label) = (&service["deploy"], json!({ "app": own }));
         let mode = deploy["mode"].as_str().unwrap_or("replicated");
         let pod = self.pod(name, &own, service)?;
@@ -217,7 +217,8 @@ impl Export {
         let mut pod = json!({ "containers": [container] });
         set(&mut pod, "volumes", volumes.into());
         set(&mut pod, "hostname", service["hostname"].clone());
-        let grace = time(service, "stop_grace_period")?.map_or(GRACE, |grace| grace.as_secs_f64().ceil() as u64);
+        let grace = time(service, "stop_grace_period")?
+            .map_or(DEFAULT_GRACE_SECONDS, |grace| grace.as_secs_f64().ceil() as u64);
         pod["terminationGracePeriodSeconds"] = grace.into();
         self.placement(name, own, &service["deploy"]["placement"], &mut pod);
         for (field, what) in [
@@ -262,14 +263,14 @@ impl Export {
         for (number, mount) in list(service, "volumes").enumerate() {
             let source = mount["source"].as_str().unwrap_or_default();
             let volume = format!("volume-{}", number + 1);
-            let behind = match mount["type"].as_str().unwrap_or("volume") {
+            let volume_source = match mount["type"].as_str().unwrap_or("volume") {
                 "bind" => json!({ "hostPath": { "path": source } }),
                 "tmpfs" => json!({ "emptyDir": { "medium": "Memory" } }),
                 _ if source.is_empty() => json!({ "emptyDir": {} }),
-                _ => json!({ "persistentVolumeClaim": { "claimName": own_name(source) } }),
+                _ => json!({ "persistentVolumeClaim": { "claimName": kubernetes_name(source) } }),
             };
             let replicas = service["deploy"]["replicas"].as_u64().unwrap_or(1);
-            if behind["persistentVolumeClaim"].is_object() && replicas > 1 {
+            if volume_source["persistentVolumeClaim"].is_object() && replicas > 1 {
                 self.note(name, "its replicas share one volume here; use a StatefulSet to give each its own");
             }
             let mut one = json!({ "name": volume, "mountPath": mount["target"] });
@@ -277,22 +278,23 @@ impl Export {
                 one["readOnly"] = true.into();
             }
             mounts.push(one);
-            volumes.push(with_name(&volume, behind));
+            volumes.push(with_name(&volume, volume_source));
         }
         for (kind, folder) in [("configs", "/"), ("secrets", "/run/secrets/")] {
             for reference in list(service, kind) {
                 let source = reference["source"].as_str().unwrap_or_default();
                 let target = reference["target"].as_str().filter(|target| !target.is_empty()).unwrap_or(source);
                 let target = if target.starts_with('/') { target.to_owned() } else { format!("{folder}{target}") };
-                let (own, volume) = (own_name(source), format!("{}-{}", kind.trim_end_matches('s'), own_name(source)));
-                let behind = match kind {
+                let (own, volume) =
+                    (kubernetes_name(source), format!("{}-{}", kind.trim_end_matches('s'), kubernetes_name(source)));
+                let volume_source = match kind {
                     "configs" => json!({ "configMap": { "name": own } }),
                     _ => json!({ "secret": { "secretName": own } }),
                 };
                 // Mount only the file, because a directory would hide the other files there.
                 let file = if kind == "configs" { source.to_owned() } else { own };
                 mounts.push(json!({ "name": volume, "mountPath": target, "subPath": file, "readOnly": true }));
-                volumes.push(with_name(&volume, behind));
+                volumes.push(with_name(&volume, volume_source));
             }
         }
         (mounts, volumes)
@@ -342,9 +344,9 @@ impl Export {
     }
 }
 
-fn with_name(name: &str, behind: Value) -> Value {
+fn with_name(name: &str, volume_source: Value) -> Value {
     let mut volume = Map::from_iter([("name".to_owned(), Value::from(name))]);
-    volume.extend(behind.as_object().cloned().unwrap_or_default());
+    volume.extend(volume_source.as_object().cloned().unwrap_or_default());
     volume.into()
 }
 

@@ -20,7 +20,7 @@ fn export(compose: &str) -> (Vec<String>, Map<String, Value>) {
 }
 
 #[test]
-fn a_service_is_a_deployment_and_a_name() {
+fn a_service_becomes_a_deployment_and_a_service() {
     let (notes, all) = export(
         "services:\n  web:\n    image: shop:2\n    ports: ['8080:80']\n    environment: {A: '1'}\n    deploy:\n      replicas: 3\n\
          \x20     update_config: {parallelism: 2, order: start-first}\n  back_end:\n    image: b\n",
@@ -62,7 +62,7 @@ fn secrets_are_named_and_never_shown() {
 }
 
 #[test]
-fn what_has_no_counterpart_is_told() {
+fn settings_without_an_equivalent_produce_notes() {
     let (notes, all) = export(
         "services:\n  a:\n    image: x\n    user: tea\n    deploy:\n      update_config: {failure_action: rollback}\n\
          \x20     placement: {constraints: [node.role == manager, node.labels.disk != hdd, node.id == x], max_replicas_per_node: 2}\n",

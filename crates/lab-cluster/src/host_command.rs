@@ -239,8 +239,8 @@ pub fn parse(line: &str) -> Result<LabLine, String> {
             Some(why) => Err(why),
         },
         Err(error) => {
-            let said = error.to_string();
-            let first: Vec<&str> = said.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
+            let text = error.to_string();
+            let first: Vec<&str> = text.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
             let first = first.join(" ");
             let first = first.trim_start_matches("error: ");
             // clap returns a help page for some mistakes, which isn't a useful error for an author.
@@ -298,8 +298,8 @@ impl FaultAction {
         match self {
             Self::Kill { nodes, riddle } => {
                 let (node, among) = riddle.pick(nodes)?;
-                let told = if among.is_empty() { node.clone() } else { format!("one of {}", among.join(", ")) };
-                cluster.kill_node(&node).map(|()| format!("{told}: power cut\n"))
+                let label = if among.is_empty() { node.clone() } else { format!("one of {}", among.join(", ")) };
+                cluster.kill_node(&node).map(|()| format!("{label}: power cut\n"))
             }
             Self::Pause { node } => cluster.pause_node(node).map(|()| format!("{node}: frozen\n")),
             Self::Start { node } => cluster.start_node(node).map(|()| format!("{node}: running\n")),
@@ -366,20 +366,20 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
     let before = cluster.broken()?;
     cluster.heal(node)?;
     let after = cluster.broken()?;
-    let mut said = String::new();
+    let mut text = String::new();
     for fault in before.faults.iter().filter(|fault| !after.faults.contains(fault)) {
-        let _ = writeln!(said, "healed: {}", fault.solved());
+        let _ = writeln!(text, "healed: {}", fault.solved());
     }
     for fault in after.faults.iter().filter(|fault| !before.faults.contains(fault)) {
-        let _ = writeln!(said, "still active: {fault}");
+        let _ = writeln!(text, "still active: {fault}");
     }
-    if said.is_empty() {
-        said.push_str("There was nothing to heal.\n");
+    if text.is_empty() {
+        text.push_str("There was nothing to heal.\n");
     }
     for down in after.nodes.iter().filter(|down| node.is_none_or(|node| node == down.name)) {
-        let _ = writeln!(said, "{}", down_words(down));
+        let _ = writeln!(text, "{}", down_words(down));
     }
-    Ok(said)
+    Ok(text)
 }
 
 /// Describes a node that is down.
@@ -408,7 +408,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn faults_are_read_as_on_the_command_line() {
+    fn faults_parse_as_on_the_command_line() {
         let action = |line: &str| match parse(&format!("swarmlab fault {line}")).unwrap() {
             LabLine::Fault(action) => action,
             other => panic!("{other:?}"),
@@ -440,7 +440,7 @@ mod tests {
     }
 
     #[test]
-    fn curl_is_read_as_people_type_it() {
+    fn common_curl_flags_parse() {
         for line in ["curl -s localhost:8080", "curl -sS http://localhost:8080/", "curl --silent --fail localhost:8080"]
         {
             assert!(matches!(parse(line), Ok(LabLine::Curl(Curl { silent: true, .. }))), "{line}");
@@ -448,8 +448,8 @@ mod tests {
     }
 
     #[test]
-    fn what_lab_does_not_know_is_told_in_one_line() {
-        for (line, told) in [
+    fn invalid_commands_are_reported_in_one_line() {
+        for (line, label) in [
             ("", "expected `swarmlab fault"),
             ("ls -l", "ls"),
             ("docker ps", "docker"),
@@ -467,8 +467,8 @@ mod tests {
             ("curl -o file localhost:80", "-o"),
             ("curl http://example.org/", "only a port of this machine"),
         ] {
-            let said = parse(line).unwrap_err();
-            assert!(said.contains(told) && !said.contains('\n'), "{line}: {said}");
+            let text = parse(line).unwrap_err();
+            assert!(text.contains(label) && !text.contains('\n'), "{line}: {text}");
         }
     }
 }

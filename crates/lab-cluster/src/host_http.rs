@@ -14,8 +14,8 @@ use crate::engine::{Cluster, EngineError, Protocol};
 use crate::probe::{Answer, ask};
 
 /// How long a port may take to become reachable after it is published.
-const APPEARS: Duration = Duration::from_secs(3);
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The error for a URL that isn't plain HTTP on localhost.
 #[derive(Debug, thiserror::Error)]
@@ -92,13 +92,13 @@ fn from_a_node(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Re
 
 /// Waits until a published port is forwarded and returns its local address.
 fn forwarded(cluster: &dyn Cluster, published: u16) -> Result<Option<SocketAddr>, EngineError> {
-    let deadline = Instant::now() + APPEARS;
+    let deadline = Instant::now() + FORWARD_TIMEOUT;
     loop {
         let forwards = cluster.forwards()?.unwrap_or_default();
         let found = forwards.ports.iter().filter(|f| f.published == published && f.protocol == Protocol::Tcp);
         if let Some(local) = found.filter_map(|forward| forward.at.as_ref().ok()).next() {
             if local.port != published {
-                elsewhere(published, local.port);
+                warn_port_in_use(published, local.port);
             }
             return Ok(Some(SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), local.port)));
         }
@@ -106,15 +106,15 @@ fn forwarded(cluster: &dyn Cluster, published: u16) -> Result<Option<SocketAddr>
             return Ok(None);
         }
         // Poll, because the forwarder doesn't notify anyone when it opens a port.
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 
 /// Warns once that a local port belongs to another program, which a learner who types the chapter's `curl` command
 /// would reach instead of the lab.
-fn elsewhere(published: u16, port: u16) {
-    static TOLD: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
-    if TOLD.lock().unwrap_or_else(PoisonError::into_inner).insert(published) {
+fn warn_port_in_use(published: u16, port: u16) {
+    static WARNED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
+    if WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(published) {
         eprintln!(
             "note: port {published} of this machine is in use by another program; the lab's port is at http://localhost:{port}/"
         );
@@ -124,21 +124,21 @@ fn elsewhere(published: u16, port: u16) {
 /// Imitates `curl` and returns its exit code, stdout and stderr.
 pub fn curl(cluster: &dyn Cluster, url: &str, silent: bool, fail: bool) -> Result<(i32, String, String), EngineError> {
     let reply = get(cluster, url, 1)?.pop();
-    let told = |text: String| if silent { String::new() } else { text };
+    let unless_silent = |text: String| if silent { String::new() } else { text };
     Ok(match reply {
         Some(Reply::Ok { status, .. }) if fail && status >= 400 => {
-            (22, String::new(), told(format!("curl: (22) The requested URL returned error: {status}\n")))
+            (22, String::new(), unless_silent(format!("curl: (22) The requested URL returned error: {status}\n")))
         }
         Some(Reply::Ok { body, .. }) => (0, body, String::new()),
         Some(Reply::Err(why)) if why.contains("reset") => {
-            (56, String::new(), told("curl: (56) Recv failure: Connection reset by peer\n".to_owned()))
+            (56, String::new(), unless_silent("curl: (56) Recv failure: Connection reset by peer\n".to_owned()))
         }
         _ => {
             let port = port(url).unwrap_or(80);
-            let said = format!(
+            let message = format!(
                 "curl: (7) Failed to connect to localhost port {port} after 0 ms: Couldn't connect to server\n"
             );
-            (7, String::new(), told(said))
+            (7, String::new(), unless_silent(message))
         }
     })
 }
@@ -148,7 +148,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_this_machine_s_ports_can_be_asked() {
+    fn only_local_http_urls_are_accepted() {
         for (url, found) in [
             ("localhost:8080", Some(8080)),
             ("http://localhost", Some(80)),

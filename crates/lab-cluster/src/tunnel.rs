@@ -11,12 +11,12 @@ use tokio::sync::mpsc;
 pub fn to(endpoint: Endpoint) -> io::Result<impl Fn() -> io::Result<UnixStream>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
     let (ask, mut asked) = mpsc::unbounded_channel();
-    let carry_all = async move {
+    let forward_all = async move {
         while let Some(socket) = asked.recv().await {
-            tokio::spawn(carry(socket, endpoint.clone()));
+            tokio::spawn(forward(socket, endpoint.clone()));
         }
     };
-    std::thread::Builder::new().name("tunnel".into()).spawn(move || runtime.block_on(carry_all))?;
+    std::thread::Builder::new().name("tunnel".into()).spawn(move || runtime.block_on(forward_all))?;
     Ok(move || {
         let (here, there) = UnixStream::pair()?;
         there.set_nonblocking(true)?;
@@ -25,17 +25,17 @@ pub fn to(endpoint: Endpoint) -> io::Result<impl Fn() -> io::Result<UnixStream>>
     })
 }
 
-async fn carry(socket: UnixStream, endpoint: Endpoint) {
+async fn forward(socket: UnixStream, endpoint: Endpoint) {
     let Ok(mut socket) = tokio::net::UnixStream::from_std(socket) else { return };
     let why = match endpoint.connect().await {
         Ok(mut engine) => match tokio::io::copy_bidirectional(&mut socket, &mut engine).await {
             Ok(_) => return,
             Err(error) => docker_endpoint::reason(&error),
         },
-        Err(trouble) => trouble.to_string(),
+        Err(error) => error.to_string(),
     };
     // If a response was already partly sent, the client can't mistake this for the rest of it.
-    let told = serde_json::json!({ "message": format!("{endpoint}: {why}") }).to_string();
-    let head = format!("HTTP/1.1 502 Bad Gateway\r\nContent-Length: {}\r\n\r\n", told.len());
-    let _ = socket.write_all((head + &told).as_bytes()).await;
+    let body = serde_json::json!({ "message": format!("{endpoint}: {why}") }).to_string();
+    let head = format!("HTTP/1.1 502 Bad Gateway\r\nContent-Length: {}\r\n\r\n", body.len());
+    let _ = socket.write_all((head + &body).as_bytes()).await;
 }

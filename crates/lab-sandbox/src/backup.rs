@@ -154,8 +154,8 @@ pub fn unpack(node: &str, data: &Path, archive: File) -> Result<(), SandboxError
         fs::rename(unpacked, &swarm)
     };
     let replaced = replace();
-    let tidied = state::remove_tree(&unpacking);
-    replaced.and(tidied).map_err(io_error(format!("restore the backup to {node}")))
+    let cleaned = state::remove_tree(&unpacking);
+    replaced.and(cleaned).map_err(io_error(format!("restore the backup to {node}")))
 }
 
 #[cfg(test)]
@@ -193,7 +193,7 @@ mod tests {
     }
 
     #[test]
-    fn an_archive_that_is_cut_off_or_empty_leaves_the_node_what_it_has() {
+    fn a_truncated_or_empty_archive_leaves_the_node_unchanged() {
         let (source, target) = (manager(&"new".repeat(2000)), manager("old"));
         let archive = tempfile::NamedTempFile::new().unwrap();
         pack("one", source.path(), archive.reopen().unwrap()).unwrap();

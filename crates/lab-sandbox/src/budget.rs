@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 use crate::{SandboxError, io_error};
 
 /// The `oom_score_adj` of a lab's processes. The default is 0, and processes with 1000 are killed first.
-const FIRST_TO_GO: &str = "500";
+const OOM_SCORE_ADJ: &str = "500";
 
 /// The resource limits of a sandbox.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -45,12 +45,12 @@ impl Budget {
     /// memory. Call this outside the sandbox, because a PID namespace has its own `pid_max`.
     pub fn of_machine() -> Self {
         let read = |name: &str| fs::read_to_string(format!("/proc/sys/kernel/{name}")).ok()?.trim().parse::<u64>().ok();
-        let numbers = read("pid_max").zip(read("threads-max")).map(|(one, two)| one.min(two) / 2);
+        let max_pids = read("pid_max").zip(read("threads-max")).map(|(one, two)| one.min(two) / 2);
         let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let total =
             text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.parse().ok());
         let memory = total.map(|kibibytes: u64| kibibytes * 1024 / 4 * 3);
-        Self { processes: numbers.unwrap_or(u64::MAX), memory: memory.unwrap_or(u64::MAX), disk: None }
+        Self { processes: max_pids.unwrap_or(u64::MAX), memory: memory.unwrap_or(u64::MAX), disk: None }
     }
 
     /// Applies the limits to the sandbox's cgroups, which may be v1 or v2.
@@ -64,8 +64,9 @@ impl Budget {
         ];
         // Try every limit, so that one failure doesn't leave the other resources unlimited.
         let results = limits.map(|(what, limit, files)| {
-            let there = groups.iter().flat_map(|group| files.map(|file| group.join(file))).find(|file| file.exists());
-            let Some(file) = there else {
+            let existing =
+                groups.iter().flat_map(|group| files.map(|file| group.join(file))).find(|file| file.exists());
+            let Some(file) = existing else {
                 return Err(SandboxError::Refused(format!(
                     "can't limit the lab's {what} on this machine: {}",
                     if groups.is_empty() {
@@ -91,7 +92,7 @@ impl Budget {
         if let Ok(instances) = instances.trim().parse::<u64>() {
             let _ = fs::write("/proc/sys/user/max_inotify_instances", (instances / 2).to_string());
         }
-        let _ = fs::write("/proc/self/oom_score_adj", FIRST_TO_GO);
+        let _ = fs::write("/proc/self/oom_score_adj", OOM_SCORE_ADJ);
         Ok(())
     }
 }
@@ -112,7 +113,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_is_bounded_where_processes_cannot_be() {
+    fn memory_is_limited_even_if_processes_cannot_be() {
         let group = tempfile::tempdir().unwrap();
         let limit = group.path().join("memory.max");
         fs::write(&limit, "max").unwrap();

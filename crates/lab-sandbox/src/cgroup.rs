@@ -221,11 +221,11 @@ pub fn delegated(groups: &[PathBuf]) -> impl Iterator<Item = PathBuf> {
 /// Returns a machine-wide unique ID for a sandbox, made from the name and path of its state directory.
 pub fn id_of(dir: &Path) -> String {
     let name = dir.file_name().map(|name| name.to_string_lossy().into_owned());
-    format!("{}-{:08x}", name.unwrap_or_default(), number_of(dir))
+    format!("{}-{:08x}", name.unwrap_or_default(), path_hash(dir))
 }
 
 /// Returns a stable hash of a state directory's path.
-pub fn number_of(dir: &Path) -> u32 {
+pub fn path_hash(dir: &Path) -> u32 {
     let mut hash: u32 = 0x811c_9dc5; // FNV-1a: short and stable, not cryptographic
     for byte in dir.as_os_str().as_bytes() {
         hash = (hash ^ u32::from(*byte)).wrapping_mul(0x0100_0193);
@@ -243,7 +243,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn version_1_groups_lie_below_our_own() {
+    fn v1_cgroups_are_nested_in_the_current_cgroup() {
         let found = parse(
             "4:memory:/a/b\n3:cpu,cpuacct:/\n1:name=systemd:/\n0::/\n",
             "1 0 0:1 / /sys/fs/cgroup/memory rw - cgroup cgroup rw,memory\n\
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn version_2_groups_lie_at_the_top() {
+    fn v2_cgroups_are_created_at_the_root() {
         let found = parse("0::/user.slice/session\n", "4 0 0:4 / /sys/fs/cgroup rw - cgroup2 cgroup2 rw\n");
         assert_eq!(found[0].folder, "");
         assert_eq!(found[0].base("x"), Path::new("/sys/fs/cgroup/swarmlab-x"));

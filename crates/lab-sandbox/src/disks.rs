@@ -107,7 +107,7 @@ impl DiskStore {
         if !state::is_kept(&source) {
             return Ok(None);
         }
-        state::leave_disks(&source)?;
+        state::keep_only_disks(&source)?;
         // Every boot rewrites this file, and a copy keeps its time. Equal times mean that only the deletion is left to do.
         let saved_at = |dir: &Path| fs::metadata(dir.join(KEPT)).and_then(|file| file.modified()).ok();
         if saved_at(&target).is_some_and(|time| Some(time) == saved_at(&source)) {
@@ -139,7 +139,7 @@ impl DiskStore {
         }
         let _persistent = state::serialize(&self.persistent)?;
         let mut names = state::folders(&self.persistent);
-        names.retain(|name| name.starts_with(MOVING) || name.starts_with(state::GOING));
+        names.retain(|name| name.starts_with(MOVING) || name.starts_with(state::REMOVING_PREFIX));
         names.iter().try_for_each(|name| state::remove(&self.persistent.join(name)))
     }
 }
@@ -225,7 +225,7 @@ pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
         attempts.next().ok_or(error)?;
     }
     copy_backup(dir, to)?;
-    state::leave_disks(to)
+    state::keep_only_disks(to)
 }
 
 /// Replaces the empty disks of a sandbox that is about to boot in the state directory `dir` with copies of a [`snapshot`].
@@ -235,7 +235,7 @@ pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), Sandb
         let [from, to] = [snapshot, target].map(|top| state::node_dir(top, node).join(disk));
         fs::remove_dir(&to).map_err(io_error(format!("replace {}", to.display())))?;
         match users {
-            Users::SetAside { .. } => copy_tree_as(&from, &to, &|id| users.adopt(id)).map_err(io_error("copy"))?,
+            Users::Reserved { .. } => copy_tree_as(&from, &to, &|id| users.adopt(id)).map_err(io_error("copy"))?,
             Users::Machine | Users::Caller => mapped_root::copy_as_mapped_root(&from, &to)?,
         }
     }

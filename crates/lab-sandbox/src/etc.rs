@@ -47,10 +47,10 @@ const NEEDED: [&str; 37] = [
     "vim",
 ];
 /// The lowest ID of a regular user account.
-const PEOPLE: u32 = 1000;
+const FIRST_REGULAR_ID: u32 = 1000;
 const NOBODY: u32 = 65534;
 /// The maximum directory depth to copy. Real trees have three or four levels.
-const DEEPEST: usize = 8;
+const MAX_DEPTH: usize = 8;
 
 /// Copies the needed entries. Bind mounts wouldn't work, because the nodes' overlay on `/etc` doesn't show submounts.
 pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
@@ -59,7 +59,7 @@ pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
     }
     for name in ["passwd", "group"] {
         let text = fs::read_to_string(from.join(name)).unwrap_or_default();
-        fs::write(to.join(name), without_people(&text))?;
+        fs::write(to.join(name), system_accounts(&text))?;
     }
     Ok(())
 }
@@ -71,7 +71,7 @@ fn copy_entry(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
         fs::read_link(from).map_or(Ok(()), |target| symlink(target, to))
     } else if kind.is_file() {
         fs::read(from).map_or(Ok(()), |bytes| fs::write(to, bytes))
-    } else if kind.is_dir() && depth < DEEPEST {
+    } else if kind.is_dir() && depth < MAX_DEPTH {
         fs::create_dir(to)?;
         for entry in fs::read_dir(from).into_iter().flatten().flatten() {
             copy_entry(&entry.path(), &to.join(entry.file_name()), depth + 1)?;
@@ -83,12 +83,12 @@ fn copy_entry(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
 }
 
 /// Keeps only the system accounts or groups among lines of the form `name:password:id:...`.
-fn without_people(text: &str) -> String {
-    let stays = |line: &&str| {
+fn system_accounts(text: &str) -> String {
+    let is_system = |line: &&str| {
         let number = line.split(':').nth(2).and_then(|number| number.parse::<u32>().ok());
-        number.is_some_and(|number| number < PEOPLE || number == NOBODY)
+        number.is_some_and(|number| number < FIRST_REGULAR_ID || number == NOBODY)
     };
-    text.lines().filter(stays).flat_map(|line| [line, "\n"]).collect()
+    text.lines().filter(is_system).flat_map(|line| [line, "\n"]).collect()
 }
 
 #[cfg(test)]
@@ -97,7 +97,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn programs_find_their_files_and_nobody_finds_the_machine_s_people() {
+    fn needed_files_are_copied_but_user_accounts_and_other_files_are_not() {
         let dir = tempfile::tempdir().unwrap();
         let (from, to) = (dir.path().join("from"), dir.path().join("to"));
         for folder in [&from.join("ssl/certs"), &from.join("wireguard"), &to] {

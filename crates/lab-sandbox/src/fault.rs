@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 use crate::NodeSpec;
 
 /// The maximum number of simultaneous faults, far more than a lab needs.
-const MOST: usize = 64;
+const MAX_FAULTS: usize = 64;
 
 /// A network fault. Nodes are identified by their names in the lab.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -260,7 +260,7 @@ pub struct TooManyFaults(usize);
 /// Returns `faults` with `fault` added. Fails if there are too many faults.
 pub fn add(faults: &[Fault], fault: Fault) -> Result<Vec<Fault>, TooManyFaults> {
     let mut all: Vec<Fault> = faults.iter().filter(|old| !old.replaced_by(&fault)).cloned().collect();
-    if all.len() >= MOST {
+    if all.len() >= MAX_FAULTS {
         return Err(TooManyFaults(all.len()));
     }
     all.push(fault);
@@ -360,7 +360,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_is_done_on_both_sides_and_heals_node_by_node() {
+    fn a_partition_applies_to_both_sides_and_heals_node_by_node() {
         let all = [partition(&["m"], &["a", "b"])];
         let done = compile(&all, &nodes());
         let peers = |name: &str| -> Vec<String> {
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_delay_takes_the_old_ones_place_and_equal_faults_are_one() {
+    fn a_new_delay_replaces_the_old_one_and_duplicates_are_merged() {
         let all = add(&[], delay("a", 100)).unwrap();
         let all = add(&all, delay("b", 100)).unwrap();
         let all = add(&all, delay("a", 300)).unwrap();
@@ -390,7 +390,7 @@ mod tests {
         assert_eq!(add(&all, partition(&["m"], &["a"])).unwrap().len(), 3);
         assert_eq!(compile(&all, &nodes())["a"].delay.unwrap().mean, Duration::from_millis(300));
         assert_eq!(compile(&all, &nodes())["a"].rules.len(), 1);
-        let many: Vec<Fault> = (0..MOST as u32).map(|at| delay(&format!("n{at}"), 1)).collect();
+        let many: Vec<Fault> = (0..MAX_FAULTS as u32).map(|at| delay(&format!("n{at}"), 1)).collect();
         assert!(add(&many, delay("x", 1)).unwrap_err().to_string().contains("heal"));
     }
 
@@ -437,7 +437,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_travel_as_json_and_back() {
+    fn faults_round_trip_through_json() {
         let all = [
             partition(&["m"], &["a"]),
             delay("a", 5),

@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_forward_says_what_to_type_and_what_it_is() {
+    fn a_forward_displays_its_url_and_published_port() {
         let mut forward = Forward {
             names: vec!["web".into()],
             protocol: Protocol::Tcp,

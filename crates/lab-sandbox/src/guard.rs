@@ -74,7 +74,7 @@ fn guard(dir: &Path) -> ExitCode {
     let Some((socket, lock)) = inherited() else { return ExitCode::from(2) };
     let Ok(Some((spec, disk_lock))) = protocol::recv::<SandboxSpec>(socket.as_fd()) else {
         // The runner has exited.
-        return exit_code(state::bury(dir));
+        return exit_code(state::clean_up(dir));
     };
     let disk_dir = spec.disks.clone();
     let launched = launch(dir, spec, &socket).inspect_err(|error| {
@@ -84,7 +84,7 @@ fn guard(dir: &Path) -> ExitCode {
     drop(socket);
     let lock = fs::File::from(lock);
     if let Ok((child, groups)) = launched {
-        let orphaned = disk_dir.is_some() && outlives_state_folder(child, dir, &lock);
+        let orphaned = disk_dir.is_some() && outlives_state_dir(child, dir, &lock);
         if orphaned {
             // Nobody can reach the sandbox without its sockets, and it would block the next boot from its disks.
             let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
@@ -96,13 +96,13 @@ fn guard(dir: &Path) -> ExitCode {
         }
     }
     let released = disk_dir.as_deref().map_or(Ok(()), disks::release);
-    let code = exit_code(released.and(state::bury(dir)));
+    let code = exit_code(released.and(state::clean_up(dir)));
     drop((disk_lock, lock));
     code
 }
 
 /// Waits until sandbox-init exits (false) or its state directory is deleted, as at logout (true).
-fn outlives_state_folder(child: Pid, dir: &Path, lock: &fs::File) -> bool {
+fn outlives_state_dir(child: Pid, dir: &Path, lock: &fs::File) -> bool {
     let identity = |file: fs::Metadata| (file.dev(), file.ino());
     let ours = lock.metadata().map(identity).ok();
     while !state::wait_for_exit(child, Instant::now() + ORPHAN_CHECK) {
@@ -117,7 +117,7 @@ fn outlives_state_folder(child: Pid, dir: &Path, lock: &fs::File) -> bool {
 fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, Vec<PathBuf>), SandboxError> {
     let root = state::privileged();
     if root {
-        mounts::open_sys();
+        mounts::remount_sys_writable();
     }
     let groups = if root { cgroup::create(dir, &cgroup::id_of(dir))? } else { Vec::new() };
     let budget = spec.budget.unwrap_or_else(Budget::of_machine);
@@ -133,7 +133,7 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     users.own(dir, &spec, &groups)?;
     // The lab's users can't resolve the state directory's path, so it becomes their working directory.
     let shown = match users {
-        Users::SetAside { .. } => Some(users::Shown::to_all(dir, &mut spec)?),
+        Users::Reserved { .. } => Some(users::StagingMounts::enter(dir, &mut spec)?),
         Users::Machine | Users::Caller => None,
     };
     let flags = users.namespace()
@@ -170,7 +170,7 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     let prepared = users
         .map(child)
         .and_then(|()| cgroup::enter(&groups, child.as_raw()))
-        .and_then(|()| spec.share.as_ref().map_or(Ok(()), |share| share::plug_in(share, child)))
+        .and_then(|()| spec.share.as_ref().map_or(Ok(()), |share| share::move_uplink(share, child)))
         .and_then(|()| fs::File::from(go_write).write_all(b"g").map_err(io_error("wake sandbox-init")));
     if let Err(error) = prepared {
         let _ = nix::sys::signal::kill(child, Signal::SIGKILL);

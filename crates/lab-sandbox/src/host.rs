@@ -45,7 +45,7 @@ impl Host {
             main(spec, node, go_read, ready_write);
         };
         drop((go_read, ready_write));
-        id_map::map_the_same(pid)?;
+        id_map::map_identity(pid)?;
         File::from(go).write_all(b"g").map_err(io_error("wake the node's host"))?;
         // The child hasn't been reaped, so its PID can't have been reused.
         let handle = container_runtime::open_process(pid.as_raw()).map_err(io_error("open the node's host"))?;
@@ -56,9 +56,9 @@ impl Host {
 
     /// Waits until the host's file system is ready.
     pub fn await_ready(&mut self) -> Result<(), SandboxError> {
-        let mut said = Vec::new();
-        self.ready.read_to_end(&mut said).map_err(io_error("wait for the node's host"))?;
-        match said.as_slice() {
+        let mut message = Vec::new();
+        self.ready.read_to_end(&mut message).map_err(io_error("wait for the node's host"))?;
+        match message.as_slice() {
             [READY] => Ok(()),
             [] => Err(SandboxError::Remote("the node's host exited during startup".into())),
             why => Err(SandboxError::Remote(String::from_utf8_lossy(why).into_owned())),
@@ -100,24 +100,24 @@ fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
         nix::unistd::sethostname(&node.name).map_err(io_error("set hostname"))?;
         node_root::enter(spec, node, Part::Host)
     };
-    let (done, word) = match prepare() {
+    let (done, status) = match prepare() {
         Ok(()) => (true, vec![READY]),
         Err(error) => (false, error.to_string().into_bytes()),
     };
-    let _ = File::from(ready).write_all(&word);
+    let _ = File::from(ready).write_all(&status);
     if done {
         // Detach stderr, because it is a log file on the machine.
         let _ = nix::unistd::dup2_stderr(std::io::stdin());
         close_all_but(&[0, 1, 2]);
         container_runtime::memory::give_back();
-        collect();
+        reap_orphans();
     }
     // SAFETY: Exits the forked process without running the parent's destructors.
     unsafe { libc::_exit(1) }
 }
 
 /// Reaps orphaned processes for as long as the host exists.
-fn collect() {
+fn reap_orphans() {
     let mut children = SigSet::empty();
     children.add(Signal::SIGCHLD);
     if children.thread_block().is_err() {

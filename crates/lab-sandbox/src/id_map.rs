@@ -25,7 +25,7 @@ pub fn map_caller(child: Pid) -> Result<(), SandboxError> {
 }
 
 /// Writes an identity mapping of this namespace's IDs for the child's new user namespace.
-pub fn map_the_same(child: Pid) -> Result<(), SandboxError> {
+pub fn map_identity(child: Pid) -> Result<(), SandboxError> {
     ["uid_map", "gid_map"].iter().try_for_each(|file| {
         let ours = fs::read_to_string(format!("/proc/self/{file}")).map_err(io_error(format!("read {file}")))?;
         let same = ours.lines().filter_map(|line| {

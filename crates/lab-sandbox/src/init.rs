@@ -43,8 +43,8 @@ const NODE_TIMEOUT: Duration = Duration::from_secs(30);
 pub fn main(dir: &Path, spec: &SandboxSpec, socket: &OwnedFd, with_cgroups: bool) -> ! {
     let code = match Init::build(dir, spec, with_cgroups) {
         Ok(mut init) => {
-            let told = protocol::send(socket.as_fd(), &Reply::Done, &[]);
-            if told.is_ok() {
+            let sent = protocol::send(socket.as_fd(), &Reply::Done, &[]);
+            if sent.is_ok() {
                 container_runtime::memory::give_back();
                 init.serve(socket);
             }
@@ -106,7 +106,7 @@ impl<'a> Init<'a> {
         }
         root::enter_sandbox(dir, spec, hierarchies.as_deref())?;
         if let Some(hierarchies) = &hierarchies {
-            root::make_way_in_cgroups(hierarchies)?;
+            root::enter_leaf_cgroups(hierarchies)?;
         }
         nix::unistd::sethostname(&spec.name).map_err(io_error("set hostname"))?;
         let mut mask = SigSet::empty();
@@ -166,12 +166,12 @@ impl<'a> Init<'a> {
             started.push(self.clone_node(node)?);
         }
         for (index, (node, starting)) in self.spec.here().zip(&started).enumerate() {
-            await_word(node, starting, process::PLUG)?;
-            self.wire(index, node, starting.pid)?;
+            await_status(node, starting, process::NETWORK_READY)?;
+            self.connect_node(index, node, starting.pid)?;
             release(starting)?;
         }
         for (node, starting) in self.spec.here().zip(started) {
-            await_word(node, &starting, process::READY)?;
+            await_status(node, &starting, process::READY)?;
             self.nodes.push(Node { spec: node.clone(), pid: starting.pid, state: State::Running, delay_line: None });
         }
         Ok(())
@@ -182,13 +182,13 @@ impl<'a> Init<'a> {
         self.end_delay_line(index);
         let starting = self.clone_node(&spec)?;
         self.nodes[index].pid = starting.pid;
-        await_word(&spec, &starting, process::PLUG)?;
-        self.wire(index, &spec, starting.pid)?;
+        await_status(&spec, &starting, process::NETWORK_READY)?;
+        self.connect_node(index, &spec, starting.pid)?;
         if let Some(broken) = fault::compile(&self.faults, &self.spec.nodes).remove(&spec.name) {
-            self.break_node(index, &broken)?;
+            self.apply_node_faults(index, &broken)?;
         }
         release(&starting)?;
-        await_word(&spec, &starting, process::READY)?;
+        await_status(&spec, &starting, process::READY)?;
         self.nodes[index].state = State::Running;
         Ok(())
     }
@@ -223,7 +223,7 @@ impl<'a> Init<'a> {
     }
 
     /// Connects the node's `eth0` to the bridge with a veth pair.
-    fn wire(&self, index: usize, node: &NodeSpec, pid: Pid) -> Result<(), SandboxError> {
+    fn connect_node(&self, index: usize, node: &NodeSpec, pid: Pid) -> Result<(), SandboxError> {
         let port = line_names(index).port;
         let address = node.address;
         let process = pid.as_raw().cast_unsigned();
@@ -232,7 +232,7 @@ impl<'a> Init<'a> {
                 let here = NetNamespace::current()?;
                 // A killed node's namespace, and so its veth pair, can linger for a moment.
                 here.delete_link(&port).await?;
-                let mut cable = LinkPlan::new(
+                let mut veth = LinkPlan::new(
                     &port,
                     LinkKind::Veth {
                         peer: "eth0".into(),
@@ -240,8 +240,8 @@ impl<'a> Init<'a> {
                         peer_namespace: Namespace::Pid(process),
                     },
                 );
-                cable.master = Some(BRIDGE.into());
-                let plan = NetPlan { links: vec![cable], ..NetPlan::default() };
+                veth.master = Some(BRIDGE.into());
+                let plan = NetPlan { links: vec![veth], ..NetPlan::default() };
                 here.apply(&plan).await?;
                 let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
                 eth0.addresses.extend(Cidr::new(address, PREFIX));
@@ -263,7 +263,7 @@ impl<'a> Init<'a> {
 
     /// Serves requests until shutdown.
     fn serve(&mut self, runner: &OwnedFd) {
-        let mut tied = true;
+        let mut attached = true;
         let mut clients: Vec<OwnedFd> = Vec::new();
         loop {
             let mut fds = vec![
@@ -273,7 +273,7 @@ impl<'a> Init<'a> {
             for client in &clients {
                 fds.push(PollFd::new(client.as_fd(), PollFlags::POLLIN));
             }
-            if tied {
+            if attached {
                 fds.push(PollFd::new(runner.as_fd(), PollFlags::POLLIN));
             }
             match nix::poll::poll(&mut fds, PollTimeout::NONE) {
@@ -285,11 +285,11 @@ impl<'a> Init<'a> {
             if ready[0] && self.on_signals() {
                 return;
             }
-            if tied && ready[ready.len() - 1] {
+            if attached && ready[ready.len() - 1] {
                 // `Detach` is the runner's only message after the spec. Anything else means that it is gone.
                 let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
                 // Detach before replying, so that the runner can exit as soon as it has the reply.
-                tied = false;
+                attached = false;
                 let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
             }
             let mut index = 2;
@@ -334,7 +334,7 @@ impl<'a> Init<'a> {
                 (Reply::Done, None)
             }
             request => {
-                let reply = self.answer(request, files).unwrap_or_else(|error| match error {
+                let reply = self.handle_request(request, files).unwrap_or_else(|error| match error {
                     SandboxError::Refused(message) => Reply::Refused { message },
                     error => Reply::Failed { message: error.to_string() },
                 });
@@ -367,19 +367,19 @@ impl<'a> Init<'a> {
         if let Some(node) = self.nodes.iter_mut().find(|node| node.pid == pid) {
             node.state = State::Dead;
         }
-        let held_back = |node: &Node| node.delay_line.is_some_and(|(_, line)| line == pid);
-        if let Some(index) = self.nodes.iter().position(held_back) {
+        let owns_delay_line = |node: &Node| node.delay_line.is_some_and(|(_, line)| line == pid);
+        if let Some(index) = self.nodes.iter().position(owns_delay_line) {
             // The delay line was killed, perhaps by the OOM killer. Drop the fault instead of leaving the node
             // disconnected.
             let node = &mut self.nodes[index];
             node.delay_line = None;
             let name = &node.spec.name;
             self.faults.retain(|fault| !matches!(fault, Fault::Delay { node, .. } if node == name));
-            let _ = self.plug_directly(index);
+            let _ = self.bypass_delay_line(index);
         }
     }
 
-    fn answer(&mut self, request: &Request, mut files: Vec<OwnedFd>) -> Result<Reply, SandboxError> {
+    fn handle_request(&mut self, request: &Request, mut files: Vec<OwnedFd>) -> Result<Reply, SandboxError> {
         match request {
             Request::KillNode { node } => {
                 let index = self.index(node)?;
@@ -425,7 +425,7 @@ impl<'a> Init<'a> {
             }
             Request::Fault { fault } => {
                 for name in fault.nodes() {
-                    self.must_know(name)?;
+                    self.require_node(name)?;
                 }
                 if let Some(node) = fault.at().filter(|node| self.state(node) == Some(State::Dead)) {
                     let why = format!("{node} is switched off: run `swarmlab fault start {node}` first");
@@ -437,7 +437,7 @@ impl<'a> Init<'a> {
             }
             Request::Heal { node } => {
                 if let Some(node) = node {
-                    self.must_know(node)?;
+                    self.require_node(node)?;
                 }
                 self.set_faults(fault::heal(&self.faults, node.as_deref()))
             }
@@ -470,11 +470,11 @@ impl<'a> Init<'a> {
         let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].state != State::Dead);
         let changed: Vec<usize> = running.filter(|index| of(&before, *index) != of(&after, *index)).collect();
         for (done, index) in changed.iter().enumerate() {
-            if let Err(error) = self.break_node(*index, &of(&after, *index)) {
+            if let Err(error) = self.apply_node_faults(*index, &of(&after, *index)) {
                 for index in &changed[..=done] {
                     // The rollback should succeed because it worked before. If not, the original error is the useful
                     // one.
-                    let _ = self.break_node(*index, &of(&before, *index));
+                    let _ = self.apply_node_faults(*index, &of(&before, *index));
                 }
                 return Err(error);
             }
@@ -484,25 +484,25 @@ impl<'a> Init<'a> {
     }
 
     /// Replaces the faults in one node's network namespace.
-    fn break_node(&mut self, index: usize, faults: &NodeFaults) -> Result<(), SandboxError> {
+    fn apply_node_faults(&mut self, index: usize, faults: &NodeFaults) -> Result<(), SandboxError> {
         let pid = self.nodes[index].pid.as_raw().cast_unsigned();
         let name = self.nodes[index].spec.name.clone();
         let refused = |error: overlay_network::NetError| SandboxError::Refused(format!("{name}: {error}"));
         // Set the delay first, because it is the step that may be unsupported.
         let delayed = async { NetNamespace::of_pid(pid)?.set_delay("eth0", faults.delay).await };
         let by_kernel = self.runtime.block_on(delayed).map_err(refused)?;
-        self.hold_back(index, if by_kernel { None } else { faults.delay })?;
+        self.set_delay_line(index, if by_kernel { None } else { faults.delay })?;
         let filtered = async { NetNamespace::of_pid(pid)?.apply_faults(&faults.rules).await };
         self.runtime.block_on(filtered).map(drop).map_err(refused)
     }
 
     /// Starts, replaces or stops the process that delays the node's outgoing packets.
-    fn hold_back(&mut self, index: usize, wanted: Option<Delay>) -> Result<(), SandboxError> {
+    fn set_delay_line(&mut self, index: usize, wanted: Option<Delay>) -> Result<(), SandboxError> {
         if self.nodes[index].delay_line.map(|(delay, _)| delay) == wanted {
             return Ok(());
         }
         if self.nodes[index].delay_line.is_some() {
-            self.plug_directly(index)?;
+            self.bypass_delay_line(index)?;
             self.end_delay_line(index);
         }
         let Some(delay) = wanted else { return Ok(()) };
@@ -520,7 +520,7 @@ impl<'a> Init<'a> {
             Ok(Some(pid)) => pid,
             Ok(None) => delay_line(line, delay),
             Err(errno) => {
-                let _ = self.plug_directly(index);
+                let _ = self.bypass_delay_line(index);
                 return Err(io_error("start the process that delays packets")(errno));
             }
         };
@@ -529,7 +529,7 @@ impl<'a> Init<'a> {
     }
 
     /// Reconnects the node's veth directly to the bridge.
-    fn plug_directly(&self, index: usize) -> Result<(), SandboxError> {
+    fn bypass_delay_line(&self, index: usize) -> Result<(), SandboxError> {
         let names = line_names(index);
         self.runtime.block_on(async { NetNamespace::current()?.remove_delay_line(&names).await }).map_err(network_error)
     }
@@ -571,7 +571,7 @@ impl<'a> Init<'a> {
     }
 
     /// Fails unless the lab has this node, in this sandbox or another.
-    fn must_know(&self, name: &str) -> Result<(), SandboxError> {
+    fn require_node(&self, name: &str) -> Result<(), SandboxError> {
         self.spec.nodes.iter().any(|node| node.name == name).then_some(()).ok_or_else(|| unknown(name))
     }
 }
@@ -589,7 +589,7 @@ fn listen(spec: &SandboxSpec, node: Option<&NodeSpec>) -> Result<OwnedFd, Sandbo
     }
     let path = root::doors().join(if node.is_some() { share::NODE_SOCKET } else { share::SANDBOX_SOCKET });
     let listener = protocol::listen_at(&path)?;
-    share::open_to_all(&path)?;
+    share::make_world_accessible(&path)?;
     Ok(listener)
 }
 
@@ -626,20 +626,20 @@ fn release(starting: &Starting) -> Result<(), SandboxError> {
     nix::unistd::write(&starting.go, b"g").map(drop).map_err(io_error("wake node init"))
 }
 
-/// Waits for a node init to send the byte `word`. Anything else on the pipe is an error message.
-fn await_word(node: &NodeSpec, starting: &Starting, word: u8) -> Result<(), SandboxError> {
+/// Waits for a node init to send the byte `expected`. Anything else on the pipe is an error message.
+fn await_status(node: &NodeSpec, starting: &Starting, expected: u8) -> Result<(), SandboxError> {
     let failed = |why: String| SandboxError::Remote(format!("node {}: {why}", node.name));
     if !protocol::wait_readable(starting.ready.as_fd(), Instant::now() + NODE_TIMEOUT) {
         return Err(failed("its init didn't become ready in time".into()));
     }
-    let mut said = String::new();
+    let mut message = String::new();
     let mut first = [0u8; 1];
     match (&starting.ready).read(&mut first) {
-        Ok(1) if first[0] == word => Ok(()),
+        Ok(1) if first[0] == expected => Ok(()),
         Ok(1) => {
-            said.push(char::from(first[0]));
-            let _ = (&starting.ready).read_to_string(&mut said);
-            Err(failed(said))
+            message.push(char::from(first[0]));
+            let _ = (&starting.ready).read_to_string(&mut message);
+            Err(failed(message))
         }
         _ => Err(failed("its init exited during startup".into())),
     }

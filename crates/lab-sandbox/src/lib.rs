@@ -23,7 +23,7 @@
 mod backup;
 mod budget;
 mod cgroup;
-mod courier;
+mod connection;
 pub mod disks;
 pub mod embedded;
 mod etc;
@@ -63,7 +63,7 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 pub use budget::Budget;
-pub use courier::Courier;
+pub use connection::Courier;
 pub use exec::{Running, SpawnSpec, pipe};
 pub use fault::{Direction, Fault, ParsePortError, Port, Protocol, riddle};
 pub use forwarded::{Forward, Forwards, Local};
@@ -147,14 +147,14 @@ impl SandboxSpec {
 
 /// The subcommand of this program that creates the nodes and cleans up, from outside the sandbox.
 #[derive(Debug, Clone)]
-pub struct Keeper {
+pub struct Supervisor {
     /// The arguments. The state directory is appended to them.
     pub mode: &'static [&'static str],
     /// The environment variables.
     pub env: Vec<(&'static str, String)>,
 }
 
-impl Keeper {
+impl Supervisor {
     /// The [`guard`], which puts all nodes in one sandbox.
     pub const GUARD: Self = Self { mode: &["sandbox-init", "guard"], env: Vec::new() };
 }
@@ -172,18 +172,22 @@ pub struct NodeSpec {
 pub struct Sandbox {
     dir: PathBuf,
     /// The guard and the socket that shuts the sandbox down when closed. `None` once detached.
-    held: Mutex<Option<(Child, OwnedFd)>>,
+    guard_link: Mutex<Option<(Child, OwnedFd)>>,
 }
 
 impl Sandbox {
     /// Boots, and waits until every node has its namespaces, network and files.
     pub fn boot(spec: &SandboxSpec) -> Result<Self, SandboxError> {
-        Self::boot_by(&Keeper::GUARD, spec, None)
+        Self::boot_with(&Supervisor::GUARD, spec, None)
     }
 
     /// Like [`boot`](Self::boot), but with a custom supervisor and optionally with disks copied from a
     /// [snapshot](disks::snapshot).
-    pub fn boot_by(keeper: &Keeper, spec: &SandboxSpec, snapshot: Option<&Path>) -> Result<Self, SandboxError> {
+    pub fn boot_with(
+        supervisor: &Supervisor,
+        spec: &SandboxSpec,
+        snapshot: Option<&Path>,
+    ) -> Result<Self, SandboxError> {
         let base = state::base_dir()?;
         // This comes first because an earlier sandbox on these disks may still be cleaning up.
         let disk_lock = spec.disks.as_deref().map(|dir| disks::claim(dir, &spec.nodes)).transpose()?;
@@ -200,10 +204,10 @@ impl Sandbox {
         let mut command = std::process::Command::new(program);
         command
             .arg0("swarmlab")
-            .args(keeper.mode)
+            .args(supervisor.mode)
             .arg(&dir)
             .env_clear()
-            .envs(keeper.env.iter().map(|(name, value)| (name, value)))
+            .envs(supervisor.env.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
             .stdout(Stdio::null())
             .stderr(log);
@@ -228,25 +232,25 @@ impl Sandbox {
         let guard = command.spawn().map_err(io_error("start sandbox-init"))?;
         drop(theirs);
         drop(lock);
-        let sandbox = Self { dir, held: Mutex::new(Some((guard, ours))) };
+        let sandbox = Self { dir, guard_link: Mutex::new(Some((guard, ours))) };
         sandbox.await_boot(spec, disk_lock)?;
         Ok(sandbox)
     }
 
     /// Lets the sandbox outlive this process.
     pub fn detach(&self) -> Result<(), SandboxError> {
-        let mut held = self.lock_held();
-        if let Some((_, socket)) = held.as_ref() {
-            ask(socket.as_fd(), &Request::Detach, &[])?;
+        let mut guard_link = self.lock_guard_link();
+        if let Some((_, socket)) = guard_link.as_ref() {
+            send_request(socket.as_fd(), &Request::Detach, &[])?;
         }
         // The guard runs unsupervised from here on.
-        held.take();
+        guard_link.take();
         Ok(())
     }
 
     fn await_boot(&self, spec: &SandboxSpec, disk_lock: Option<std::fs::File>) -> Result<(), SandboxError> {
-        let held = self.lock_held();
-        let Some((_, socket)) = held.as_ref() else {
+        let guard_link = self.lock_guard_link();
+        let Some((_, socket)) = guard_link.as_ref() else {
             return Ok(());
         };
         protocol::send(socket.as_fd(), spec, disk_lock.as_ref().map(AsFd::as_fd).as_slice())?;
@@ -268,7 +272,7 @@ impl Sandbox {
         if !state::running(&base, name) {
             return Ok(None);
         }
-        Ok(Some(Self { dir: base.join(name), held: Mutex::new(None) }))
+        Ok(Some(Self { dir: base.join(name), guard_link: Mutex::new(None) }))
     }
 
     /// Returns the state directory.
@@ -367,7 +371,7 @@ impl Sandbox {
     fn request_with(&self, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
         let socket = protocol::connect(&self.dir.join("init.sock"))
             .map_err(io_error("connect to sandbox-init (has the sandbox exited?)"))?;
-        ask(socket.as_fd(), request, files)
+        send_request(socket.as_fd(), request, files)
     }
 
     /// Kills every process and removes all state, including the disks. Idempotent.
@@ -383,7 +387,7 @@ impl Sandbox {
     /// Kills every process and removes all state, except for disks marked with [`state::KEPT`]. Blocks until that is
     /// done. Idempotent.
     pub fn shutdown(&self) -> Result<(), SandboxError> {
-        match self.lock_held().take() {
+        match self.lock_guard_link().take() {
             Some((mut guard, socket)) => {
                 drop(socket);
                 let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
@@ -409,18 +413,18 @@ impl Sandbox {
         if let Some(lock) = state::open_lock(&self.dir)? {
             // The guard was killed, so wait for sandbox-init to exit and clean up here.
             state::wait_for_unlock(lock, SHUTDOWN_TIMEOUT)?;
-            state::bury(&self.dir)?;
+            state::clean_up(&self.dir)?;
         }
         Ok(())
     }
 
-    fn lock_held(&self) -> std::sync::MutexGuard<'_, Option<(Child, OwnedFd)>> {
-        self.held.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
+    fn lock_guard_link(&self) -> std::sync::MutexGuard<'_, Option<(Child, OwnedFd)>> {
+        self.guard_link.lock().unwrap_or_else(std::sync::PoisonError::into_inner)
     }
 }
 
 /// Sends a request to sandbox-init and returns its reply.
-fn ask(socket: BorrowedFd<'_>, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
+fn send_request(socket: BorrowedFd<'_>, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
     protocol::send(socket, request, files)?;
     match protocol::recv_timeout::<Reply>(socket, BOOT_TIMEOUT)? {
         Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
@@ -432,7 +436,7 @@ fn ask(socket: BorrowedFd<'_>, request: &Request, files: &[BorrowedFd<'_>]) -> R
 
 impl Drop for Sandbox {
     fn drop(&mut self) {
-        if self.lock_held().is_some()
+        if self.lock_guard_link().is_some()
             && let Err(error) = self.shutdown()
         {
             tracing::warn!(%error, "couldn't remove the sandbox; the next start will retry");

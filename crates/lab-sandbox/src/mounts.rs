@@ -36,7 +36,7 @@ pub fn mount_kernel(path: &Path, kind: &str) -> Result<(), SandboxError> {
 
 /// Remounts `/sys` writable if a container runtime made it read-only. Otherwise a nested user namespace can't mount its
 /// own sysfs. This gives the container's root no new privileges.
-pub fn open_sys() {
+pub fn remount_sys_writable() {
     use nix::sys::statvfs::{FsFlags, statvfs};
     let sys = Path::new("/sys");
     if statvfs(sys).is_ok_and(|sys| sys.flags().contains(FsFlags::ST_RDONLY)) {
@@ -97,7 +97,7 @@ pub fn make_dir(path: &Path) -> Result<(), SandboxError> {
     fs::create_dir_all(path).map_err(io_error(format!("create {}", path.display())))
 }
 
-pub fn make_dir_unless_there(path: &Path) -> Result<(), SandboxError> {
+pub fn ensure_dir(path: &Path) -> Result<(), SandboxError> {
     if path.is_dir() { Ok(()) } else { make_dir(path) }
 }
 

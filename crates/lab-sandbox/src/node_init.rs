@@ -22,7 +22,7 @@ use nix::unistd::Pid;
 use crate::cgroup::Hierarchy;
 use crate::host::{self, Host};
 use crate::node_root::{self, Part};
-use crate::process::{PLUG, READY, open_null};
+use crate::process::{NETWORK_READY, READY, open_null};
 use crate::protocol::{Reply, Request, Who};
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, process, protocol, root};
 
@@ -71,7 +71,7 @@ fn prepare(
     }
     node_root::prepare(node, hierarchies)?;
     if let Some(hierarchies) = hierarchies {
-        root::make_way_in_cgroups(hierarchies)?;
+        root::enter_leaf_cgroups(hierarchies)?;
     }
     let mut host = None;
     if spec.trusted {
@@ -79,7 +79,7 @@ fn prepare(
     } else {
         host = Some(Host::start(spec, node)?);
     }
-    ready.write_all(&[PLUG]).map_err(io_error("request the node's network"))?;
+    ready.write_all(&[NETWORK_READY]).map_err(io_error("request the node's network"))?;
     await_go(&go)?;
     drop(go);
     node_root::enter(spec, node, if spec.trusted { Part::Whole } else { Part::Daemon })?;
@@ -144,7 +144,7 @@ impl Server {
                 }
             }
             if ready[0] {
-                self.collect();
+                self.reap();
             }
             if ready[1]
                 && let Ok(socket) = protocol::accept(self.listener.as_fd())
@@ -191,7 +191,7 @@ impl Server {
         }
     }
 
-    fn collect(&mut self) {
+    fn reap(&mut self) {
         while let Ok(Some(_)) = self.signals.read_signal() {}
         while let Ok(status) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {
             let (pid, code) = match status {
@@ -250,7 +250,7 @@ impl Program<'_> {
             // Move the pipe above the descriptors that the program will get.
             // SAFETY: This only duplicates a descriptor of this process.
             let report = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, 64) };
-            let errno = match self.take_place(number_write) {
+            let errno = match self.enter_namespaces(number_write) {
                 Ok(()) => execute(&candidates, &argv, &envp, &cwd, &stdio, pty.is_some()),
                 Err(errno) => errno,
             };
@@ -279,7 +279,7 @@ impl Program<'_> {
 
     /// Moves the forked process into the namespaces for its role. A guest forks again, because only children enter a
     /// new PID namespace, and writes the new PID to the pipe.
-    fn take_place(&self, number: OwnedFd) -> Result<(), Errno> {
+    fn enter_namespaces(&self, number: OwnedFd) -> Result<(), Errno> {
         let Some(host) = self.host else { return Ok(()) };
         match self.who {
             Who::Daemon => Ok(()),

@@ -15,14 +15,14 @@ use crate::mounts::{
     below, bind, bind_read_only, change_mount, link, link_at, make_dir, make_read_only, mount_kernel, mount_tmpfs,
     pivot,
 };
-use crate::root::{CGROUP, HANDED, NODE_STATE, STATE, TOOLS, appears, make_dev, mount_cgroups, mount_devpts};
+use crate::root::{CGROUP, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev, mount_cgroups, mount_devpts};
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, state};
 
 /// The directory in which Docker pins its network namespaces.
 const NAMESPACES: &str = "/run/docker/netns";
-/// The daemon's writable view of the pinned namespaces, in [`HANDED`]. [`SEEN`] is the host's read-only view.
-const NAMED: &str = "netns";
-const SEEN: &str = "netns-seen";
+/// The daemon's writable view of the pinned namespaces, in [`SHARED`]. [`NETNS_READ_ONLY`] is the host's read-only view.
+const NETNS_WRITABLE: &str = "netns";
+const NETNS_READ_ONLY: &str = "netns-seen";
 /// The name of the volumes directory in the daemon's data directory.
 const VOLUMES: &str = "volumes";
 
@@ -46,22 +46,22 @@ pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), San
     mount_cgroups(Path::new(CGROUP), cgroups)?;
     let state = state::node_dir(Path::new(STATE), &node.name);
     make_dir(&state.join("data").join(VOLUMES))?;
-    let handed = Path::new(HANDED);
-    mount_tmpfs(handed, "mode=755")?;
-    for name in [state::INSIDE, NAMED, SEEN] {
-        make_dir(&handed.join(name))?;
+    let shared = Path::new(SHARED);
+    mount_tmpfs(shared, "mode=755")?;
+    for name in [state::INSIDE, NETNS_WRITABLE, NETNS_READ_ONLY] {
+        make_dir(&shared.join(name))?;
     }
-    bind_read_only(&state.join(state::INSIDE), &handed.join(state::INSIDE))?;
+    bind_read_only(&state.join(state::INSIDE), &shared.join(state::INSIDE))?;
     // The daemon pins namespaces here while it runs, and the mounts propagate to the host.
-    mount_tmpfs(&handed.join(NAMED), "mode=755")?;
-    change_mount(&handed.join(NAMED), MsFlags::MS_SHARED)?;
-    bind(&handed.join(NAMED), &handed.join(SEEN), MsFlags::empty())?;
-    make_read_only(&handed.join(SEEN), MsFlags::MS_SLAVE)
+    mount_tmpfs(&shared.join(NETNS_WRITABLE), "mode=755")?;
+    change_mount(&shared.join(NETNS_WRITABLE), MsFlags::MS_SHARED)?;
+    bind(&shared.join(NETNS_WRITABLE), &shared.join(NETNS_READ_ONLY), MsFlags::empty())?;
+    make_read_only(&shared.join(NETNS_READ_ONLY), MsFlags::MS_SLAVE)
 }
 
 /// Builds the root of one part of the node and moves this process into it. [`prepare`] must have run.
 pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), SandboxError> {
-    let (state, handed) = (state::node_dir(Path::new(STATE), &node.name), Path::new(HANDED));
+    let (state, shared) = (state::node_dir(Path::new(STATE), &node.name), Path::new(SHARED));
     start_root(spec)?;
     mount_tmpfs(Path::new("/dev/shm"), "mode=1777")?;
     for (path, options) in [("/run", "mode=755"), ("/tmp", "mode=1777"), ("/var", "mode=755"), ("/home", "mode=755")] {
@@ -75,14 +75,14 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
     link("/run", "/var/run")?;
     link("/run/lock", "/var/lock")?;
     make_dir(Path::new(NODE_STATE))?;
-    let inside = if part == Part::Host { handed } else { &*state };
+    let inside = if part == Part::Host { shared } else { &*state };
     bind(&inside.join(state::INSIDE), Path::new(NODE_STATE), MsFlags::empty())?;
     link(&format!("{NODE_STATE}/docker.sock"), "/run/docker.sock")?;
-    show_data(spec, &state.join("data"), part)?;
+    mount_data(spec, &state.join("data"), part)?;
     if part != Part::Whole {
         make_dir(Path::new(NAMESPACES))?;
-        let names = if part == Part::Host { SEEN } else { NAMED };
-        bind(&handed.join(names), Path::new(NAMESPACES), MsFlags::empty())?;
+        let names = if part == Part::Host { NETNS_READ_ONLY } else { NETNS_WRITABLE };
+        bind(&shared.join(names), Path::new(NAMESPACES), MsFlags::empty())?;
     }
     make_etc(spec, node)?;
     // `/root` is a disk too, so its files and the shell history survive a power loss.
@@ -94,14 +94,14 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
         fs::write("/root/.bashrc", bashrc(&node.name)).map_err(io_error("write /root/.bashrc"))?;
     }
     // Hide the other nodes' files.
-    for gone in [STATE, HANDED] {
+    for gone in [STATE, SHARED] {
         umount2(gone, MntFlags::MNT_DETACH).map_err(io_error(format!("hide {gone}")))?;
     }
     Ok(())
 }
 
 /// Mounts the daemon's data directory. The host gets only the volumes, at the same path.
-fn show_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), SandboxError> {
+fn mount_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), SandboxError> {
     make_dir(&spec.data_at)?;
     if part != Part::Whole {
         let volumes = spec.data_at.join(VOLUMES);
@@ -125,8 +125,8 @@ fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
             Ok(target) => symlink(target, &here).map_err(io_error(format!("link /{name}")))?,
             Err(_) => make_dir(&here)?,
         }
-        let handed = [STATE, HANDED].map(Path::new).contains(&&*there);
-        if !here.is_symlink() && (appears(name) || handed) {
+        let shared = [STATE, SHARED].map(Path::new).contains(&&*there);
+        if !here.is_symlink() && (is_visible(name) || shared) {
             bind(&there, &here, MsFlags::empty())?;
         }
     }

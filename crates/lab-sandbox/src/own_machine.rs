@@ -30,7 +30,7 @@ const PINS: &str = "/var/run/docker/netns";
 const GROUPS: &str = "/sys/fs/cgroup";
 
 /// The signals that stop the node. A second signal kills it without waiting for the daemon.
-const ENDS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
+const STOP_SIGNALS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
 
 /// Runs the daemon until it exits or this process is signalled, and calls the callback once the daemon is ready.
 /// Returns the daemon's exit code, or 128 + N for signal N. No daemon or container process remains afterwards.
@@ -39,23 +39,23 @@ const ENDS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
 ///
 /// # Errors
 /// Fails if the namespaces can't be created. Errors from starting the daemon are printed to stderr.
-pub fn run(daemon: Command, answers: &mut dyn FnMut()) -> Result<i32, SandboxError> {
+pub fn run(daemon: Command, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxError> {
     fs::create_dir_all(PINS).map_err(io_error(format!("create {PINS}")))?;
-    let mut signals: SigSet = ENDS.into_iter().collect();
+    let mut signals: SigSet = STOP_SIGNALS.into_iter().collect();
     signals.add(Signal::SIGCHLD);
     signals.thread_block().map_err(io_error("block signals"))?;
-    let heard = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC).map_err(io_error("listen for signals"))?;
-    let (said, say) = process::pipe()?;
+    let signal_fd = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC).map_err(io_error("listen for signals"))?;
+    let (ready_read, ready_write) = process::pipe()?;
     let first = process::clone_process(libc::CLONE_NEWNS | libc::CLONE_NEWPID);
     let Some(first) = first.map_err(io_error("create the namespaces of the node's processes"))? else {
-        drop(said);
-        be_first(daemon, say, &signals);
+        drop(ready_read);
+        run_init(daemon, ready_write, &signals);
     };
-    drop(say);
-    let (mut said, mut told) = (Some(said), false);
+    drop(ready_write);
+    let (mut ready_read, mut stopping) = (Some(ready_read), false);
     loop {
-        let mut fds = vec![PollFd::new(heard.as_fd(), PollFlags::POLLIN)];
-        fds.extend(said.as_ref().map(|said| PollFd::new(said.as_fd(), PollFlags::POLLIN)));
+        let mut fds = vec![PollFd::new(signal_fd.as_fd(), PollFlags::POLLIN)];
+        fds.extend(ready_read.as_ref().map(|ready_read| PollFd::new(ready_read.as_fd(), PollFlags::POLLIN)));
         match poll(&mut fds, PollTimeout::NONE) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(io_error("wait for the daemon")(errno)),
@@ -63,18 +63,18 @@ pub fn run(daemon: Command, answers: &mut dyn FnMut()) -> Result<i32, SandboxErr
         let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
         // End of file means that the daemon has exited, which SIGCHLD reports too.
         if ready.get(1) == Some(&true)
-            && let Some(mut said) = said.take()
-            && said.read(&mut [0]).is_ok_and(|count| count == 1)
+            && let Some(mut ready_read) = ready_read.take()
+            && ready_read.read(&mut [0]).is_ok_and(|count| count == 1)
         {
-            answers();
+            on_ready();
         }
         if !ready[0] {
             continue;
         }
-        let signal = heard.read_signal().map_err(io_error("listen for signals"))?;
+        let signal = signal_fd.read_signal().map_err(io_error("listen for signals"))?;
         if signal.is_some_and(|signal| signal.ssi_signo != Signal::SIGCHLD as u32) {
-            let _ = kill(first, if told { Signal::SIGKILL } else { Signal::SIGTERM });
-            told = true;
+            let _ = kill(first, if stopping { Signal::SIGKILL } else { Signal::SIGTERM });
+            stopping = true;
         } else if let Some(code) = waitpid(first, Some(WaitPidFlag::WNOHANG)).ok().and_then(exit_code) {
             return Ok(code);
         }
@@ -90,8 +90,8 @@ fn exit_code(status: WaitStatus) -> Option<i32> {
 }
 
 /// Runs PID 1 of the namespace. Its exit kills all other processes there.
-fn be_first(daemon: Command, say: OwnedFd, signals: &SigSet) -> ! {
-    let code = look_after(daemon, say, signals).unwrap_or_else(|error| {
+fn run_init(daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> ! {
+    let code = supervise(daemon, ready_write, signals).unwrap_or_else(|error| {
         eprintln!("swarmlab: {error}");
         1
     });
@@ -100,7 +100,7 @@ fn be_first(daemon: Command, say: OwnedFd, signals: &SigSet) -> ! {
 }
 
 /// Starts the daemon, forwards termination signals to it and reaps orphans.
-fn look_after(mut daemon: Command, say: OwnedFd, signals: &SigSet) -> Result<i32, SandboxError> {
+fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Result<i32, SandboxError> {
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(io_error("set the parent-death signal"))?;
     // Leave the terminal's session, so that Ctrl-C reaches only the launcher, which forwards it.
     nix::unistd::setsid().map_err(io_error("create a session"))?;
@@ -112,12 +112,12 @@ fn look_after(mut daemon: Command, say: OwnedFd, signals: &SigSet) -> Result<i32
     mount(Some("tmpfs"), PINS, Some("tmpfs"), plain, Some("mode=755,size=1m"))
         .map_err(io_error(format!("mount {PINS}")))?;
 
-    fcntl(&say, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("pass a pipe to the daemon"))?;
-    daemon.env(READY_FD, say.as_raw_fd().to_string());
+    fcntl(&ready_write, FcntlArg::F_SETFD(FdFlag::empty())).map_err(io_error("pass a pipe to the daemon"))?;
+    daemon.env(READY_FD, ready_write.as_raw_fd().to_string());
     // SAFETY: The closure only makes one async-signal-safe system call.
     unsafe { daemon.pre_exec(|| Ok(SigSet::empty().thread_set_mask()?)) };
     let child = daemon.spawn().map_err(|source| SandboxError::Io { what: "start the daemon".into(), source })?;
-    drop(say);
+    drop(ready_write);
     let daemon = Pid::from_raw(child.id().cast_signed());
     loop {
         if signals.wait() != Ok(Signal::SIGCHLD) {
@@ -157,7 +157,7 @@ impl Groups {
                 folders.map(|entry| entry.path()).filter(|path| path.join("cgroup.procs").exists()).collect()
             }
         };
-        let mut groups = Self { name: format!("swarmlab-node-{:08x}", cgroup::number_of(state)), made: Vec::new() };
+        let mut groups = Self { name: format!("swarmlab-node-{:08x}", cgroup::path_hash(state)), made: Vec::new() };
         for hierarchy in hierarchies {
             let group = hierarchy.join(&groups.name);
             cgroup::make_group(&group).ok()?;

@@ -10,7 +10,7 @@ use nix::unistd::Pid;
 use crate::{SandboxError, io_error};
 
 /// Sent on the ready pipe once the network namespace exists. [`READY`] follows, and anything else is an error message.
-pub const PLUG: u8 = b'~';
+pub const NETWORK_READY: u8 = b'~';
 /// Sent on the ready pipe once the setup is complete.
 pub const READY: u8 = b'+';
 

@@ -27,7 +27,7 @@ pub fn put(dir: &Path) -> PathBuf {
         return PathBuf::from("/proc/self/exe");
     }
     let here = dir.join(PROGRAM);
-    match placed(cache().as_deref(), dir, &here) {
+    match install(cache().as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
             tracing::warn!(%error, "couldn't strip the binary, so the book and its solutions are readable in the nodes");
@@ -37,7 +37,7 @@ pub fn put(dir: &Path) -> PathBuf {
     }
 }
 
-fn placed(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
+fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     /// Lets one thread make the copy while the others wait, when sandboxes boot concurrently, as in grading.
     static COPYING: Mutex<()> = Mutex::new(());
     let Some(cache) = cache else { return copy_to(here) };
@@ -51,23 +51,23 @@ fn placed(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
             let _ = fs::remove_file(&next);
             return copy_to(here);
         }
-        forget_older(cache, &copy);
+        remove_other_builds(cache, &copy);
     }
     drop(copying);
     if fs::hard_link(&copy, here).is_ok() {
         return Ok(());
     }
     // The state directory is on another file system, usually a tmpfs, so put the hard link in the cache.
-    let kept = cache.join(super::cgroup::id_of(dir));
-    let _ = fs::remove_file(&kept);
-    fs::hard_link(&copy, &kept)?;
-    std::os::unix::fs::symlink(&kept, here)
+    let link = cache.join(super::cgroup::id_of(dir));
+    let _ = fs::remove_file(&link);
+    fs::hard_link(&copy, &link)?;
+    std::os::unix::fs::symlink(&link, here)
 }
 
 /// Removes the sandbox's hard link from the cache, if it has one there.
 pub fn forget(dir: &Path) {
-    if let Ok(kept) = fs::read_link(dir.join(PROGRAM)) {
-        let _ = fs::remove_file(kept);
+    if let Ok(link) = fs::read_link(dir.join(PROGRAM)) {
+        let _ = fs::remove_file(link);
     }
 }
 
@@ -81,7 +81,7 @@ pub fn cache() -> Option<PathBuf> {
 }
 
 /// Removes the copies of other builds. Running labs keep theirs through hard links.
-fn forget_older(cache: &Path, copy: &Path) {
+fn remove_other_builds(cache: &Path, copy: &Path) {
     for entry in fs::read_dir(cache).into_iter().flatten().flatten() {
         if entry.file_name().to_string_lossy().starts_with(COPY) && entry.path() != copy {
             let _ = fs::remove_file(entry.path());
@@ -152,7 +152,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn sandboxes_that_boot_together_all_find_a_whole_program() {
+    fn concurrent_boots_all_get_a_complete_binary() {
         let folder = tempfile::tempdir().unwrap();
         let cache = folder.path().join("cache");
         fs::create_dir(&cache).unwrap();
@@ -162,7 +162,7 @@ mod tests {
                 let (dir, cache) = (folder.path().join(number.to_string()), &cache);
                 scope.spawn(move || {
                     fs::create_dir(&dir).unwrap();
-                    placed(Some(cache), &dir, &dir.join(PROGRAM)).unwrap();
+                    install(Some(cache), &dir, &dir.join(PROGRAM)).unwrap();
                     let found = fs::metadata(dir.join(PROGRAM)).unwrap();
                     assert_eq!((found.len(), found.permissions().mode() & 0o777), (own, 0o755));
                 });

@@ -12,8 +12,7 @@ use nix::mount::{MsFlags, mount};
 use crate::budget::{self, Disk};
 use crate::cgroup::{self, Hierarchy};
 use crate::mounts::{
-    below, bind, bind_read_only, change_mount, link_at, make_dir, make_dir_unless_there, mount_kernel, mount_tmpfs,
-    pivot,
+    below, bind, bind_read_only, change_mount, ensure_dir, link_at, make_dir, mount_kernel, mount_tmpfs, pivot,
 };
 use crate::{SandboxError, SandboxSpec, etc, io_error, program, state, users};
 
@@ -25,7 +24,7 @@ pub fn doors() -> std::path::PathBuf {
 }
 
 /// The temporary mount point for what a node's two parts share while their roots are built.
-pub const HANDED: &str = "/.handed";
+pub const SHARED: &str = "/.handed";
 /// The first directory of `PATH`. It holds the swarmlab binary and the engine's tools.
 pub const TOOLS: &str = "/swarmlab/bin";
 /// The mount point, in a node, of the visible part of its state directory.
@@ -35,7 +34,7 @@ pub const CGROUP: &str = "/sys/fs/cgroup";
 
 /// Returns `true` if this entry of the machine's `/` is mounted read-only in the sandbox. Symlinks such as `/bin` are
 /// always recreated.
-pub fn appears(name: &str) -> bool {
+pub fn is_visible(name: &str) -> bool {
     matches!(name, "usr" | "bin" | "sbin" | "etc" | "opt" | "nix" | "gnu") || name.starts_with("lib")
 }
 
@@ -59,7 +58,7 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
         } else if name == "etc" && !spec.trusted {
             make_dir(&here)?;
             etc::copy(&entry.path(), &here).map_err(io_error("copy files from /etc"))?;
-        } else if kind.is_dir() && appears(name) && (name != "opt" || spec.trusted) {
+        } else if kind.is_dir() && is_visible(name) && (name != "opt" || spec.trusted) {
             make_dir(&here)?;
             bind_read_only(&entry.path(), &here)?;
         }
@@ -79,7 +78,7 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
     mount_kernel(&root.join("sys"), "sysfs")?;
     mount_cgroups(&below(&root, Path::new(CGROUP)), cgroups)?;
     mount_tmpfs(&root.join("tmp"), "mode=1777")?;
-    make_dir(&below(&root, Path::new(HANDED)))?;
+    make_dir(&below(&root, Path::new(SHARED)))?;
     let state = below(&root, Path::new(STATE));
     make_dir(&state)?;
     bind(dir, &state, MsFlags::empty())?;
@@ -120,7 +119,7 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
 fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     let tools = below(root, Path::new(TOOLS));
     let own = tools.join("swarmlab");
-    let kept = [dir.join(users::SHOWN), dir.to_owned()].map(|folder| folder.join(program::PROGRAM));
+    let kept = [dir.join(users::STAGING), dir.to_owned()].map(|folder| folder.join(program::PROGRAM));
     let kept = kept.into_iter().find(|kept| same_file(kept));
     let path =
         kept.map_or_else(|| fs::read_link("/proc/self/exe"), Ok).map_err(io_error("find the swarmlab binary"))?;
@@ -157,7 +156,7 @@ pub fn make_dev(dir: &Path, dev: &Path) -> Result<(), SandboxError> {
         bind_device(Path::new("/dev"), name, dev)?;
     }
     make_dir(&dev.join("net"))?;
-    let shown = dir.join(users::SHOWN);
+    let shown = dir.join(users::STAGING);
     let shows = shown.join("net/tun").exists();
     bind_device(if shows { &shown } else { Path::new("/dev") }, "net/tun", dev)?;
     for (target, name) in [
@@ -205,7 +204,7 @@ pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Resul
     mount_tmpfs(mount_point, "mode=755")?;
     for hierarchy in cgroups.into_iter().flatten() {
         let target = mount_point.join(&hierarchy.folder);
-        make_dir_unless_there(&target)?;
+        ensure_dir(&target)?;
         let (kind, options) =
             if hierarchy.options.is_empty() { ("cgroup2", None) } else { ("cgroup", Some(hierarchy.options.as_str())) };
         mount(Some(kind), &target, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC, options)
@@ -221,7 +220,7 @@ pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Resul
 }
 
 /// Moves this process into a leaf cgroup, because a v2 cgroup can't have both processes and children with controllers.
-pub fn make_way_in_cgroups(hierarchies: &[Hierarchy]) -> Result<(), SandboxError> {
+pub fn enter_leaf_cgroups(hierarchies: &[Hierarchy]) -> Result<(), SandboxError> {
     for hierarchy in hierarchies.iter().filter(|h| h.options.is_empty()) {
         let top = Path::new(CGROUP).join(&hierarchy.folder);
         let leaf = top.join("init");

@@ -71,12 +71,12 @@ pub fn machine(doors: &Path) -> ExitCode {
 }
 
 /// Makes `path` accessible to every user who can reach its directory.
-pub fn open_to_all(path: &Path) -> Result<(), SandboxError> {
+pub fn make_world_accessible(path: &Path) -> Result<(), SandboxError> {
     fs::set_permissions(path, fs::Permissions::from_mode(0o777)).map_err(io_error(format!("open {}", path.display())))
 }
 
 /// Moves the uplink interface into sandbox-init's network namespace.
-pub fn plug_in(share: &Share, init: Pid) -> Result<(), SandboxError> {
+pub fn move_uplink(share: &Share, init: Pid) -> Result<(), SandboxError> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io_error("start event loop"))?;
     let moved = async {

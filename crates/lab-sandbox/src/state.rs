@@ -29,7 +29,7 @@ pub const DISKS: [&str; 2] = ["data", "home"];
 /// files and sockets next to it, so they are safe to open from outside.
 pub const INSIDE: &str = "inside";
 /// The name prefix of directories that are being removed.
-pub const GOING: &str = ".going-";
+pub const REMOVING_PREFIX: &str = ".going-";
 
 /// The kernel's limit on the length of a Unix socket's path.
 const MAX_SOCKET_PATH: usize = 107;
@@ -130,7 +130,7 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
     let _serial = serialize(base)?;
     match fs::DirBuilder::new().mode(0o700).create(&dir) {
         Ok(()) => {}
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && is_kept(&dir) => leave_disks(&dir)?,
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && is_kept(&dir) => keep_only_disks(&dir)?,
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             return Err(SandboxError::Refused(format!(
                 "a cluster named {name:?} is already running: stop it with `swarmlab cluster down {name}` or use another name"
@@ -166,7 +166,7 @@ pub fn discard(base: &Path, name: &str) -> Result<(), SandboxError> {
 }
 
 /// Removes a stopped sandbox's sockets, logs and records, and keeps its disks and backup.
-pub fn leave_disks(dir: &Path) -> Result<(), SandboxError> {
+pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
     // These are still there if the guard was killed together with the sandbox.
     cgroup::remove_recorded(dir);
     program::forget(dir);
@@ -224,7 +224,7 @@ pub fn running(base: &Path, name: &str) -> bool {
 /// Returns the sorted names of the running sandboxes.
 pub fn list(base: &Path) -> Vec<String> {
     let mut names: Vec<String> = folders(base);
-    names.retain(|name| !name.starts_with(GOING) && !is_free(&base.join(name)));
+    names.retain(|name| !name.starts_with(REMOVING_PREFIX) && !is_free(&base.join(name)));
     names.sort();
     names
 }
@@ -247,7 +247,7 @@ pub fn reap(base: &Path) -> Vec<(String, Result<(), SandboxError>)> {
     };
     folders(base)
         .into_iter()
-        .filter(|name| is_free(&base.join(name)) && (name.starts_with(GOING) || !is_kept(&base.join(name))))
+        .filter(|name| is_free(&base.join(name)) && (name.starts_with(REMOVING_PREFIX) || !is_kept(&base.join(name))))
         .map(|name| {
             let result = remove(&base.join(&name));
             (name, result)
@@ -256,7 +256,7 @@ pub fn reap(base: &Path) -> Vec<(String, Result<(), SandboxError>)> {
 }
 
 /// Cleans up after a sandbox that has exited. Disks marked with [`KEPT`] are preserved.
-pub fn bury(dir: &Path) -> Result<(), SandboxError> {
+pub fn clean_up(dir: &Path) -> Result<(), SandboxError> {
     if dir.join(KEPT).exists() {
         cgroup::remove_recorded(dir);
         program::forget(dir);
@@ -271,7 +271,7 @@ pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     program::forget(dir);
     // Rename first, so that the name is free immediately and a new sandbox with that name doesn't lose files.
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
-    let going = dir.with_file_name(format!("{GOING}{}-{name}", std::process::id()));
+    let going = dir.with_file_name(format!("{REMOVING_PREFIX}{}-{name}", std::process::id()));
     let dir = match fs::rename(dir, &going) {
         Ok(()) => going.as_path(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
@@ -315,7 +315,7 @@ pub fn remove_tree(dir: &Path) -> io::Result<()> {
                 let inner = inner?;
                 if inner.file_type()?.is_dir() {
                     moved += 1;
-                    fs::rename(inner.path(), dir.join(format!("{GOING}{}-{moved}", std::process::id())))?;
+                    fs::rename(inner.path(), dir.join(format!("{REMOVING_PREFIX}{}-{moved}", std::process::id())))?;
                 } else {
                     fs::remove_file(inner.path())?;
                 }
@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn of_a_halted_sandbox_the_disks_stay_and_of_any_other_nothing() {
+    fn only_a_halted_sandbox_keeps_its_disks() {
         let base = tempfile::tempdir().unwrap();
         let base = base.path();
         let note = base.join("lab/nodes/manager1/home/note");
@@ -386,7 +386,7 @@ mod tests {
         fs::write(dir.join(KEPT), "").unwrap();
         assert!(running(base, "lab") && !is_kept(&dir) && reap(base).is_empty());
         assert!(create(base, &spec(true)).is_err(), "it still runs");
-        bury(&dir).unwrap();
+        clean_up(&dir).unwrap();
         drop(lock);
         assert!(is_kept(&dir) && list(base).is_empty() && reap(base).is_empty());
 
@@ -395,7 +395,7 @@ mod tests {
         assert!(!dir.join("nodes/manager1/daemon.log").exists());
         assert!(dir.join(KEPT).exists(), "a boot that fails or loses power must not cost the disks");
         fs::remove_file(dir.join(KEPT)).unwrap();
-        bury(&dir).unwrap();
+        clean_up(&dir).unwrap();
         drop(lock);
         assert!(!dir.exists());
 

@@ -13,13 +13,13 @@ use nix::poll::{PollFd, PollFlags, PollTimeout};
 use crate::fault::Fault;
 use crate::forwarded::Forwards;
 use crate::protocol::{self, Broken, Reply, Request};
-use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SWITCH_SOCKET, Share, open_to_all};
+use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SWITCH_SOCKET, Share, make_world_accessible};
 use crate::{SandboxError, SandboxSpec, etc, guard, io_error, process, program, root, state};
 
 /// How long a machine may take to start and connect, and then to boot its sandbox.
 const MACHINE_TIMEOUT: Duration = Duration::from_secs(60);
 /// How long to wait for a machine's reply, which may involve starting its node.
-const ANSWER_TIMEOUT: Duration = Duration::from_secs(40);
+const REPLY_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The path of the socket directory inside a machine.
 pub const DOORS: &str = "/doors";
@@ -59,7 +59,7 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
             let _ = protocol::send(runner.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
         }
     }
-    let buried = state::bury(dir);
+    let buried = state::clean_up(dir);
     drop((runner, lock));
     match buried {
         Ok(()) => std::process::ExitCode::SUCCESS,
@@ -95,7 +95,7 @@ impl Switch {
         for node in &spec.nodes {
             let folder = make_doors(&state::node_dir(dir, &node.name))?;
             let listener = protocol::listen_at(&folder.join(SWITCH_SOCKET))?;
-            open_to_all(&folder.join(SWITCH_SOCKET))?;
+            make_world_accessible(&folder.join(SWITCH_SOCKET))?;
             listeners.push(listener);
             doors.push((node.name.clone(), folder));
         }
@@ -103,7 +103,7 @@ impl Switch {
         let mut started = Vec::new();
         for (number, ((node, doors), listener)) in doors.into_iter().zip(&listeners).enumerate() {
             if !protocol::wait_readable(listener.as_fd(), Instant::now() + MACHINE_TIMEOUT) {
-                return Err(SandboxError::Remote(format!("the machine for {node} didn't start: {}", said(&doors))));
+                return Err(SandboxError::Remote(format!("the machine for {node} didn't start: {}", read_log(&doors))));
             }
             let held = protocol::accept(listener.as_fd()).map_err(io_error("accept a machine's connection"))?;
             // The path is the same in every machine.
@@ -117,7 +117,7 @@ impl Switch {
             let why = match protocol::recv_timeout::<Reply>(machine.held.as_fd(), MACHINE_TIMEOUT)? {
                 Some((Reply::Done, _)) => continue,
                 Some((Reply::Failed { message } | Reply::Refused { message }, _)) => message,
-                _ => said(&machine.doors),
+                _ => read_log(&machine.doors),
             };
             return Err(SandboxError::Remote(format!("the machine of {}: {}", machine.node, why.trim())));
         }
@@ -140,7 +140,7 @@ impl Switch {
         let socket = protocol::connect(&machine.doors.join(SANDBOX_SOCKET))
             .map_err(io_error(format!("connect to the machine for {node} (has it exited?)")))?;
         protocol::send(socket.as_fd(), request, &files.iter().map(AsFd::as_fd).collect::<Vec<_>>())?;
-        match protocol::recv_timeout::<Reply>(socket.as_fd(), ANSWER_TIMEOUT)? {
+        match protocol::recv_timeout::<Reply>(socket.as_fd(), REPLY_TIMEOUT)? {
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
             Some((Reply::Refused { message }, _)) => Err(SandboxError::Refused(message)),
             Some(answer) => Ok(answer),
@@ -166,7 +166,7 @@ impl Switch {
             }
             Request::Forwards => {
                 let forwards = self.forwards.lock().unwrap_or_else(PoisonError::into_inner);
-                Ok((Reply::Forwards(forwards.as_ref().map(|(_, told)| told.clone())), Vec::new()))
+                Ok((Reply::Forwards(forwards.as_ref().map(|(_, report)| report.clone())), Vec::new()))
             }
             Request::Shutdown => Ok(done),
             Request::Detach => Err(SandboxError::Remote("only the process that booted a sandbox can detach it".into())),
@@ -209,7 +209,7 @@ impl Switch {
 }
 
 /// Reads a machine's error log.
-fn said(doors: &Path) -> String {
+fn read_log(doors: &Path) -> String {
     fs::read_to_string(doors.join(LOG)).unwrap_or_default().trim().to_owned()
 }
 
@@ -218,7 +218,7 @@ fn said(doors: &Path) -> String {
 fn make_doors(node: &Path) -> Result<PathBuf, SandboxError> {
     let doors = node.join("doors");
     fs::DirBuilder::new().mode(0o700).create(&doors).map_err(io_error("create the socket directory"))?;
-    open_to_all(&doors)?;
+    make_world_accessible(&doors)?;
     // Link the node's socket to the path where clients expect it.
     symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock"))
         .map_err(io_error("link the node's socket"))?;
@@ -227,13 +227,13 @@ fn make_doors(node: &Path) -> Result<PathBuf, SandboxError> {
 
 /// Serves requests until shutdown, or until the runner exits without detaching.
 fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
-    let Ok((end, told_to_end)) = process::pipe() else { return };
-    let told_to_end = Arc::new(told_to_end);
-    let mut tied = true;
+    let Ok((end, shutdown_pipe)) = process::pipe() else { return };
+    let shutdown_pipe = Arc::new(shutdown_pipe);
+    let mut attached = true;
     loop {
         let mut fds =
             vec![PollFd::new(end.as_fd(), PollFlags::POLLIN), PollFd::new(listener.as_fd(), PollFlags::POLLIN)];
-        if tied {
+        if attached {
             fds.push(PollFd::new(runner.as_fd(), PollFlags::POLLIN));
         }
         match nix::poll::poll(&mut fds, PollTimeout::NONE) {
@@ -245,21 +245,21 @@ fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
         if ready[0] {
             return;
         }
-        if tied && ready[2] {
+        if attached && ready[2] {
             let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
-            tied = false;
+            attached = false;
             let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
         }
         if ready[1]
             && let Ok(client) = protocol::accept(listener.as_fd())
         {
-            let (switch, told_to_end) = (Arc::clone(switch), Arc::clone(&told_to_end));
-            std::thread::spawn(move || serve_client(&switch, &client, &told_to_end));
+            let (switch, shutdown_pipe) = (Arc::clone(switch), Arc::clone(&shutdown_pipe));
+            std::thread::spawn(move || serve_client(&switch, &client, &shutdown_pipe));
         }
     }
 }
 
-fn serve_client(switch: &Switch, client: &OwnedFd, told_to_end: &OwnedFd) {
+fn serve_client(switch: &Switch, client: &OwnedFd, shutdown_pipe: &OwnedFd) {
     while let Ok(Some((request, files))) = protocol::recv::<Request>(client.as_fd()) {
         let (reply, files) = switch.answer(client.as_raw_fd(), &request, &files).unwrap_or_else(|error| match error {
             SandboxError::Refused(message) => (Reply::Refused { message }, Vec::new()),
@@ -268,7 +268,7 @@ fn serve_client(switch: &Switch, client: &OwnedFd, told_to_end: &OwnedFd) {
         let files: Vec<_> = files.iter().map(AsFd::as_fd).collect();
         let sent = protocol::send(client.as_fd(), &reply, &files);
         if matches!(request, Request::Shutdown) {
-            let _ = nix::unistd::write(told_to_end, b"e");
+            let _ = nix::unistd::write(shutdown_pipe, b"e");
         }
         if sent.is_err() {
             break;
@@ -291,7 +291,7 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
     let mut parts = Parts { shown: Vec::new(), links: Vec::new() };
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
         let (path, name) = (entry.path(), entry.file_name());
-        if !name.to_str().is_some_and(|name| root::appears(name) && !matches!(name, "etc" | "opt")) {
+        if !name.to_str().is_some_and(|name| root::is_visible(name) && !matches!(name, "etc" | "opt")) {
             continue;
         }
         match fs::read_link(&path) {

@@ -17,17 +17,17 @@ use crate::id_map::{map_caller, write_map};
 use crate::{SandboxError, SandboxSpec, cgroup, io_error, program, state};
 
 /// The number of IDs per sandbox, which covers those that images use.
-const COUNT: u32 = 1 << 16;
-/// The first reserved ID. The `ROOM` ranges from here lie above those that systemd assigns
+const IDS_PER_SANDBOX: u32 = 1 << 16;
+/// The first reserved ID. The `MAX_RANGES` ranges from here lie above those that systemd assigns
 /// (<https://systemd.io/UIDS-GIDS/>) and below the IDs that some programs treat as negative.
-const FIRST: u32 = 0x7000_0000;
-const ROOM: u32 = 0x0fff;
+const FIRST_RESERVED_ID: u32 = 0x7000_0000;
+const MAX_RANGES: u32 = 0x0fff;
 
-/// The path of the TUN/TAP device, relative to `/dev` or [`SHOWN`].
+/// The path of the TUN/TAP device, relative to `/dev` or [`STAGING`].
 const TAP: &str = "net/tun";
 
-/// The subdirectory of the state directory that holds the mounts of [`Shown`].
-pub const SHOWN: &str = "shown";
+/// The subdirectory of the state directory that holds the mounts of [`StagingMounts`].
+pub const STAGING: &str = "shown";
 
 /// How a sandbox's users map to the machine's.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -35,7 +35,7 @@ pub enum Users {
     /// No mapping: the caller is the machine's root and trusts root in the sandbox.
     Machine,
     /// A reserved range starting at `first`, for an untrusted sandbox that the machine's root starts.
-    SetAside { first: u32 },
+    Reserved { first: u32 },
     /// An ordinary caller becomes root, and the caller's subordinate IDs become the other users.
     Caller,
 }
@@ -45,18 +45,23 @@ impl Users {
     /// moved.
     pub fn of(dir: &Path, spec: &SandboxSpec) -> Self {
         let owner = fs::metadata(spec.disks.as_deref().unwrap_or(dir).join("nodes")).map(|nodes| nodes.uid());
-        let used = owner.ok().filter(|uid| (FIRST..FIRST + ROOM * COUNT).contains(uid) && uid % COUNT == 0);
+        let used = owner.ok().filter(|uid| {
+            (FIRST_RESERVED_ID..FIRST_RESERVED_ID + MAX_RANGES * IDS_PER_SANDBOX).contains(uid)
+                && uid % IDS_PER_SANDBOX == 0
+        });
         match (state::privileged(), spec.trusted) {
             (false, _) => Self::Caller,
             (true, true) => Self::Machine,
-            (true, false) => Self::SetAside { first: used.unwrap_or(FIRST + (cgroup::number_of(dir) % ROOM) * COUNT) },
+            (true, false) => Self::Reserved {
+                first: used.unwrap_or(FIRST_RESERVED_ID + (cgroup::path_hash(dir) % MAX_RANGES) * IDS_PER_SANDBOX),
+            },
         }
     }
 
     /// Translates a user or group ID from another sandbox's reserved range to this one's.
     pub fn adopt(self, id: u32) -> u32 {
         match self {
-            Self::SetAside { first } if id >= FIRST => first + id % COUNT,
+            Self::Reserved { first } if id >= FIRST_RESERVED_ID => first + id % IDS_PER_SANDBOX,
             _ => id,
         }
     }
@@ -68,7 +73,7 @@ impl Users {
 
     /// Gives the sandbox's directories and cgroups to its root, if that is a reserved ID.
     pub fn own(self, dir: &Path, spec: &SandboxSpec, groups: &[PathBuf]) -> Result<(), SandboxError> {
-        let Self::SetAside { first } = self else { return Ok(()) };
+        let Self::Reserved { first } = self else { return Ok(()) };
         let mut folders = vec![dir.to_owned(), dir.join("root"), dir.join("nodes")];
         for node in fs::read_dir(dir.join("nodes")).map_err(io_error("list nodes"))?.flatten() {
             folders.extend(state::seen(&node.path()));
@@ -92,8 +97,8 @@ impl Users {
     pub fn map(self, child: Pid) -> Result<(), SandboxError> {
         match self {
             Self::Machine => Ok(()),
-            Self::SetAside { first } => {
-                let line = format!("0 {first} {COUNT}\n");
+            Self::Reserved { first } => {
+                let line = format!("0 {first} {IDS_PER_SANDBOX}\n");
                 ["uid_map", "gid_map"].iter().try_for_each(|file| write_map(child, file, &line))
             }
             Self::Caller => map_caller(child),
@@ -102,7 +107,7 @@ impl Users {
 
     /// Switches the calling process to the namespace's root, because the machine's root isn't mapped there.
     pub fn become_root(self) -> Result<(), SandboxError> {
-        if !matches!(self, Self::SetAside { .. }) {
+        if !matches!(self, Self::Reserved { .. }) {
             return Ok(());
         }
         let (user, group) = (Uid::from_raw(0), Gid::from_raw(0));
@@ -119,13 +124,13 @@ impl Users {
 
 /// Keeps the guard in a temporary mount namespace, in which any user can reach the binary and the bind sources through
 /// the working directory. Dropping this leaves the namespace.
-pub struct Shown {
+pub struct StagingMounts {
     home: fs::File,
 }
 
-impl Shown {
+impl StagingMounts {
     /// Enters the namespace, sets up the mounts and rewrites the paths in `spec` to match.
-    pub fn to_all(dir: &Path, spec: &mut SandboxSpec) -> Result<Self, SandboxError> {
+    pub fn enter(dir: &Path, spec: &mut SandboxSpec) -> Result<Self, SandboxError> {
         let home = fs::File::open("/proc/self/ns/mnt").map_err(io_error("open mount namespace"))?;
         unshare(CloneFlags::CLONE_NEWNS).map_err(io_error("create mount namespace"))?;
         // From here on, dropping `shown` leaves the namespace on every path.
@@ -135,14 +140,14 @@ impl Shown {
                 .map_err(io_error(format!("mount {}", source.unwrap_or(target).display())))
         };
         mount(None, Path::new("/"), None, MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
-        let mount_point = dir.join(SHOWN);
+        let mount_point = dir.join(STAGING);
         fs::DirBuilder::new()
             .mode(0o755)
             .recursive(true)
             .create(&mount_point)
             .map_err(io_error("create a mount point"))?;
         mount(None, &mount_point, Some("tmpfs"), MsFlags::MS_NOSUID)?;
-        show_tap(&mount_point)?;
+        create_tap_device(&mount_point)?;
         let kept = dir.join(program::PROGRAM);
         let exe = if kept.exists() { kept } else { PathBuf::from("/proc/self/exe") };
         // If the binary was replaced since this process started, the sandbox copies it instead.
@@ -155,13 +160,13 @@ impl Shown {
             let name = number.to_string();
             fs::create_dir(mount_point.join(&name)).map_err(io_error("create a mount point"))?;
             mount(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
-            *outside = Path::new(SHOWN).join(name);
+            *outside = Path::new(STAGING).join(name);
         }
         if let Some(disks) = &mut spec.disks {
             let nodes = mount_point.join("nodes");
             fs::create_dir(&nodes).map_err(io_error("create a mount point"))?;
             mount(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND)?;
-            *disks = PathBuf::from(SHOWN);
+            *disks = PathBuf::from(STAGING);
         }
         nix::unistd::chdir(dir).map_err(io_error("enter the state directory"))?;
         Ok(shown)
@@ -170,7 +175,7 @@ impl Shown {
 
 /// Creates a world-accessible TUN/TAP device, as udev does. That is safe because it only affects the opener's own
 /// network namespaces. Without udev, only the machine's root can open the original.
-fn show_tap(mount_point: &Path) -> Result<(), SandboxError> {
+fn create_tap_device(mount_point: &Path) -> Result<(), SandboxError> {
     let Ok(device) = fs::metadata(Path::new("/dev").join(TAP)) else { return Ok(()) };
     let here = mount_point.join(TAP);
     fs::create_dir_all(here.parent().unwrap_or(mount_point)).map_err(io_error("create a mount point"))?;
@@ -180,7 +185,7 @@ fn show_tap(mount_point: &Path) -> Result<(), SandboxError> {
         .map_err(io_error("create /dev/net/tun"))
 }
 
-impl Drop for Shown {
+impl Drop for StagingMounts {
     fn drop(&mut self) {
         if setns(&self.home, CloneFlags::CLONE_NEWNS).is_err() {
             // Abort, because the guard's cleanup would delete the files that are still bind-mounted in the state

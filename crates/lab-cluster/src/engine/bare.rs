@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use super::cluster::{self, Layout};
 use super::daemon::{Daemon, Start};
 use super::{Cluster, ClusterSpec, Engine, EngineError, NodePlan, Progress};
-use lab_sandbox::{Keeper, SandboxError};
+use lab_sandbox::{SandboxError, Supervisor};
 
 /// The engine whose nodes run no daemon.
 pub struct Bare;
@@ -24,7 +24,7 @@ impl Engine for Bare {
             data_at: PathBuf::from("/var/lib/swarmlab"),
             tools: cluster::tools(Path::new("swarmlab")),
             trusted: false,
-            keeper: Keeper::GUARD,
+            supervisor: Supervisor::GUARD,
         };
         let spec = ClusterSpec { form_swarm: false, ..spec.clone() };
         cluster::boot(Box::new(NoDaemon), layout, &spec, progress)

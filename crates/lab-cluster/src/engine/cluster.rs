@@ -25,7 +25,8 @@ use crate::background;
 use crate::machine;
 use lab_sandbox::disks::{self, DiskStore};
 use lab_sandbox::{
-    Budget, Keeper, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, SpawnSpec, Who, pipe, poll_timeout, state,
+    Budget, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, SpawnSpec, Supervisor, Who, pipe, poll_timeout,
+    state,
 };
 
 /// The information that [`attach`] needs. It is written to the state directory once the cluster is up.
@@ -108,7 +109,7 @@ pub struct Layout {
     /// Whether root in the nodes must be the machine's root when root starts the cluster.
     pub trusted: bool,
     /// The process that creates the nodes.
-    pub keeper: Keeper,
+    pub supervisor: Supervisor,
 }
 
 /// Returns the tools that every node gets in addition to the machine's programs: `docker` and `netview`.
@@ -143,7 +144,7 @@ pub fn boot(
     };
     let read = |snapshot: &Path| SavedState::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()));
     let mut saved = spec.snapshot.as_deref().map_or(Ok(saved), read)?;
-    let sandbox = Sandbox::boot_by(&layout.keeper, &wanted, spec.snapshot.as_deref()).map_err(explain)?;
+    let sandbox = Sandbox::boot_with(&layout.supervisor, &wanted, spec.snapshot.as_deref()).map_err(explain)?;
     progress(Progress::Sandbox { nodes: nodes.len() });
     let cluster = SandboxCluster {
         record: Record {
@@ -269,7 +270,7 @@ impl SandboxCluster {
     fn finish_node(&self, node: &NodePlan, daemon: Option<daemon::Starting>) -> Result<(), EngineError> {
         if let Some(daemon) = daemon {
             daemon.await_ready()?;
-            self.daemon.equip(node, &self.socket_path(&node.name))?;
+            self.daemon.provision(node, &self.socket_path(&node.name))?;
         }
         Ok(())
     }

@@ -14,7 +14,7 @@ use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who};
 const LOG_LINES: usize = 12;
 
 /// The environment variables that are passed on to the daemons. They control logging and the timeouts between nodes.
-const HEARD: [&str; 2] = ["SWARMLAB_LOG", "SWARMLAB_CALM"];
+const INHERITED_ENV: [&str; 2] = ["SWARMLAB_LOG", "SWARMLAB_CALM"];
 
 /// The daemon that an engine runs in every node.
 pub trait Daemon: Send + Sync {
@@ -36,7 +36,7 @@ pub trait Daemon: Send + Sync {
     }
 
     /// Provisions a node once its daemon is ready. Called concurrently for all nodes.
-    fn equip(&self, _node: &NodePlan, _socket: &Path) -> Result<(), EngineError> {
+    fn provision(&self, _node: &NodePlan, _socket: &Path) -> Result<(), EngineError> {
         Ok(())
     }
 }
@@ -83,7 +83,10 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
         &node.name,
         &SpawnSpec {
             argv,
-            env: HEARD.iter().filter_map(|name| Some(((*name).to_owned(), std::env::var(name).ok()?))).collect(),
+            env: INHERITED_ENV
+                .iter()
+                .filter_map(|name| Some(((*name).to_owned(), std::env::var(name).ok()?)))
+                .collect(),
             cwd: PathBuf::from("/"),
             who: Who::Daemon,
             tty: None,

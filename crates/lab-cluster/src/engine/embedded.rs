@@ -9,7 +9,7 @@ use super::cluster::{self, Layout};
 use super::daemon::{self, Daemon, Start};
 use super::{Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, NodePlan, Progress};
 use crate::machine;
-use lab_sandbox::{Keeper, SandboxError};
+use lab_sandbox::{SandboxError, Supervisor};
 
 /// The daemon's data directory in a node.
 const STATE: &str = "/var/lib/swarmlab";
@@ -27,14 +27,14 @@ impl Engine for Embedded {
     }
 
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
-        let layout = layout(Keeper::GUARD);
+        let layout = layout(Supervisor::GUARD);
         cluster::boot(Box::new(NodeDaemon::Here), layout, spec, progress)
     }
 }
 
 /// Returns the sandbox layout that the node daemon needs.
-pub fn layout(keeper: Keeper) -> Layout {
-    Layout { data_at: PathBuf::from(STATE), tools: cluster::tools(Path::new("swarmlab")), trusted: false, keeper }
+pub fn layout(supervisor: Supervisor) -> Layout {
+    Layout { data_at: PathBuf::from(STATE), tools: cluster::tools(Path::new("swarmlab")), trusted: false, supervisor }
 }
 
 /// Starts `swarmlab node-daemon`.

@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
 
 /// The maximum number of reads per node and poll, so that an endless stream can't stall the caller.
-const READS: usize = 64;
+const MAX_READS: usize = 64;
 
 /// Returns the request path for events that change state. Exec events are excluded because every health check causes
 /// them.
@@ -35,7 +35,7 @@ impl Events {
         let mut happened = false;
         for (socket, stream) in &mut self.0 {
             match stream.as_mut().map(drain) {
-                Some(Some(told)) => happened |= told,
+                Some(Some(received)) => happened |= received,
                 Some(None) => (happened, *stream) = (true, None),
                 None => {
                     *stream = subscribe(socket);
@@ -59,7 +59,7 @@ fn subscribe(path: &Path) -> Option<UnixStream> {
 /// Discards pending data and returns whether there was any, or `None` at the end of the stream.
 fn drain(stream: &mut UnixStream) -> Option<bool> {
     let mut bytes = [0; 4096];
-    for reads in 0..READS {
+    for reads in 0..MAX_READS {
         match stream.read(&mut bytes) {
             Ok(1..) => {}
             Err(error) if error.kind() == ErrorKind::WouldBlock => return Some(reads > 0),
@@ -78,7 +78,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_node_that_comes_speaks_or_ends_is_heard_of_once() {
+    fn each_start_event_and_exit_of_a_node_is_reported_once() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("docker.sock");
         let mut events = Events::default();

@@ -12,7 +12,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Docker's default heartbeat period.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
 /// The polling interval while waiting for the nodes to become ready.
-const LOOK_AGAIN: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// A node and its socket.
 pub struct Joiner<'a> {
@@ -115,7 +115,7 @@ fn await_ready(first: &Joiner<'_>, count: usize) -> Result<(), EngineError> {
                 why: format!("{ready} of {count} nodes ready after {} s", JOIN_TIMEOUT.as_secs()),
             });
         }
-        std::thread::sleep(LOOK_AGAIN);
+        std::thread::sleep(POLL_INTERVAL);
     }
 }
 

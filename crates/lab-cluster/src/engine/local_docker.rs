@@ -79,7 +79,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_docker_that_cannot_be_used_is_told_with_a_remedy() {
+    fn an_unusable_docker_is_reported_with_a_remedy() {
         let elsewhere = check("tcp://10.0.0.1:2375").unwrap_err();
         assert!(elsewhere.remedy.starts_with("unset DOCKER_HOST"), "{elsewhere:?}");
         let dir = tempfile::tempdir().unwrap();

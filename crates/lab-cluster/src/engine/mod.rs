@@ -23,11 +23,11 @@ mod dockerd;
 mod embedded;
 pub mod events;
 mod formation;
-mod hand;
 mod local_docker;
 mod node_shell;
 mod remote;
 mod saved_state;
+mod stdio_relay;
 mod stopped;
 
 pub use bare::Bare;

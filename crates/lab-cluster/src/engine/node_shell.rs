@@ -10,11 +10,11 @@ use nix::poll::{PollFd, PollFlags, PollTimeout};
 use nix::sys::termios::{SetArg, Termios, cfmakeraw, tcgetattr, tcsetattr};
 
 use super::EngineError;
-use super::hand::write_all;
+use super::stdio_relay::write_all;
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who, pipe};
 
 /// How often to poll the window size. SIGWINCH would need a signal handler in a process that may have threads.
-const LOOK_AT_SIZE_MS: u8 = 200;
+const SIZE_POLL_MS: u8 = 200;
 
 /// A shell in a node whose terminal the caller displays. Dropping it kills the shell's session.
 #[derive(Debug)]
@@ -92,7 +92,7 @@ pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running,
 fn attached(sandbox: &Sandbox, node: &str, mut spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
     let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
     if !stdin.is_terminal() || !stdout.is_terminal() {
-        return super::hand::run(sandbox, node, spec);
+        return super::stdio_relay::run(sandbox, node, spec);
     }
     spec.env.push(("TERM".to_owned(), std::env::var("TERM").unwrap_or_else(|_| "xterm".into())));
     let size = window_size(stdout.as_fd());
@@ -112,7 +112,7 @@ fn relay(terminal: &OwnedFd, stdin: BorrowedFd<'_>, stdout: BorrowedFd<'_>, size
         if input_open {
             fds.push(PollFd::new(stdin, PollFlags::POLLIN));
         }
-        match nix::poll::poll(&mut fds, PollTimeout::from(LOOK_AT_SIZE_MS)) {
+        match nix::poll::poll(&mut fds, PollTimeout::from(SIZE_POLL_MS)) {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(_) => return,
         }

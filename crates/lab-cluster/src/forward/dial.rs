@@ -11,7 +11,7 @@ use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 use lab_sandbox::{Courier, Protocol, SandboxError};
 
 /// The connection timeout. A node that is powered off never responds.
-const CONNECT: Duration = Duration::from_secs(3);
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An error from reaching sandbox-init or a node.
 #[derive(Debug, thiserror::Error)]
@@ -24,7 +24,7 @@ pub enum DialError {
     NoNode,
     #[error("{0}: {1}")]
     Connect(IpAddr, std::io::Error),
-    #[error("{0}: no answer within {seconds} s", seconds = CONNECT.as_secs())]
+    #[error("{0}: no answer within {seconds} s", seconds = CONNECT_TIMEOUT.as_secs())]
     Timeout(IpAddr),
 }
 
@@ -58,7 +58,7 @@ impl Dialer {
         for address in addresses {
             let socket = std::net::TcpStream::from(self.socket(Protocol::Tcp).await?);
             let connecting = TcpSocket::from_std_stream(socket).connect(SocketAddr::new(*address, port));
-            match tokio::time::timeout(CONNECT, connecting).await {
+            match tokio::time::timeout(CONNECT_TIMEOUT, connecting).await {
                 Ok(Ok(stream)) => return Ok(stream),
                 Ok(Err(error)) => why = DialError::Connect(*address, error),
                 Err(_) => why = DialError::Timeout(*address),

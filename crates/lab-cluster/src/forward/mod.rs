@@ -25,8 +25,8 @@ use tokio::sync::{Semaphore, mpsc};
 use dial::Dialer;
 use lab_sandbox::{Courier, Forward, Forwards, Local, SandboxError, SandboxSpec};
 use published::{Key, NodeView, Ports, merge};
-use relay::{MOST_CONNECTIONS, Relay, SharedTargets, Surroundings};
-use watch::{Said, Swarm};
+use relay::{MAX_CONNECTIONS, Relay, RelayContext, SharedTargets};
+use watch::{Report, Swarm};
 
 /// The entry point of `swarmlab forwarder DIR [ADDR]`.
 pub fn main(args: &[OsString]) -> ExitCode {
@@ -67,31 +67,31 @@ fn nodes(dir: &Path) -> Result<BTreeMap<String, IpAddr>, SandboxError> {
 }
 
 async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAddr>, dialer: Dialer) {
-    let (told, mut said) = mpsc::channel(64);
+    let (reported, mut reports) = mpsc::channel(64);
     for name in nodes.keys() {
         let socket = lab_sandbox::state::node_dir(dir, name).join("docker.sock");
-        tokio::spawn(watch::node(name.clone(), socket, told.clone()));
+        tokio::spawn(watch::node(name.clone(), socket, reported.clone()));
     }
-    drop(told);
+    drop(reported);
     let mut views: BTreeMap<String, NodeView> = BTreeMap::new();
-    let mut switchboard = Switchboard {
+    let mut listeners = Listeners {
         addresses: addresses(listen),
         nodes: nodes.clone(),
         mesh: SharedTargets::default(),
         open: BTreeMap::new(),
-        with: Surroundings { dialer: dialer.clone(), connections: Arc::new(Semaphore::new(MOST_CONNECTIONS)) },
+        context: RelayContext { dialer: dialer.clone(), connections: Arc::new(Semaphore::new(MAX_CONNECTIONS)) },
     };
     let mut before = None;
-    let mut turn = 0;
-    while let Some((name, news)) = said.recv().await {
-        turn += 1;
-        learn(views.entry(name).or_default(), news, turn);
+    let mut sequence = 0;
+    while let Some((name, report)) = reports.recv().await {
+        sequence += 1;
+        apply_report(views.entry(name).or_default(), report, sequence);
         let (ports, mesh) = merge(&views);
-        switchboard.mesh.lock().unwrap_or_else(PoisonError::into_inner).set(mesh);
-        let forwards = Forwards { ready: views.len() == nodes.len(), ports: switchboard.set(&ports) };
+        listeners.mesh.lock().unwrap_or_else(PoisonError::into_inner).set(mesh);
+        let forwards = Forwards { ready: views.len() == nodes.len(), ports: listeners.set(&ports) };
         if before.as_ref() != Some(&forwards) {
-            let told = forwards.clone();
-            match dialer.ask(move |courier| courier.tell(&told)).await {
+            let reported = forwards.clone();
+            match dialer.ask(move |courier| courier.report_forwards(&reported)).await {
                 Ok(()) => before = Some(forwards),
                 Err(why) => eprintln!("{why}"),
             }
@@ -99,16 +99,16 @@ async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAd
     }
 }
 
-fn learn(view: &mut NodeView, news: Said, turn: u64) {
-    match news {
-        Said::Silent => view.connected = false,
-        Said::Ports { swarm, own } => {
+fn apply_report(view: &mut NodeView, report: Report, sequence: u64) {
+    match report {
+        Report::Unreachable => view.connected = false,
+        Report::Ports { swarm, own } => {
             view.connected = true;
             view.own = own;
             match swarm {
                 Swarm::Known(known) => {
                     view.swarm = Some(known);
-                    view.turn = turn;
+                    view.sequence = sequence;
                 }
                 Swarm::NotManager => view.swarm = None,
                 Swarm::Unknown => {}
@@ -143,15 +143,15 @@ struct ListenError {
 }
 
 /// The listeners for the forwarded ports.
-struct Switchboard {
+struct Listeners {
     addresses: Vec<IpAddr>,
     nodes: BTreeMap<String, IpAddr>,
     mesh: SharedTargets,
     open: BTreeMap<Key, Result<Relay, ListenError>>,
-    with: Surroundings,
+    context: RelayContext,
 }
 
-impl Switchboard {
+impl Listeners {
     /// Opens and closes listeners to match `ports`, and returns where each port is reachable. A port keeps its local
     /// number while it is published.
     fn set(&mut self, ports: &Ports) -> Vec<Forward> {
@@ -163,8 +163,8 @@ impl Switchboard {
                 self.open.insert(key.clone(), relay);
             }
         }
-        let told = self.addresses.iter().copied().find(|address| !address.is_loopback());
-        let address = told.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
+        let reported = self.addresses.iter().copied().find(|address| !address.is_loopback());
+        let address = reported.unwrap_or(IpAddr::V4(Ipv4Addr::LOCALHOST));
         let forward = |(key, relay): (&Key, &Result<Relay, ListenError>)| Forward {
             names: ports.get(key).into_iter().flatten().cloned().collect(),
             protocol: key.protocol,
@@ -186,7 +186,7 @@ impl Switchboard {
             }
         };
         let open = |port| {
-            Relay::open(&self.addresses, port, key.protocol, key.port, &targets, &self.with)
+            Relay::open(&self.addresses, port, key.protocol, key.port, &targets, &self.context)
                 .map_err(|error| ListenError { port, error })
         };
         // The first candidate is the published port itself.
@@ -207,14 +207,14 @@ mod tests {
     use super::*;
 
     #[test]
-    fn another_port_is_one_that_a_reader_recognizes() {
+    fn fallback_ports_resemble_the_published_port() {
         assert_eq!(candidates(80).collect::<Vec<_>>(), [80, 8080, 10_080, 0]);
         assert_eq!(candidates(8080).collect::<Vec<_>>(), [8080, 18_080, 0]);
         assert_eq!(candidates(60_000).collect::<Vec<_>>(), [60_000, 0]);
     }
 
     #[test]
-    fn localhost_works_wherever_else_is_listened() {
+    fn loopback_is_always_covered() {
         let all = |listen: &str| addresses(listen.parse().ok()).iter().map(IpAddr::to_string).collect::<Vec<_>>();
         assert_eq!(all(""), ["127.0.0.1", "::1"]);
         assert_eq!(all("0.0.0.0"), ["0.0.0.0", "::1"]);

@@ -8,7 +8,7 @@ use serde_json::Value;
 use lab_sandbox::Protocol;
 
 /// The maximum number of forwarded ports. Further ports are ignored.
-pub const MOST_PORTS: usize = 256;
+pub const MAX_PORTS: usize = 256;
 
 /// A published port.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -104,7 +104,7 @@ pub struct NodeView {
     /// Whether the node's socket is responding.
     pub connected: bool,
     /// The sequence number of the report in `swarm`.
-    pub turn: u64,
+    pub sequence: u64,
     /// The node's view of its swarm, if it is a manager.
     pub swarm: Option<SwarmView>,
     /// The ports that the node's containers publish.
@@ -120,10 +120,10 @@ pub fn merge(nodes: &BTreeMap<String, NodeView>) -> (Ports, Vec<IpAddr>) {
     let mut ports = Ports::new();
     for view in nodes.values() {
         if let Some(swarm) = &view.swarm {
-            let said = (view.connected, view.turn, swarm);
-            let known = swarms.entry(&swarm.cluster).or_insert(said);
-            if (said.0, said.1) > (known.0, known.1) {
-                *known = said;
+            let report = (view.connected, view.sequence, swarm);
+            let known = swarms.entry(&swarm.cluster).or_insert(report);
+            if (report.0, report.1) > (known.0, known.1) {
+                *known = report;
             }
         }
         ports.extend(view.own.clone());
@@ -137,7 +137,7 @@ pub fn merge(nodes: &BTreeMap<String, NodeView>) -> (Ports, Vec<IpAddr>) {
             swarm.addresses.iter().filter(|address| !addresses.contains(*address)).copied().collect::<Vec<_>>(),
         );
     }
-    while ports.len() > MOST_PORTS {
+    while ports.len() > MAX_PORTS {
         ports.pop_last();
     }
     (ports, addresses)
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_s_ports_of_the_mesh_are_its_endpoint_s() {
+    fn mesh_ports_come_from_service_endpoints() {
         let services = json!([
             {"Spec": {"Name": "web", "EndpointSpec": {"Ports": [{"TargetPort": 80}, {"TargetPort": 53}]}},
              "Endpoint": {"Ports": [
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn a_container_s_ports_are_the_node_s() {
+    fn container_ports_belong_to_their_node() {
         let found = containers(
             "worker1",
             &json!([
@@ -210,8 +210,8 @@ mod tests {
     }
 
     #[test]
-    fn of_a_swarm_the_manager_that_spoke_last_is_believed_and_a_silent_one_until_another_speaks() {
-        let node = |connected, turn, swarm| NodeView { connected, turn, swarm, own: Ports::new() };
+    fn the_latest_report_wins_and_connected_managers_are_preferred() {
+        let node = |connected, sequence, swarm| NodeView { connected, sequence, swarm, own: Ports::new() };
         let mut nodes = BTreeMap::from([
             ("manager1".to_owned(), node(true, 2, view("a", &[80, 81]))),
             ("manager2".to_owned(), node(true, 3, view("a", &[80]))),
@@ -227,9 +227,9 @@ mod tests {
     }
 
     #[test]
-    fn too_many_ports_are_cut() {
+    fn the_number_of_ports_is_capped() {
         let own = (1..=400).map(|port| (key(Some("n"), port, Protocol::Tcp), BTreeSet::new())).collect();
         let nodes = BTreeMap::from([("n".to_owned(), NodeView { own, ..NodeView::default() })]);
-        assert_eq!(merge(&nodes).0.len(), MOST_PORTS);
+        assert_eq!(merge(&nodes).0.len(), MAX_PORTS);
     }
 }

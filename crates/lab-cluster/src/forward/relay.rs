@@ -14,15 +14,15 @@ use super::dial::Dialer;
 use lab_sandbox::Protocol;
 
 /// The maximum number of concurrent TCP connections per lab. Further clients wait.
-pub const MOST_CONNECTIONS: usize = 512;
+pub const MAX_CONNECTIONS: usize = 512;
 /// The maximum number of clients per UDP port. The least recently active one is evicted.
-const MOST_CLIENTS: usize = 64;
+const MAX_CLIENTS: usize = 64;
 /// How long to wait for a UDP reply, similar to the kernel's connection tracking.
-const UDP_SILENCE: Duration = Duration::from_secs(60);
+const UDP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The length of the TCP listen queue.
 const BACKLOG: u32 = 128;
 /// The maximum size of a datagram.
-const DATAGRAM: usize = 65_535;
+const MAX_DATAGRAM: usize = 65_535;
 
 /// The addresses of the nodes that serve a port, and the one that last accepted a connection.
 #[derive(Debug, Default)]
@@ -60,7 +60,7 @@ pub struct Relay {
 
 /// The resources that all relays share.
 #[derive(Clone)]
-pub struct Surroundings {
+pub struct RelayContext {
     /// Opens sockets in the lab's network.
     pub dialer: Dialer,
     /// Limits the number of TCP connections.
@@ -76,23 +76,23 @@ impl Relay {
         protocol: Protocol,
         published: u16,
         targets: &SharedTargets,
-        with: &Surroundings,
+        context: &RelayContext,
     ) -> io::Result<Self> {
         let mut tasks = JoinSet::new();
         let mut bound = port;
         let mut missing = None;
         for address in addresses {
             let at = SocketAddr::new(*address, bound);
-            let (targets, with) = (Arc::clone(targets), with.clone());
+            let (targets, context) = (Arc::clone(targets), context.clone());
             let opened = match protocol {
                 Protocol::Tcp => listen(at).map(|listener| {
                     let port = listener.local_addr().map(|at| at.port());
-                    tasks.spawn(tcp(listener, published, targets, with));
+                    tasks.spawn(tcp(listener, published, targets, context));
                     port
                 }),
                 Protocol::Udp => bind(at).map(|socket| {
                     let port = socket.local_addr().map(|at| at.port());
-                    tasks.spawn(udp(socket, published, targets, with.dialer));
+                    tasks.spawn(udp(socket, published, targets, context.dialer));
                     port
                 }),
             };
@@ -128,21 +128,21 @@ fn bind(at: SocketAddr) -> io::Result<UdpSocket> {
     UdpSocket::from_std(socket)
 }
 
-async fn tcp(listener: TcpListener, published: u16, targets: SharedTargets, with: Surroundings) {
-    let mut conversations = JoinSet::new();
+async fn tcp(listener: TcpListener, published: u16, targets: SharedTargets, context: RelayContext) {
+    let mut connections = JoinSet::new();
     loop {
         // Get a permit before accepting, so that excess clients wait in the kernel's queue.
-        let Ok(room) = Arc::clone(&with.connections).acquire_owned().await else { return };
+        let Ok(permit) = Arc::clone(&context.connections).acquire_owned().await else { return };
         let accepted = tokio::select! {
             accepted = listener.accept() => accepted,
-            Some(_) = conversations.join_next() => continue,
+            Some(_) = connections.join_next() => continue,
         };
         match accepted {
             Ok((client, _)) => {
-                let (targets, dialer) = (Arc::clone(&targets), with.dialer.clone());
-                conversations.spawn(async move {
-                    converse(client, published, &targets, &dialer).await;
-                    drop(room);
+                let (targets, dialer) = (Arc::clone(&targets), context.dialer.clone());
+                connections.spawn(async move {
+                    forward_connection(client, published, &targets, &dialer).await;
+                    drop(permit);
                 });
             }
             // The process may be out of descriptors, and there is no event to wait for.
@@ -151,7 +151,7 @@ async fn tcp(listener: TcpListener, published: u16, targets: SharedTargets, with
     }
 }
 
-async fn converse(mut client: TcpStream, published: u16, targets: &SharedTargets, dialer: &Dialer) {
+async fn forward_connection(mut client: TcpStream, published: u16, targets: &SharedTargets, dialer: &Dialer) {
     match dialer.tcp(&order(targets), published).await {
         Ok(mut node) => {
             if let Ok(peer) = node.peer_addr() {
@@ -174,7 +174,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
     let socket = Arc::new(socket);
     let mut clients: HashMap<SocketAddr, Client> = HashMap::new();
     let mut answers: JoinSet<SocketAddr> = JoinSet::new();
-    let mut bytes = vec![0; DATAGRAM];
+    let mut bytes = vec![0; MAX_DATAGRAM];
     loop {
         let received = tokio::select! {
             received = socket.recv_from(&mut bytes) => received,
@@ -188,8 +188,8 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
         // An error only means that an earlier client is gone.
         let Ok((length, from)) = received else { continue };
         if !clients.contains_key(&from) {
-            if clients.len() >= MOST_CLIENTS
-                && let Some(silent) = clients.iter().min_by_key(|(_, client)| client.heard).map(|(at, _)| *at)
+            if clients.len() >= MAX_CLIENTS
+                && let Some(silent) = clients.iter().min_by_key(|(_, client)| client.last_active).map(|(at, _)| *at)
             {
                 clients.remove(&silent);
             }
@@ -198,7 +198,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
                 Ok(node) => {
                     let node = Arc::new(node);
                     let task = answers.spawn(answer(Arc::clone(&node), Arc::clone(&socket), from));
-                    clients.insert(from, Client { node, task, heard: Instant::now() });
+                    clients.insert(from, Client { node, task, last_active: Instant::now() });
                 }
                 Err(why) => {
                     eprintln!("port {published}/udp: {why}");
@@ -207,7 +207,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
             }
         }
         if let Some(client) = clients.get_mut(&from) {
-            client.heard = Instant::now();
+            client.last_active = Instant::now();
             // UDP is allowed to lose datagrams.
             let _ = client.node.send(&bytes[..length]).await;
         }
@@ -217,7 +217,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
 struct Client {
     node: Arc<UdpSocket>,
     task: tokio::task::AbortHandle,
-    heard: Instant,
+    last_active: Instant,
 }
 
 impl Drop for Client {
@@ -228,9 +228,9 @@ impl Drop for Client {
 
 /// Forwards a node's replies to one client until the node has been idle for too long.
 async fn answer(node: Arc<UdpSocket>, socket: Arc<UdpSocket>, client: SocketAddr) -> SocketAddr {
-    let mut bytes = vec![0; DATAGRAM];
+    let mut bytes = vec![0; MAX_DATAGRAM];
     loop {
-        match tokio::time::timeout(UDP_SILENCE, node.recv(&mut bytes)).await {
+        match tokio::time::timeout(UDP_IDLE_TIMEOUT, node.recv(&mut bytes)).await {
             Ok(Ok(length)) => {
                 let _ = socket.send_to(&bytes[..length], client).await;
             }
@@ -250,7 +250,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_node_that_answered_last_is_asked_first_as_long_as_it_is_one() {
+    fn the_last_working_target_is_tried_first_while_it_is_listed() {
         let ip = |last| IpAddr::from([10, 77, 0, last]);
         let mut targets = Targets { addresses: vec![ip(1), ip(2)], good: Some(ip(2)) };
         assert_eq!(targets.order(), [ip(2), ip(1)]);
@@ -259,29 +259,29 @@ mod tests {
     }
 
     /// Creates the shared resources with a sandbox-init that never replies.
-    fn surroundings(dir: &std::path::Path) -> (OwnedFd, Surroundings) {
+    fn relay_context(dir: &std::path::Path) -> (OwnedFd, RelayContext) {
         let (family, kind) = (AddressFamily::Unix, SockType::SeqPacket);
         let init = socket(family, kind, SockFlag::SOCK_CLOEXEC, None).unwrap();
         nix::sys::socket::bind(init.as_raw_fd(), &UnixAddr::new(&dir.join("init.sock")).unwrap()).unwrap();
         nix::sys::socket::listen(&init, Backlog::new(1).unwrap()).unwrap();
         let dialer = Dialer::new(lab_sandbox::Courier::connect(dir).unwrap());
-        (init, Surroundings { dialer, connections: Arc::new(Semaphore::new(1)) })
+        (init, RelayContext { dialer, connections: Arc::new(Semaphore::new(1)) })
     }
 
     #[test]
-    fn an_address_that_the_machine_does_not_have_is_left_out_unless_it_is_the_only_one() {
+    fn an_unavailable_address_is_skipped_unless_it_is_the_only_one() {
         let folder = tempfile::tempdir().unwrap();
-        let (_init, with) = surroundings(folder.path());
+        let (_init, context) = relay_context(folder.path());
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         runtime.block_on(async {
             let targets = SharedTargets::default();
             let [v4, v6, foreign] = ["127.0.0.1", "::1", "2001:db8::1"].map(|ip| ip.parse::<IpAddr>().unwrap());
             for protocol in [Protocol::Tcp, Protocol::Udp] {
-                let open = |addresses: &[IpAddr]| Relay::open(addresses, 0, protocol, 80, &targets, &with);
+                let open = |addresses: &[IpAddr]| Relay::open(addresses, 0, protocol, 80, &targets, &context);
                 assert!(open(&[v4, foreign]).unwrap().port > 0);
                 assert!(absent(&open(&[foreign]).err().unwrap()));
             }
-            let relay = Relay::open(&[v4, v6], 0, Protocol::Tcp, 80, &targets, &with).unwrap();
+            let relay = Relay::open(&[v4, v6], 0, Protocol::Tcp, 80, &targets, &context).unwrap();
             assert!(std::net::TcpStream::connect((v4, relay.port)).is_ok());
             // Without IPv6, a client is refused immediately and falls back to 127.0.0.1.
             let machine_has = std::net::TcpListener::bind((v6, 0)).is_ok();

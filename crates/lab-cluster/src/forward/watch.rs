@@ -17,21 +17,21 @@ use crate::engine::api::{self, ApiError};
 /// The timeout for one API request.
 const TIMEOUT: Duration = Duration::from_secs(5);
 /// The reconnect interval. There is no event for a daemon that starts or resumes.
-const AGAIN: Duration = Duration::from_secs(1);
+const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for more events, so that a burst causes only one query.
-const GROUP: Duration = Duration::from_millis(30);
+const DEBOUNCE: Duration = Duration::from_millis(30);
 /// The polling interval while a port is being allocated, which not every daemon reports with an event.
-const PENDING: Duration = Duration::from_millis(200);
+const PENDING_INTERVAL: Duration = Duration::from_millis(200);
 /// The minimum interval between queries without an event. They are needed because a slow reader loses events.
-const AT_LEAST: Duration = Duration::from_secs(10);
-/// On a slow machine, that interval grows to this multiple of a query's duration, up to [`AT_LAST`].
-const SELDOM: u32 = 1000;
-const AT_LAST: Duration = Duration::from_secs(120);
+const MIN_POLL_INTERVAL: Duration = Duration::from_secs(10);
+/// On a slow machine, that interval grows to this multiple of a query's duration, up to [`MAX_POLL_INTERVAL`].
+const POLL_BACKOFF_FACTOR: u32 = 1000;
+const MAX_POLL_INTERVAL: Duration = Duration::from_secs(120);
 
 /// A report about one node.
-pub enum Said {
+pub enum Report {
     /// The node's socket isn't responding.
-    Silent,
+    Unreachable,
     /// The node's published ports.
     Ports {
         /// The node's view of its swarm.
@@ -52,20 +52,20 @@ pub enum Swarm {
 }
 
 /// Watches a node until the receiver of the reports is dropped.
-pub async fn node(name: String, socket: std::path::PathBuf, told: mpsc::Sender<(String, Said)>) {
+pub async fn node(name: String, socket: std::path::PathBuf, reports: mpsc::Sender<(String, Report)>) {
     loop {
         if let Ok(mut events) = subscribe(&socket).await {
             loop {
                 let began = Instant::now();
-                let Ok((said, pending)) = look(&name, &socket).await else { break };
-                let (wait, nodes_matter) = match &said {
-                    _ if pending => (PENDING, true),
+                let Ok((report, pending)) = query(&name, &socket).await else { break };
+                let (wait, nodes_matter) = match &report {
+                    _ if pending => (PENDING_INTERVAL, true),
                     // There is no event for the election of a new leader.
-                    Said::Ports { swarm: Swarm::Unknown, .. } => (AT_LEAST, true),
-                    Said::Ports { swarm: Swarm::Known(view), .. } => (seldom(began), !view.ports.is_empty()),
-                    _ => (seldom(began), true),
+                    Report::Ports { swarm: Swarm::Unknown, .. } => (MIN_POLL_INTERVAL, true),
+                    Report::Ports { swarm: Swarm::Known(view), .. } => (poll_interval(began), !view.ports.is_empty()),
+                    _ => (poll_interval(began), true),
                 };
-                if told.send((name.clone(), said)).await.is_err() {
+                if reports.send((name.clone(), report)).await.is_err() {
                     return;
                 }
                 if !change(&mut events, wait, nodes_matter).await {
@@ -73,16 +73,16 @@ pub async fn node(name: String, socket: std::path::PathBuf, told: mpsc::Sender<(
                 }
             }
         }
-        if told.send((name.clone(), Said::Silent)).await.is_err() {
+        if reports.send((name.clone(), Report::Unreachable)).await.is_err() {
             return;
         }
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RECONNECT_INTERVAL).await;
     }
 }
 
 /// Returns the polling interval after a query that started at `began`.
-fn seldom(began: Instant) -> Duration {
-    (began.elapsed() * SELDOM).clamp(AT_LEAST, AT_LAST)
+fn poll_interval(began: Instant) -> Duration {
+    (began.elapsed() * POLL_BACKOFF_FACTOR).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
 }
 
 /// An error from opening a node's event stream.
@@ -131,20 +131,21 @@ async fn change(events: &mut Incoming, longest: Duration, nodes_matter: bool) ->
         match timeout_at(end, events.frame()).await {
             Err(_) => return true,
             Ok(None | Some(Err(_))) => return false,
-            Ok(Some(Ok(frame))) if !nodes_matter && frame.data_ref().is_some_and(|events| are_of_nodes(events)) => {}
-            Ok(Some(Ok(_))) => end = end.min(Instant::now() + GROUP),
+            Ok(Some(Ok(frame))) if !nodes_matter && frame.data_ref().is_some_and(|events| only_node_events(events)) => {
+            }
+            Ok(Some(Ok(_))) => end = end.min(Instant::now() + DEBOUNCE),
         }
     }
 }
 
 /// Returns `true` if the data consists only of complete node events.
-fn are_of_nodes(events: &[u8]) -> bool {
+fn only_node_events(events: &[u8]) -> bool {
     let mut events = serde_json::Deserializer::from_slice(events).into_iter::<Value>();
     events.all(|event| event.is_ok_and(|event| event["Type"] == "node"))
 }
 
 /// Queries a node. The flag says whether to query it again soon.
-async fn look(name: &str, socket: &Path) -> Result<(Said, bool), ApiError> {
+async fn query(name: &str, socket: &Path) -> Result<(Report, bool), ApiError> {
     let get = |path: &'static str| api::get(socket, path, TIMEOUT);
     let own = containers(name, &get("/containers/json").await?);
     let known = async {
@@ -159,17 +160,17 @@ async fn look(name: &str, socket: &Path) -> Result<(Said, bool), ApiError> {
         Err(error) => return Err(error),
     };
     let pending = matches!(&swarm, Swarm::Known(view) if view.pending);
-    Ok((Said::Ports { swarm, own }, pending))
+    Ok((Report::Ports { swarm, own }, pending))
 }
 
 #[cfg(test)]
 mod tests {
-    use super::are_of_nodes;
+    use super::only_node_events;
 
     #[test]
-    fn only_what_is_surely_of_nodes_is_passed_over() {
-        assert!(are_of_nodes(b"{\"Type\":\"node\"}\n{\"Type\":\"node\"}\n"));
-        assert!(!are_of_nodes(b"{\"Type\":\"node\"}\n{\"Type\":\"service\"}\n"));
-        assert!(!are_of_nodes(b"{\"Type\":\"node\"}\n{\"Ty"));
+    fn only_complete_node_events_are_skipped() {
+        assert!(only_node_events(b"{\"Type\":\"node\"}\n{\"Type\":\"node\"}\n"));
+        assert!(!only_node_events(b"{\"Type\":\"node\"}\n{\"Type\":\"service\"}\n"));
+        assert!(!only_node_events(b"{\"Type\":\"node\"}\n{\"Ty"));
     }
 }

@@ -75,7 +75,7 @@ fn refuse(why: &str) -> ExitCode {
 
 async fn show(what: &What) -> Result<String, TargetError> {
     let target = Target::find(what).await?;
-    let view = target.look().await?;
+    let view = target.inspect().await?;
     Ok(match what.format {
         Format::Table => text::page(&target, &view),
         Format::Json => {

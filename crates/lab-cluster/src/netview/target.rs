@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use overlay_network::NetNamespace;
-use overlay_network::look::View;
+use overlay_network::inspect::View;
 use serde_json::Value;
 
 use super::What;
@@ -72,12 +72,12 @@ impl Target {
     }
 
     /// Reads the target's network configuration.
-    pub async fn look(&self) -> Result<View, TargetError> {
+    pub async fn inspect(&self) -> Result<View, TargetError> {
         let namespace = match &self.file {
             None => NetNamespace::current(),
             Some(file) => NetNamespace::at(file),
         };
-        let view = namespace?.look().await?;
+        let view = namespace?.inspect().await?;
         Ok(match &self.bridge {
             None => view,
             Some(bridge) => only(view, bridge),

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 
-use overlay_network::look::{Link, Table, View};
+use overlay_network::inspect::{Link, Table, View};
 
 use super::target::Target;
 
@@ -137,7 +137,7 @@ fn table(page: &mut String, table: &Table) {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
-    use overlay_network::look::{Chain, Forwarding, NeighborEntry, Route, Set, Vxlan};
+    use overlay_network::inspect::{Chain, Forwarding, NeighborEntry, Route, Set, Vxlan};
 
     fn link(index: u32, name: &str, kind: &str, master: Option<&str>, addresses: &[&str]) -> Link {
         Link {
@@ -156,7 +156,7 @@ mod tests {
     }
 
     #[test]
-    fn an_overlay_s_namespace_reads_like_this() {
+    fn an_overlay_namespace_renders_as_aligned_text() {
         let mut vxlan = link(3, "vxlan0", "vxlan", Some("br0"), &[]);
         let local = "10.77.0.11".parse().ok();
         vxlan.vxlan = Some(Vxlan { vni: 4097, port: 4789, local, learning: false, proxy: true });

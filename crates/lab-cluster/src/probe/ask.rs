@@ -33,9 +33,9 @@ pub fn ask<T: DeserializeOwned>(cluster: &dyn Cluster, node: &str, args: &[&str]
         Ok(answers) if done.exit_code == 0 => Answer::Lines(answers),
         _ if done.exit_code == i32::from(super::NO_CONTAINER) => Answer::NoContainer,
         _ => {
-            let said = String::from_utf8_lossy(&done.stderr).trim().to_owned();
+            let stderr = String::from_utf8_lossy(&done.stderr).trim().to_owned();
             let what = args.join(" ");
-            Answer::Trouble(format!("{node}: the probe `{what}` exited with code {}: {said}", done.exit_code))
+            Answer::Trouble(format!("{node}: the probe `{what}` exited with code {}: {stderr}", done.exit_code))
         }
     })
 }

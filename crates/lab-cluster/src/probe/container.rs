@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_container_whose_process_has_ended_is_told_from_one_that_runs() {
+    fn an_exited_container_is_detected_before_and_after_it_is_reaped() {
         let mut child = std::process::Command::new("sleep").arg("1000").spawn().unwrap();
         let container = Container { pid: child.id().cast_signed() };
         assert!(!container.ended());

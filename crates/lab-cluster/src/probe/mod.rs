@@ -58,30 +58,30 @@ fn with_container(id: Option<&str>, ask: impl AsyncFnOnce(Option<&Container>) ->
         None => None,
         Some(Ok(Ok(None))) => return ExitCode::from(NO_CONTAINER),
         Some(Ok(Ok(container))) => container,
-        Some(Ok(Err(why))) => return trouble(&why),
-        Some(Err(why)) => return trouble(&why),
+        Some(Ok(Err(why))) => return fail(&why),
+        Some(Err(why)) => return fail(&why),
     };
     let ended = |container: Option<&Container>| container.is_some_and(Container::ended);
     match container.as_ref().map(Container::enter_network) {
         Some(Err(_)) if ended(container.as_ref()) => return ExitCode::from(NO_CONTAINER),
-        Some(Err(why)) => return trouble(&why),
+        Some(Err(why)) => return fail(&why),
         Some(Ok(())) | None => {}
     }
     match runtime() {
         Ok(runtime) => match runtime.block_on(ask(container.as_ref())) {
             Some(()) => ExitCode::SUCCESS,
-            None => trouble("couldn't serialize the result"),
+            None => fail("couldn't serialize the result"),
         },
-        Err(why) => trouble(&why),
+        Err(why) => fail(&why),
     }
 }
 
-fn trouble(why: &(impl std::fmt::Display + ?Sized)) -> ExitCode {
+fn fail(why: &(impl std::fmt::Display + ?Sized)) -> ExitCode {
     eprintln!("swarmlab probe: {why}");
     ExitCode::from(2)
 }
 
-fn tell(answer: &impl serde::Serialize) -> Option<()> {
+fn print_json(answer: &impl serde::Serialize) -> Option<()> {
     println!("{}", serde_json::to_string(answer).ok()?);
     Some(())
 }
@@ -92,7 +92,7 @@ async fn replies(url: &str, count: u32, inside: Option<&Container>) -> Option<()
             Ok(at) => get(url, at).await,
             Err(why) => Reply::Err(why.to_string()),
         };
-        tell(&reply)?;
+        print_json(&reply)?;
         if matches!(reply, Reply::Err(_)) {
             // One failure decides the check, so further requests would only waste time.
             break;
@@ -106,5 +106,5 @@ async fn records(name: &str, wanted: Wanted, inside: Option<&Container>) -> Opti
         Some(server) => lookup(SocketAddr::new(server, 53), name, wanted).await,
         None => Err("the container has no DNS server in its /etc/resolv.conf".to_owned()),
     };
-    tell(&answer)
+    print_json(&answer)
 }

@@ -15,7 +15,7 @@ use super::embedded::{self, NodeDaemon};
 use super::local_docker::{not_built, usable};
 use super::{Cluster, ClusterSpec, Engine, EngineError, Progress, cluster};
 use crate::machine;
-use lab_sandbox::Keeper;
+use lab_sandbox::Supervisor;
 
 /// The hidden subcommand that creates and supervises the containers.
 pub const MODE: &str = "docker-containers";
@@ -41,7 +41,7 @@ impl Engine for Docker {
                 "the docker engine can't run untrusted commands: use --engine embedded".into(),
             ));
         }
-        let keeper = Keeper { mode: &[MODE], env: vec![("DOCKER_HOST", host)] };
-        cluster::boot(Box::new(NodeDaemon::InContainers), embedded::layout(keeper), spec, progress)
+        let supervisor = Supervisor { mode: &[MODE], env: vec![("DOCKER_HOST", host)] };
+        cluster::boot(Box::new(NodeDaemon::InContainers), embedded::layout(supervisor), spec, progress)
     }
 }

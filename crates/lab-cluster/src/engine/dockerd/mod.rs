@@ -16,7 +16,7 @@ use super::cluster::{self, Layout};
 use super::daemon::{Daemon, Start};
 use super::{Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, NodePlan, Progress, api};
 use crate::machine::{self, Finding, Severity};
-use lab_sandbox::{Keeper, NODE_STATE, SandboxError, state};
+use lab_sandbox::{NODE_STATE, SandboxError, Supervisor, state};
 
 pub mod images;
 mod userland;
@@ -70,7 +70,7 @@ impl Engine for Dockerd {
             data_at: PathBuf::from(STATE),
             tools: cluster::tools(&docker),
             trusted: true,
-            keeper: Keeper::GUARD,
+            supervisor: Supervisor::GUARD,
         };
         cluster::boot(Box::new(Daemons::default()), layout, spec, progress)
     }
@@ -163,7 +163,7 @@ impl Daemon for Daemons {
         Ok(Some(Start { argv: argv.map(str::to_owned).into(), config }))
     }
 
-    fn equip(&self, node: &NodePlan, socket: &Path) -> Result<(), EngineError> {
+    fn provision(&self, node: &NodePlan, socket: &Path) -> Result<(), EngineError> {
         if std::env::var_os(WITHOUT_IMAGES).is_some() {
             return Ok(());
         }

@@ -137,7 +137,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_is_no_program_needs_nothing() {
+    fn a_file_that_is_not_elf_has_no_dependencies() {
         assert_eq!(elf_needs(b"#!/bin/sh\n"), None);
         assert_eq!(elf_needs(b""), None);
         assert_eq!(elf_needs(b"\x7fELF\x02\x01 and then it ends"), None);
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn a_shell_comes_with_all_that_it_needs() {
+    fn collecting_a_shell_includes_its_binary() {
         let files = collect(&["sh"], Path::new("/proc/self/exe")).unwrap();
         assert!(files.keys().any(|path| path.ends_with("bin/sh")), "{files:?}");
         assert!(files.keys().all(|path| path.is_absolute()));

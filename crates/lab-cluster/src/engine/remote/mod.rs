@@ -2,7 +2,7 @@
 //! one machine.
 //!
 //! The lab's commands run locally in a sandbox with a single node, `manager1`, whose only outside connection is a
-//! [proxy](gate) to the swarm's API. Steps that need faults or shells on the swarm's machines are skipped.
+//! [`proxy`] to the swarm's API. Steps that need faults or shells on the swarm's machines are skipped.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -19,17 +19,17 @@ use super::{
 use lab_sandbox::state;
 
 mod error;
-mod gate;
+mod proxy;
 mod rules;
 mod upstream;
 
 use error::RemoteError;
-use gate::Gate;
-use rules::{LABEL, MADE};
+use proxy::Proxy;
+use rules::{CREATABLE, LABEL};
 use upstream::Upstream;
 
 /// The path of one lab image. If it exists, the others are assumed to exist too.
-const AN_IMAGE: &str = "/images/swarmlab/web:1.0/json";
+const SAMPLE_IMAGE: &str = "/images/swarmlab/web:1.0/json";
 
 /// The engine that uses an existing swarm.
 pub struct Remote;
@@ -46,12 +46,12 @@ impl Engine for Remote {
     fn refuses(&self, words: &BTreeSet<&str>) -> Result<(), EngineError> {
         let swarm = find()?;
         wait(async {
-            for kind in MADE {
-                for object in gate::list(&swarm, kind).await? {
+            for kind in CREATABLE {
+                for object in proxy::list(&swarm, kind).await? {
                     let name = kind.name(&object);
                     // A stack's objects are named `STACK_NAME`.
                     let stack = name.split_once('_').map_or(name, |(stack, _)| stack);
-                    if kind.is_everybodys(&object) || !(words.contains(name) || words.contains(stack)) {
+                    if kind.is_predefined(&object) || !(words.contains(name) || words.contains(stack)) {
                         continue;
                     }
                     let owner = match kind.run(&object) {
@@ -77,15 +77,15 @@ impl Engine for Remote {
             ));
         }
         let swarm = find()?;
-        let (elsewhere, lent) = wait(look(&swarm, spec))?;
+        let (elsewhere, loaded_images) = wait(prepare_swarm(&swarm, spec))?;
         let only = ClusterSpec { managers: 1, workers: 0, plain: 0, settings: Default::default(), ..spec.clone() };
         let sandbox = Bare.boot(&only, progress)?;
         let outside = sandbox.socket("manager1")?;
         let inside = outside.with_file_name(state::INSIDE).join("docker.sock");
         let run = format!("{}-{:08x}", spec.name, tag());
-        let gate = Gate::open(swarm, run, lent, &[&outside, &inside])
+        let proxy = Proxy::open(swarm, run, loaded_images, &[&outside, &inside])
             .map_err(|error| EngineError::Spec(format!("open a socket for the lab's commands: {error}")))?;
-        Ok(Box::new(Borrowed { gate, sandbox, elsewhere }))
+        Ok(Box::new(RemoteCluster { proxy, sandbox, elsewhere }))
     }
 }
 
@@ -110,15 +110,15 @@ fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, Engi
 
 /// Compares the swarm's nodes with the lab's, and loads the lab images into a single-node swarm that lacks them. The
 /// flag says whether it loaded them.
-async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool), RemoteError> {
+async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool), RemoteError> {
     let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
     let Value::Array(nodes) = nodes else {
         let why = nodes["message"].as_str().unwrap_or("it didn't return a list of nodes");
         return Err(RemoteError::ListNodes { status, message: why.to_owned() });
     };
-    let (status, _) = swarm.ask(&Method::GET, AN_IMAGE, Bytes::new()).await?;
-    let lent = !status.is_success();
-    if lent {
+    let (status, _) = swarm.ask(&Method::GET, SAMPLE_IMAGE, Bytes::new()).await?;
+    let loaded_images = !status.is_success();
+    if loaded_images {
         let archive = images::archive()?;
         if nodes.len() > 1 {
             let path = images::archive_path()?;
@@ -129,25 +129,25 @@ async fn look(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool),
     let names = nodes.iter().filter_map(|node| node["Description"]["Hostname"].as_str());
     let names: BTreeSet<String> = names.map(str::to_owned).collect();
     let wanted: BTreeSet<String> = spec.nodes().into_iter().map(|node| node.name).collect();
-    Ok((Elsewhere { same_machines: names == wanted && nodes.len() == wanted.len() }, lent))
+    Ok((Elsewhere { same_machines: names == wanted && nodes.len() == wanted.len() }, loaded_images))
 }
 
 /// An external swarm that a lab is using.
-struct Borrowed {
+struct RemoteCluster {
     /// Declared first, so that it is closed before the sandbox is dropped.
-    gate: Gate,
+    proxy: Proxy,
     /// The local sandbox that runs the lab's commands.
     sandbox: Box<dyn Cluster>,
     elsewhere: Elsewhere,
 }
 
-impl Borrowed {
+impl RemoteCluster {
     fn no_power(&self) -> EngineError {
         EngineError::Spec("can't kill, pause or start the nodes of an external swarm".into())
     }
 }
 
-impl Cluster for Borrowed {
+impl Cluster for RemoteCluster {
     fn engine(&self) -> &str {
         "remote"
     }
@@ -187,7 +187,7 @@ impl Cluster for Borrowed {
     fn shutdown(&self) -> Result<(), EngineError> {
         // Stop the commands first, so that nothing is created during the cleanup.
         let ended = self.sandbox.shutdown();
-        self.gate.close().map_err(|error| EngineError::Spec(error.to_string()))?;
+        self.proxy.close().map_err(|error| EngineError::Spec(error.to_string()))?;
         ended
     }
 }

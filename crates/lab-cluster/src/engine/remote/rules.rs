@@ -10,7 +10,7 @@ use serde_json::{Map, Value, json};
 pub const LABEL: &str = "swarmlab.run";
 
 /// The maximum number of replicas per service: more than any chapter needs, and few enough for a shared swarm.
-const REPLICAS: u64 = 100;
+const MAX_REPLICAS: u64 = 100;
 
 /// Networks that every swarm has, and every lab may see.
 const PREDEFINED: [&str; 5] = ["ingress", "bridge", "host", "none", "docker_gwbridge"];
@@ -31,20 +31,20 @@ pub enum Kind {
 }
 
 /// The kinds that a lab can create, in the order in which they can be removed.
-pub const MADE: [Kind; 4] = [Kind::Service, Kind::Network, Kind::Secret, Kind::Config];
+pub const CREATABLE: [Kind; 4] = [Kind::Service, Kind::Network, Kind::Secret, Kind::Config];
 
 /// A permitted API request.
 #[derive(Debug, PartialEq, Eq)]
-pub enum Wish<'a> {
+pub enum ApiCall<'a> {
     /// Reads general information, such as the version or the nodes.
-    Look,
+    Info,
     /// Lists the objects of one kind.
     List(Kind),
     /// Creates an object.
-    Make(Kind),
+    Create(Kind),
     /// Inspects, updates or removes an object, or reads its logs. The strings are its name or ID and the rest of the
     /// path.
-    Of(Kind, &'a str, &'a str),
+    Object(Kind, &'a str, &'a str),
 }
 
 impl Kind {
@@ -88,13 +88,13 @@ impl Kind {
     }
 
     /// Returns `true` for a predefined network, which every lab may see.
-    pub fn is_everybodys(self, object: &Value) -> bool {
+    pub fn is_predefined(self, object: &Value) -> bool {
         self == Self::Network && PREDEFINED.contains(&self.name(object))
     }
 }
 
 /// Classifies a request, or returns `None` if it is forbidden. `path` must not include the API version or query.
-pub fn wish<'a>(method: &str, path: &'a str) -> Option<Wish<'a>> {
+pub fn classify<'a>(method: &str, path: &'a str) -> Option<ApiCall<'a>> {
     // Names never contain these, and the server might normalize them into a different path.
     if ["..", "//", "%"].iter().any(|odd| path.contains(odd)) {
         return None;
@@ -103,21 +103,23 @@ pub fn wish<'a>(method: &str, path: &'a str) -> Option<Wish<'a>> {
     let (first, second, rest) = (parts.next()?, parts.next(), parts.next().unwrap_or_default());
     let reads = matches!(method, "GET" | "HEAD");
     match (first, second) {
-        ("_ping" | "version" | "info" | "nodes", None) if reads => return Some(Wish::Look),
+        ("_ping" | "version" | "info" | "nodes", None) if reads => return Some(ApiCall::Info),
         // These requests are read-only. The CLI needs `distribution` to resolve an image's digest.
-        ("nodes", Some(_)) if reads && rest.is_empty() => return Some(Wish::Look),
-        ("distribution", Some(_)) if reads => return Some(Wish::Look),
+        ("nodes", Some(_)) if reads && rest.is_empty() => return Some(ApiCall::Info),
+        ("distribution", Some(_)) if reads => return Some(ApiCall::Info),
         _ => {}
     }
     let kind = Kind::of(first)?;
     match (method, second, rest) {
-        ("GET", None, _) => Some(Wish::List(kind)),
-        ("POST", Some("create"), "") if kind != Kind::Task => Some(Wish::Make(kind)),
-        ("GET", Some(name), "") => Some(Wish::Of(kind, name, "")),
-        ("GET", Some(name), "logs") if matches!(kind, Kind::Service | Kind::Task) => Some(Wish::Of(kind, name, rest)),
-        ("DELETE", Some(name), "") if kind != Kind::Task => Some(Wish::Of(kind, name, "")),
+        ("GET", None, _) => Some(ApiCall::List(kind)),
+        ("POST", Some("create"), "") if kind != Kind::Task => Some(ApiCall::Create(kind)),
+        ("GET", Some(name), "") => Some(ApiCall::Object(kind, name, "")),
+        ("GET", Some(name), "logs") if matches!(kind, Kind::Service | Kind::Task) => {
+            Some(ApiCall::Object(kind, name, rest))
+        }
+        ("DELETE", Some(name), "") if kind != Kind::Task => Some(ApiCall::Object(kind, name, "")),
         ("POST", Some(name), "update") if !matches!(kind, Kind::Task | Kind::Network) => {
-            Some(Wish::Of(kind, name, rest))
+            Some(ApiCall::Object(kind, name, rest))
         }
         _ => None,
     }
@@ -175,7 +177,7 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
             }
             "runtime" => (!is_empty(value) && value != "container").then_some("runtimes other than containers"),
             "replicas" | "totalcompletions" | "maxconcurrent" => {
-                value.as_u64().is_some_and(|count| count > REPLICAS).then_some("more than 100 replicas")
+                value.as_u64().is_some_and(|count| count > MAX_REPLICAS).then_some("more than 100 replicas")
             }
             _ => None,
         };
@@ -202,7 +204,7 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
 ///
 /// # Errors
 /// Fails if the spec isn't allowed. The error is meant for the client.
-pub fn marked(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>), Forbidden> {
+pub fn with_run_label(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>), Forbidden> {
     let Value::Object(all) = body else { return Err(Forbidden::NotAnObject) };
     if kind == Kind::Network {
         let drivers: Vec<&Value> =
@@ -233,12 +235,12 @@ pub fn marked(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<String>)
 }
 
 /// Strips the run's label from a response, so that the output matches the book's.
-pub fn unmark(value: &mut Value) {
+pub fn strip_run_label(value: &mut Value) {
     match value {
-        Value::Array(all) => all.iter_mut().for_each(unmark),
+        Value::Array(all) => all.iter_mut().for_each(strip_run_label),
         Value::Object(all) => {
             all.shift_remove(LABEL);
-            all.values_mut().for_each(unmark);
+            all.values_mut().for_each(strip_run_label);
         }
         _ => {}
     }
@@ -250,10 +252,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_lab_may_ask_for_what_belongs_to_the_swarm_and_for_nothing_of_its_machines() {
-        assert_eq!(wish("GET", "/services"), Some(Wish::List(Kind::Service)));
-        assert_eq!(wish("POST", "/services/web/update"), Some(Wish::Of(Kind::Service, "web", "update")));
-        assert_eq!(wish("GET", "/nodes/abc"), Some(Wish::Look));
+    fn swarm_objects_are_allowed_and_node_level_endpoints_are_not() {
+        assert_eq!(classify("GET", "/services"), Some(ApiCall::List(Kind::Service)));
+        assert_eq!(classify("POST", "/services/web/update"), Some(ApiCall::Object(Kind::Service, "web", "update")));
+        assert_eq!(classify("GET", "/nodes/abc"), Some(ApiCall::Info));
         for (method, path) in [
             ("POST", "/containers/create"),
             ("GET", "/containers/json"),
@@ -267,14 +269,15 @@ mod tests {
             ("GET", "/volumes"),
             ("GET", ""),
         ] {
-            assert_eq!(wish(method, path), None, "{method} {path}");
+            assert_eq!(classify(method, path), None, "{method} {path}");
         }
     }
 
     #[test]
-    fn no_spelling_gets_a_machines_files_or_powers() {
-        let service =
-            |container: Value| marked(Kind::Service, json!({ "TaskTemplate": { "ContainerSpec": container } }), "r");
+    fn mounts_and_privileges_are_rejected_in_any_spelling() {
+        let service = |container: Value| {
+            with_run_label(Kind::Service, json!({ "TaskTemplate": { "ContainerSpec": container } }), "r")
+        };
         let bind = json!([{ "Type": "bind", "Source": "/" }]);
         for refused in [
             json!({ "Mounts": bind }),
@@ -291,17 +294,17 @@ mod tests {
             service(json!({ "Mounts": [{ "Type": "tmpfs" }], "CapabilityAdd": null, "Labels": { "mounts": "x" } }))
                 .is_ok()
         );
-        assert!(marked(Kind::Service, json!({ "Mode": { "Replicated": { "Replicas": 101 } } }), "r").is_err());
-        assert!(marked(Kind::Network, json!({ "Name": "n" }), "r").is_err());
+        assert!(with_run_label(Kind::Service, json!({ "Mode": { "Replicated": { "Replicas": 101 } } }), "r").is_err());
+        assert!(with_run_label(Kind::Network, json!({ "Name": "n" }), "r").is_err());
     }
 
     #[test]
-    fn what_a_lab_makes_bears_the_runs_label_which_it_cannot_forge_and_does_not_see() {
+    fn the_run_label_is_added_hidden_and_cannot_be_forged() {
         let sent = json!({ "Name": "web", "labels": { LABEL: "other", "a": "b" }, "Labels": { LABEL: "other" } });
-        let (mut spec, _) = marked(Kind::Service, sent, "mine").unwrap();
+        let (mut spec, _) = with_run_label(Kind::Service, sent, "mine").unwrap();
         assert_eq!(spec, json!({ "Name": "web", "Labels": { "a": "b", LABEL: "mine" } }));
         assert_eq!(Kind::Service.run(&json!({ "Spec": spec })), Some("mine"));
-        unmark(&mut spec);
+        strip_run_label(&mut spec);
         assert_eq!(spec["Labels"], json!({ "a": "b" }));
     }
 }

@@ -12,11 +12,11 @@ use serde_json::Value;
 use super::error::RemoteError;
 
 /// How long to wait for a response to start.
-const PATIENCE: Duration = Duration::from_secs(30);
+const TIMEOUT: Duration = Duration::from_secs(30);
 /// The timeout for loading images, which can be hundreds of megabytes.
-const LOADING: Duration = Duration::from_secs(180);
+const LOAD_TIMEOUT: Duration = Duration::from_secs(180);
 /// The maximum size of a buffered response.
-const MOST: usize = 16 << 20;
+const MAX_RESPONSE_BYTES: usize = 16 << 20;
 
 /// The manager that requests are sent to.
 #[derive(Debug)]
@@ -25,25 +25,25 @@ pub struct Upstream(pub Endpoint);
 impl Upstream {
     /// Sends a request on a new connection. The response body can stream indefinitely.
     pub async fn send(&self, method: &Method, path: &str, body: Bytes) -> Result<Response<Incoming>, RemoteError> {
-        self.send_within(PATIENCE, method, path, body).await
+        self.send_within(TIMEOUT, method, path, body).await
     }
 
     /// Loads an archive in the format of `docker save`.
     pub async fn load(&self, archive: Bytes) -> Result<(), RemoteError> {
-        let answer = self.send_within(LOADING, &Method::POST, "/images/load?quiet=1", archive).await?;
+        let answer = self.send_within(LOAD_TIMEOUT, &Method::POST, "/images/load?quiet=1", archive).await?;
         let status = answer.status();
-        let said = whole(answer.into_body()).await?;
+        let body_json = read_json(answer.into_body()).await?;
         match status.is_success() {
             true => Ok(()),
-            false => {
-                Err(RemoteError::Refused(said["message"].as_str().unwrap_or("the images were rejected").to_owned()))
-            }
+            false => Err(RemoteError::Refused(
+                body_json["message"].as_str().unwrap_or("the images were rejected").to_owned(),
+            )),
         }
     }
 
     async fn send_within(
         &self,
-        patience: Duration,
+        timeout: Duration,
         method: &Method,
         path: &str,
         body: Bytes,
@@ -52,21 +52,21 @@ impl Upstream {
             let stream = self.0.connect().await.map_err(RemoteError::Connect)?;
             exchange(stream, method, path, body).await
         };
-        let answer = tokio::time::timeout(patience, answer).await;
-        answer.unwrap_or(Err(RemoteError::Timeout(patience)))
+        let answer = tokio::time::timeout(timeout, answer).await;
+        answer.unwrap_or(Err(RemoteError::Timeout(timeout)))
     }
 
     /// Sends a request and returns the status and the JSON body, or `null` if the body isn't JSON.
     pub async fn ask(&self, method: &Method, path: &str, body: Bytes) -> Result<(StatusCode, Value), RemoteError> {
         let answer = self.send(method, path, body).await?;
         let status = answer.status();
-        Ok((status, whole(answer.into_body()).await?))
+        Ok((status, read_json(answer.into_body()).await?))
     }
 }
 
 /// Reads a response body as JSON.
-pub async fn whole(body: Incoming) -> Result<Value, RemoteError> {
-    let bytes = tokio::time::timeout(PATIENCE, Limited::new(body, MOST).collect()).await;
+pub async fn read_json(body: Incoming) -> Result<Value, RemoteError> {
+    let bytes = tokio::time::timeout(TIMEOUT, Limited::new(body, MAX_RESPONSE_BYTES).collect()).await;
     let bytes = bytes.map_err(|_| RemoteError::BodyTimeout)?.map_err(RemoteError::Body)?;
     Ok(serde_json::from_slice(&bytes.to_bytes()).unwrap_or_default())
 }

@@ -14,7 +14,7 @@ use super::EngineError;
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, pipe};
 
 /// The number of bytes to copy at a time.
-const PIECE: usize = 16 * 1024;
+const CHUNK_SIZE: usize = 16 * 1024;
 
 /// Runs a program and returns its exit code.
 pub fn run(sandbox: &Sandbox, node: &str, spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
@@ -30,12 +30,12 @@ pub fn run(sandbox: &Sandbox, node: &str, spec: SpawnSpec<'_>) -> Result<i32, En
     for file in [&input, &output, &errors] {
         fcntl(file, FcntlArg::F_SETFL(OFlag::O_NONBLOCK)).map_err(failed)?;
     }
-    let mut hand = Hand {
+    let mut relay = Relay {
         input: is_file.then_some(input),
         pending: Vec::new(),
         outputs: [(Some(output), stdout.as_fd()), (Some(errors), stderr.as_fd())],
     };
-    hand.on(&running, stdin.as_fd())?;
+    relay.pump(&running, stdin.as_fd())?;
     Ok(running.finish()?)
 }
 
@@ -43,7 +43,7 @@ fn failed(errno: Errno) -> EngineError {
     SandboxError::Io { what: "relay the command's input and output".into(), source: errno.into() }.into()
 }
 
-struct Hand<'a> {
+struct Relay<'a> {
     /// The pipe to the program's stdin, until the input ends or the program closes it.
     input: Option<OwnedFd>,
     /// Input that has been read but not yet written.
@@ -52,9 +52,9 @@ struct Hand<'a> {
     outputs: [(Option<OwnedFd>, BorrowedFd<'a>); 2],
 }
 
-impl Hand<'_> {
+impl Relay<'_> {
     /// Relays data until the program has exited and its output is flushed. Later output from its children is lost.
-    fn on(&mut self, running: &Running, stdin: BorrowedFd<'_>) -> Result<(), EngineError> {
+    fn pump(&mut self, running: &Running, stdin: BorrowedFd<'_>) -> Result<(), EngineError> {
         loop {
             let reads = self.input.is_some() && self.pending.is_empty();
             let writes = if self.pending.is_empty() { None } else { self.input.as_ref() };
@@ -76,24 +76,24 @@ impl Hand<'_> {
             }
             for (output, fd) in self.outputs.iter_mut().zip(&fds[1..3]) {
                 if fd.revents != 0 {
-                    hand_out(output);
+                    copy_output(output);
                 }
             }
             if fds[3].revents != 0 {
-                self.take_in(stdin);
+                self.read_input(stdin);
             }
             if fds[4].revents != 0 {
-                self.hand_in();
+                self.write_input();
             }
             if fds[0].revents != 0 {
-                self.outputs.iter_mut().for_each(|output| while hand_out(output) {});
+                self.outputs.iter_mut().for_each(|output| while copy_output(output) {});
                 return Ok(());
             }
         }
     }
 
-    fn take_in(&mut self, stdin: BorrowedFd<'_>) {
-        let mut bytes = [0u8; PIECE];
+    fn read_input(&mut self, stdin: BorrowedFd<'_>) {
+        let mut bytes = [0u8; CHUNK_SIZE];
         match nix::unistd::read(stdin, &mut bytes) {
             Ok(count) if count > 0 => self.pending.extend_from_slice(&bytes[..count]),
             Err(Errno::EINTR | Errno::EAGAIN) => {}
@@ -101,7 +101,7 @@ impl Hand<'_> {
         }
     }
 
-    fn hand_in(&mut self) {
+    fn write_input(&mut self) {
         let Some(input) = &self.input else { return };
         match nix::unistd::write(input, &self.pending) {
             Ok(count) => drop(self.pending.drain(..count)),
@@ -116,9 +116,9 @@ impl Hand<'_> {
 }
 
 /// Copies one chunk of output and returns whether more may be available.
-fn hand_out((from, to): &mut (Option<OwnedFd>, BorrowedFd<'_>)) -> bool {
+fn copy_output((from, to): &mut (Option<OwnedFd>, BorrowedFd<'_>)) -> bool {
     let Some(file) = from else { return false };
-    let mut bytes = [0u8; PIECE];
+    let mut bytes = [0u8; CHUNK_SIZE];
     match nix::unistd::read(&*file, &mut bytes) {
         Ok(count) if count > 0 => {
             write_all(*to, &bytes[..count]);

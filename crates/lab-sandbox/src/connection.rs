@@ -29,7 +29,7 @@ impl Courier {
     }
 
     /// Reports where the published ports are reachable. sandbox-init forgets this when the connection closes.
-    pub fn tell(&self, forwards: &Forwards) -> Result<(), SandboxError> {
+    pub fn report_forwards(&self, forwards: &Forwards) -> Result<(), SandboxError> {
         self.request(&Request::SetForwards { forwards: forwards.clone() }).map(drop)
     }
 

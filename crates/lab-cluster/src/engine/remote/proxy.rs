@@ -20,24 +20,24 @@ use tokio::net::UnixListener;
 use tokio::sync::{Semaphore, oneshot};
 
 use super::error::RemoteError;
-use super::rules::{self, Kind, LABEL, MADE, Wish};
-use super::upstream::{Upstream, whole};
+use super::rules::{self, ApiCall, CREATABLE, Kind, LABEL};
+use super::upstream::{Upstream, read_json};
 
 /// The maximum size of a spec in a request.
-const MOST: usize = 4 << 20;
+const MAX_SPEC_BYTES: usize = 4 << 20;
 /// How long the cleanup may take. A network can't be removed until its last task has exited.
-const REMOVAL: Duration = Duration::from_secs(60);
-const A_MOMENT: Duration = Duration::from_millis(200);
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
+const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The maximum number of connections per socket.
-const CONNECTIONS: usize = 64;
+const MAX_CONNECTIONS: usize = 64;
 
 type Body = BoxBody<Bytes, hyper::Error>;
 /// The status and message of a rejected request.
 type Refusal = (StatusCode, String);
 
 /// The proxy. It runs until it is closed or dropped.
-pub struct Gate {
+pub struct Proxy {
     /// The label on the objects that this run creates.
     label: String,
     /// The running proxy, or `None` once it is closed.
@@ -46,23 +46,23 @@ pub struct Gate {
 
 struct Open {
     /// Dropping this stops the proxy.
-    hold: oneshot::Sender<()>,
+    stop: oneshot::Sender<()>,
     /// The proxy's thread, which exits after the cleanup.
-    keeper: JoinHandle<Result<(), RemoteError>>,
+    thread: JoinHandle<Result<(), RemoteError>>,
 }
 
 struct State {
     swarm: Upstream,
     run: String,
     /// Whether this run loaded the lab images into the swarm.
-    lent: bool,
+    loaded_images: bool,
     /// Held while an object is being created, so that the cleanup doesn't miss it.
-    making: tokio::sync::Mutex<()>,
+    creating: tokio::sync::Mutex<()>,
 }
 
-impl Gate {
-    /// Starts the proxy on `sockets`. If `lent` is set, the cleanup also removes the lab images.
-    pub fn open(swarm: Upstream, run: String, lent: bool, sockets: &[&Path]) -> io::Result<Self> {
+impl Proxy {
+    /// Starts the proxy on `sockets`. If `loaded_images` is set, the cleanup also removes the lab images.
+    pub fn open(swarm: Upstream, run: String, loaded_images: bool, sockets: &[&Path]) -> io::Result<Self> {
         let mut listeners = Vec::new();
         for path in sockets {
             let listener = std::os::unix::net::UnixListener::bind(path)?;
@@ -73,19 +73,19 @@ impl Gate {
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let label = format!("{LABEL}={run}");
-        let state = Arc::new(State { swarm, run, lent, making: tokio::sync::Mutex::default() });
-        let (hold, let_go) = oneshot::channel::<()>();
+        let state = Arc::new(State { swarm, run, loaded_images, creating: tokio::sync::Mutex::default() });
+        let (stop, stopped) = oneshot::channel::<()>();
         let keep = async move {
             for listener in listeners {
                 let listener = UnixListener::from_std(listener).map_err(RemoteError::Listen)?;
                 tokio::spawn(serve(listener, state.clone()));
             }
-            let _ = let_go.await;
-            let _nobody_makes = state.making.lock().await;
+            let _ = stopped.await;
+            let _creating = state.creating.lock().await;
             state.remove_all().await
         };
-        let keeper = std::thread::Builder::new().name("gate".into()).spawn(move || runtime.block_on(keep))?;
-        Ok(Self { label, open: Mutex::new(Some(Open { hold, keeper })) })
+        let thread = std::thread::Builder::new().name("gate".into()).spawn(move || runtime.block_on(keep))?;
+        Ok(Self { label, open: Mutex::new(Some(Open { stop, thread })) })
     }
 
     /// Stops the proxy and removes the objects that this run created.
@@ -93,17 +93,17 @@ impl Gate {
     /// # Errors
     /// Fails if objects remain. The message says how to find them.
     pub fn close(&self) -> Result<(), RemoteError> {
-        let Some(Open { hold, keeper }) = self.open.lock().unwrap_or_else(PoisonError::into_inner).take() else {
+        let Some(Open { stop, thread }) = self.open.lock().unwrap_or_else(PoisonError::into_inner).take() else {
             return Ok(());
         };
-        drop(hold);
-        let removed = keeper.join().unwrap_or(Err(RemoteError::CleanupPanicked));
-        let kinds = MADE.map(Kind::word).join("|");
+        drop(stop);
+        let removed = thread.join().unwrap_or(Err(RemoteError::CleanupPanicked));
+        let kinds = CREATABLE.map(Kind::word).join("|");
         removed.map_err(|error| RemoteError::Leftovers { error: Box::new(error), kinds, label: self.label.clone() })
     }
 }
 
-impl Drop for Gate {
+impl Drop for Proxy {
     fn drop(&mut self) {
         if let Err(error) = self.close() {
             eprintln!("swarmlab: {error}");
@@ -112,12 +112,12 @@ impl Drop for Gate {
 }
 
 async fn serve(listener: UnixListener, state: Arc<State>) {
-    let permits = Arc::new(Semaphore::new(CONNECTIONS));
+    let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
         let Ok((stream, _)) = listener.accept().await else {
             // The process has probably run out of descriptors, so wait for some to be closed.
-            tokio::time::sleep(A_MOMENT).await;
+            tokio::time::sleep(RETRY_INTERVAL).await;
             continue;
         };
         let state = state.clone();
@@ -140,7 +140,7 @@ fn text(status: StatusCode, value: &Value) -> Response<Body> {
     response
 }
 
-fn away(why: impl std::fmt::Display) -> Refusal {
+fn bad_gateway(why: impl std::fmt::Display) -> Refusal {
     (StatusCode::BAD_GATEWAY, format!("the swarm isn't responding: {why}"))
 }
 
@@ -151,38 +151,38 @@ fn unknown(kind: Kind, name: &str) -> Refusal {
 
 impl State {
     async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
-        let answer = self.judge(request).await;
+        let answer = self.route(request).await;
         answer.unwrap_or_else(|(status, message)| text(status, &json!({ "message": message })))
     }
 
-    async fn judge(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
+    async fn route(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
         let (head, body) = request.into_parts();
         let (method, path) = (head.method, ApiVersion::split_path(head.uri.path()).1.to_owned());
         let version = head.uri.path().strip_suffix(path.as_str()).unwrap_or_default().to_owned();
         let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
-        let Some(wish) = rules::wish(method.as_str(), &path) else {
+        let Some(call) = rules::classify(method.as_str(), &path) else {
             let message = format!(
                 "{method} {path}: on an external swarm, a lab can only use services, networks, secrets and configs"
             );
             return Err((StatusCode::FORBIDDEN, message));
         };
-        match wish {
-            Wish::Look => {
+        match call {
+            ApiCall::Info => {
                 let answer = self.swarm.send(&method, &format!("{version}{path}{query}"), Bytes::new()).await;
-                Ok(answer.map_err(away)?.map(BodyExt::boxed))
+                Ok(answer.map_err(bad_gateway)?.map(BodyExt::boxed))
             }
-            Wish::List(kind) => self.list(kind, &format!("{version}{path}{query}")).await,
-            Wish::Make(kind) => {
-                let spec = self.marked(kind, body).await?;
+            ApiCall::List(kind) => self.list(kind, &format!("{version}{path}{query}")).await,
+            ApiCall::Create(kind) => {
+                let spec = self.with_run_label(kind, body).await?;
                 // Use a separate task, so that the cleanup waits for this object even if the client disconnects.
-                let making = tokio::spawn(async move {
-                    let _one_by_one = self.making.lock().await;
+                let creating = tokio::spawn(async move {
+                    let _creating = self.creating.lock().await;
                     self.swarm.ask(&method, &format!("{version}{path}{query}"), spec).await
                 });
-                let (status, answer) = making.await.map_err(away)?.map_err(away)?;
+                let (status, answer) = creating.await.map_err(bad_gateway)?.map_err(bad_gateway)?;
                 Ok(text(status, &answer))
             }
-            Wish::Of(kind, name, rest) => {
+            ApiCall::Object(kind, name, rest) => {
                 let asked = if method == Method::GET { query.as_str() } else { "" };
                 let (mut object, own) =
                     self.find(kind, &format!("{version}/{}/{name}{asked}", kind.path()), name).await?;
@@ -190,47 +190,48 @@ impl State {
                     return Err(unknown(kind, name));
                 }
                 if method == Method::GET && rest.is_empty() {
-                    rules::unmark(&mut object);
+                    rules::strip_run_label(&mut object);
                     return Ok(text(StatusCode::OK, &object));
                 }
-                let spec = if rest == "update" { self.marked(kind, body).await? } else { Bytes::new() };
+                let spec = if rest == "update" { self.with_run_label(kind, body).await? } else { Bytes::new() };
                 let rest = if rest.is_empty() { String::new() } else { format!("/{rest}") };
                 // Use the ID, because the name may refer to another object by now.
                 let path = format!("{version}/{}/{}{rest}{query}", kind.path(), kind.id(&object));
-                Ok(self.swarm.send(&method, &path, spec).await.map_err(away)?.map(BodyExt::boxed))
+                Ok(self.swarm.send(&method, &path, spec).await.map_err(bad_gateway)?.map(BodyExt::boxed))
             }
         }
     }
 
     /// Lists this run's objects of one kind, and the predefined networks.
     async fn list(&self, kind: Kind, path: &str) -> Result<Response<Body>, Refusal> {
-        let answer = self.swarm.send(&Method::GET, path, Bytes::new()).await.map_err(away)?;
+        let answer = self.swarm.send(&Method::GET, path, Bytes::new()).await.map_err(bad_gateway)?;
         let status = answer.status();
-        let mut all = whole(answer.into_body()).await.map_err(away)?;
+        let mut all = read_json(answer.into_body()).await.map_err(bad_gateway)?;
         if let Value::Array(all) = &mut all {
-            let services = if kind == Kind::Task { self.own(Kind::Service).await.map_err(away)? } else { Vec::new() };
+            let services =
+                if kind == Kind::Task { self.own(Kind::Service).await.map_err(bad_gateway)? } else { Vec::new() };
             let of_own = |task: &Value| services.iter().any(|service| service["ID"] == task["ServiceID"]);
             all.retain(|one| match kind {
                 Kind::Task => of_own(one),
-                _ => self.is_own(kind, one) || kind.is_everybodys(one),
+                _ => self.is_own(kind, one) || kind.is_predefined(one),
             });
         }
-        rules::unmark(&mut all);
+        rules::strip_run_label(&mut all);
         Ok(text(status, &all))
     }
 
     /// Fetches an object that the lab may see, and returns whether the lab may also change it. `name` is used in
     /// errors.
     async fn find(&self, kind: Kind, path: &str, name: &str) -> Result<(Value, bool), Refusal> {
-        let (status, object) = self.swarm.ask(&Method::GET, path, Bytes::new()).await.map_err(away)?;
+        let (status, object) = self.swarm.ask(&Method::GET, path, Bytes::new()).await.map_err(bad_gateway)?;
         let own = match kind {
             Kind::Task if status.is_success() => {
-                let services = self.own(Kind::Service).await.map_err(away)?;
+                let services = self.own(Kind::Service).await.map_err(bad_gateway)?;
                 services.iter().any(|service| service["ID"] == object["ServiceID"])
             }
             _ => self.is_own(kind, &object),
         };
-        match own || kind.is_everybodys(&object) {
+        match own || kind.is_predefined(&object) {
             true => Ok((object, own)),
             false => Err(unknown(kind, name)),
         }
@@ -241,12 +242,12 @@ impl State {
     }
 
     /// Validates a spec and adds the run's label. The spec may only refer to networks that this run created.
-    async fn marked(&self, kind: Kind, body: Incoming) -> Result<Bytes, Refusal> {
+    async fn with_run_label(&self, kind: Kind, body: Incoming) -> Result<Bytes, Refusal> {
         let wrong = |why: String| (StatusCode::BAD_REQUEST, why);
-        let body = Limited::new(body, MOST).collect().await.map_err(|error| wrong(error.to_string()))?;
+        let body = Limited::new(body, MAX_SPEC_BYTES).collect().await.map_err(|error| wrong(error.to_string()))?;
         let body = serde_json::from_slice(&body.to_bytes()).map_err(|error| wrong(error.to_string()))?;
         let (spec, networks) =
-            rules::marked(kind, body, &self.run).map_err(|why| (StatusCode::FORBIDDEN, why.to_string()))?;
+            rules::with_run_label(kind, body, &self.run).map_err(|why| (StatusCode::FORBIDDEN, why.to_string()))?;
         for network in networks {
             if ["..", "/", "%", "?", "#", " "].iter().any(|odd| network.contains(odd)) {
                 return Err(unknown(Kind::Network, &network));
@@ -267,8 +268,8 @@ impl State {
     }
 
     async fn remove_all(&self) -> Result<(), RemoteError> {
-        let deadline = Instant::now() + REMOVAL;
-        for kind in MADE {
+        let deadline = Instant::now() + CLEANUP_TIMEOUT;
+        for kind in CREATABLE {
             loop {
                 let left: Vec<String> =
                     self.own(kind).await?.iter().map(|one| format!("/{}/{}", kind.path(), kind.id(one))).collect();
@@ -277,7 +278,7 @@ impl State {
                 }
             }
         }
-        if self.lent {
+        if self.loaded_images {
             let images: Vec<String> = builtin::names().map(|name| format!("/images/{name}")).collect();
             while !self.remove(&images, deadline).await? {}
         }
@@ -299,7 +300,7 @@ impl State {
             Some(why) if Instant::now() > deadline => Err(why),
             Some(_) => {
                 // Its last task is still exiting, and there is no event to wait for.
-                tokio::time::sleep(A_MOMENT).await;
+                tokio::time::sleep(RETRY_INTERVAL).await;
                 Ok(false)
             }
         }
