@@ -1,7 +1,7 @@
 //! Decides which steps can run on a remote swarm, where only one manager's API is accessible.
 //!
-//! Other steps are skipped with a reason. The rules only match text, so an author can add to them with `skip = { remote
-//! = "..." }`.
+//! Other steps are skipped with a reason. The rules only match text, so an author can correct them by setting `skip = {
+//! remote = "..." }` on a step or on a single check.
 
 use lab::{Check, CheckKind, LAB_NODE, Location, Step};
 
