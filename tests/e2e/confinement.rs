@@ -247,7 +247,7 @@ fn strict_lab_is_limited_or_refuses_to_start() {
         if !nix::unistd::geteuid().is_root() || user.uid().is_some() {
             let printed = String::from_utf8_lossy(&up.stderr);
             assert!(
-                !up.status.success() && printed.contains("cannot hold a lab to a budget") && printed.contains("root"),
+                !up.status.success() && printed.contains("can't limit the lab's") && printed.contains("root"),
                 "{printed}"
             );
             continue;

@@ -54,7 +54,7 @@ fn partitions_blocks_and_losses_apply_until_healed() {
         assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (false, false));
         assert_eq!(
             fault(&user, "heal node2"),
-            "no longer: node1 is cut off from node2\nno longer: node3 is cut off from node1, node2\nstill: node3 is cut off from node1\n"
+            "healed: node1 is cut off from node2\nhealed: node3 is cut off from node1, node2\nstill active: node3 is cut off from node1\n"
         );
         assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (true, false));
         fault(&user, "heal");
@@ -87,12 +87,12 @@ fn network_faults_survive_a_node_restart() {
         let output: Value = serde_json::from_str(&fault(&user, "ls --format json")).unwrap();
         assert_eq!(output["faults"], json!([{"kind": "partition", "nodes": ["node1"], "from": ["node2"]}]));
         assert_eq!(output["nodes"], json!([{"name": "node1", "paused": false}]));
-        refused(&user, "block node1 --port 80", "node1 is switched off: `swarmlab fault start node1` first");
+        refused(&user, "block node1 --port 80", "node1 is switched off: run `swarmlab fault start node1` first");
         assert_eq!(fault(&user, "start node1"), "node1: running\n");
         serve(&user);
         assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (false, true));
         fault(&user, "pause node1");
-        assert!(fault(&user, "heal").contains("node1: frozen; `swarmlab fault start node1` lets it run"));
+        assert!(fault(&user, "heal").contains("node1: frozen; start it with `swarmlab fault start node1`"));
         fault(&user, "start node1");
         assert!(probe(&user, "node2"), "a paused node's network is healed too");
         user.ok(&["cluster", "down", "c"]);
@@ -107,7 +107,7 @@ fn invalid_faults_are_rejected_and_change_nothing() {
     refused(&user, "partition node1,node2,node3", "no node on the other side");
     refused(&user, "partition node1 --from node2,node1", "node1 cannot be on both sides");
     refused(&user, "loss node1 0", "above 0 and up to 100");
-    refused(&user, "loss node1 5 --peer node1", "--peer wants another node");
+    refused(&user, "loss node1 5 --peer node1", "--peer must be a node other than");
     refused(&user, "block node1 --port 80/tpc", "tcp");
     refused(&user, "delay node1 10 --jitter 20", "a jitter of 20 ms is more than the delay");
     assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
@@ -136,15 +136,15 @@ fn delay_applies_until_healed_with_or_without_netem() {
     for user in users() {
         up(&user);
         if !delays(&user) {
-            refused(&user, "delay node1 400", "Remedy, one of both: ");
+            refused(&user, "delay node1 400", "To fix this, either: ");
             assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
-            println!("skipped as {}: this kernel has no netem, and the user can't create tap devices", user.name());
+            test_skip::skip("netem-or-tap");
             user.ok(&["cluster", "down", "c"]);
             continue;
         }
-        assert_eq!(fault(&user, "delay node1 400"), "node1: what it sends arrives 400 ms later\n");
+        assert_eq!(fault(&user, "delay node1 400"), "node1: outgoing packets are delayed by 400 ms\n");
         assert!(connecting(&user) >= Duration::from_millis(400));
-        let changed = "node1: what it sends arrives 700 ms later, 100 ms more or less\n";
+        let changed = "node1: outgoing packets are delayed by 700 ms, with 100 ms of jitter\n";
         assert_eq!(fault(&user, "delay node1 700 --jitter 100"), changed);
         assert!(connecting(&user) >= Duration::from_millis(600));
 

@@ -35,7 +35,7 @@ version: 1.0
 lab$ swarmlab fault partition worker1
 worker1 is cut off from manager1
 lab$ swarmlab fault heal
-no longer: worker1 is cut off from manager1
+healed: worker1 is cut off from manager1
 manager1$ netview inside
 overlay network inside ([..])
 ...
@@ -239,7 +239,7 @@ fn learner_works_through_a_lab_and_resumes_it() {
         contains(&status, &[&port_line, "  skipped   3  Out into the world", ">           4  Reach it"]);
         contains(&learner.says("solve", 0), &["Exercise 5: Nothing is left (tidy)"]);
         contains(&learner.says("fault pause worker1", 0), &["worker1: frozen"]);
-        contains(&learner.says("status", 0), &["fault: worker1: frozen; `swarmlab fault start worker1` lets it run"]);
+        contains(&learner.says("status", 0), &["fault: worker1: frozen; start it with `swarmlab fault start worker1`"]);
         contains(&learner.says("fault start worker1", 0), &["worker1: running"]);
         contains(&learner.says("fault kill worker9", 2), &["no node `worker9`", "did you mean `worker1`"]);
 
@@ -262,7 +262,7 @@ fn learner_works_through_a_lab_and_resumes_it() {
         contains(&learner.says("stop --discard", 0), &["your progress is kept"]);
         learner.leaves_nothing();
         let again = learner.says("start sample", 0);
-        contains(&again, &["Doing again what was done: 4 steps.", "Reach it", "Nothing is left (tidy)", &port_line]);
+        contains(&again, &["Replaying earlier work: 4 steps.", "Reach it", "Nothing is left (tidy)", &port_line]);
         assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
         contains(&learner.says("start 7 --fresh", 0), &["Look at the nodes (look)"]);
         assert_eq!((learner.docker("service ls -q"), learner.state("scale")), (String::new(), "open".to_owned()));
@@ -289,7 +289,7 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
         contains(&learner.says("hint", 0), &["Exercise 5: Nothing is left (tidy)"]);
         assert_eq!(learner.state("look"), "open", "naming a step doesn't mark earlier ones as done");
         let printed = learner.says("solve 5", 0);
-        contains(&printed, &["isn't set up. It requires:", "Doing again what was done: 2 steps."]);
+        contains(&printed, &["isn't set up. It requires:", "Replaying earlier work: 2 steps."]);
         assert_eq!((learner.state("scale"), learner.state("tidy")), ("skipped".to_owned(), "skipped".to_owned()));
         contains(
             &learner.says("reset 5", 0),
@@ -303,7 +303,7 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
         // Neither `check` nor `hint` reveals the answer to a riddle.
         learner.sh("worker1", "echo worker1 > /root/leader");
         let printed = [learner.says("check riddle", 1), learner.says("hint riddle", 0)].concat();
-        contains(&printed, &["not yet: The file names the leader.", "no answer yet, or another"]);
+        contains(&printed, &["not yet: The file names the leader.", "no answer yet, or a wrong one"]);
         assert!(!printed.contains("manager1"), "{printed}");
         learner.says("stop --discard", 0);
     }
@@ -338,7 +338,7 @@ fn own_work_is_not_discarded_without_confirmation() {
         learner.sh("worker1", "echo mine > /root/note");
         for line in ["start 7 --at publish", "reset look"] {
             let printed = learner.says(line, 2);
-            contains(&printed, &["would be lost", "the config mine", "/root/note on worker1", "`--yes`"]);
+            contains(&printed, &["You would lose", "the config mine", "/root/note on worker1", "`--yes`"]);
         }
         // The first `solve` needs no rebuild, but the second one does.
         learner.says("solve tidy", 0);
@@ -353,7 +353,7 @@ fn own_work_is_not_discarded_without_confirmation() {
         reset.until("the config mine");
         reset.until("[y/N] ");
         reset.types("\r");
-        reset.until("the lab stays as it is");
+        reset.until("cancelled; the lab wasn't changed");
         assert_eq!(reset.finish(), Some(2));
         learner.says("reset look --yes", 0);
         assert_eq!(learner.docker("config ls -q"), "");
@@ -454,8 +454,11 @@ fn node_shell_offers_lab_commands_but_no_host_commands() {
         contains(&inside("status", 0), &["chapter-7: A lab", "0 of 6 steps finished"]);
         contains(&inside("check 1", 0), &["pass  Both nodes are ready.", "Two of a kind (scale)"]);
         contains(&inside("hint", 0), &["Two tasks of `web` run."]);
-        contains(&inside("stop", 2), &["this is worker1, a node of the lab", "belongs on your own machine"]);
-        contains(&inside("start 3", 2), &["belongs on your own machine"]);
+        contains(
+            &inside("stop", 2),
+            &["this is worker1, a node of the lab", "Run `swarmlab stop` on your own machine"],
+        );
+        contains(&inside("start 3", 2), &["Run `swarmlab start 3` on your own machine"]);
         let done =
             CommandResult::of(learner.command(&["shell", "worker1", "--", "sh", "-c", "exit 7"]).output().unwrap());
         assert_eq!(done.code, Some(7));
@@ -500,7 +503,7 @@ fn interrupted_and_concurrent_starts_are_safe() {
         .unwrap();
     start.wait().unwrap();
     contains(&learner.says("status", 0), &["chapter-7: A lab"]);
-    contains(&learner.says("start 7", 0), &["Doing again what was done", "Reach it (reach)"]);
+    contains(&learner.says("start 7", 0), &["Replaying earlier work", "Reach it (reach)"]);
     assert_eq!(learner.docker("service ls --format {{.Name}}"), "web");
     learner.says("stop --discard", 0);
 
@@ -540,7 +543,7 @@ fn invalid_host_commands_are_reported_with_file_and_line() {
     for (from, to, expected) in [
         ("fault partition worker1", "fault partiton worker1", "unrecognized subcommand 'partiton'"),
         ("fault partition worker1", "fault partition worker2", "the node `worker2` of"),
-        ("curl -s localhost", "curl -s example.org", "only a port of this machine can be asked"),
+        ("curl -s localhost", "curl -s example.org", "only a port of this machine can be requested"),
         ("lab$ curl -s", "lab$ wget -q", "wget"),
     ] {
         fs::write(&chapter, text.replace(from, to)).unwrap();

@@ -84,7 +84,7 @@ fn backup_restores_a_locked_swarm_on_another_node() {
     };
     refused("take", "manager2", "`swarmlab fault kill manager2` first");
     c.power("worker1", "kill");
-    refused("take", "worker1", "worker1 is no manager");
+    refused("take", "worker1", "worker1 isn't a manager");
     refused("restore", "worker1", "this lab has no backup");
     c.power("manager2", "kill");
     assert_eq!(backup("take", "manager2").code, Some(0));

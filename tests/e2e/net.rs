@@ -29,7 +29,7 @@ fn bare_node_shows_its_interfaces_and_faults() {
         // The `bare` engine has no Docker API to look up networks.
         let network = user.run(&["net", "--cluster", "c", "node1", "web"]);
         assert_eq!(network.status.code(), Some(1));
-        assert!(String::from_utf8_lossy(&network.stderr).contains("Docker does not tell its networks"), "{network:?}");
+        assert!(String::from_utf8_lossy(&network.stderr).contains("couldn't inspect the network"), "{network:?}");
         user.ok(&["cluster", "down", "c"]);
     }
 }

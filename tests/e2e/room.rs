@@ -201,8 +201,8 @@ fn joining_requires_the_right_certificate_and_secret() {
     let printed = refused(format!("{address}/{}{}", &code[..14], &elsewhere[14..]));
     assert!(printed.contains("the last part of the class code is wrong"), "{printed}");
     let printed = refused(format!("{}/{code}", impostor.join.split_once('/').unwrap().0));
-    assert!(printed.contains("is not the class of this code, and was told nothing"), "{printed}");
-    assert!(refused(address.to_owned()).contains("not all of a class's address"));
+    assert!(printed.contains("doesn't match this class code, so nothing was sent to it"), "{printed}");
+    assert!(refused(address.to_owned()).contains("the class address is incomplete"));
     let gone = impostor.join.clone();
     drop(impostor);
     assert!(refused(gone).contains("To start the lab without joining a class, omit `--class`"));

@@ -195,7 +195,7 @@ fn the_preprocessor_speaks_mdbooks_protocol_and_says_what_is_malformed() {
     let page: serde_json::Value = serde_json::from_slice(&good.get_output().stdout).unwrap();
     assert!(page["items"][0]["Chapter"]["content"].as_str().unwrap().contains("id=\"step-look\""));
     let bad = CHAPTER.replace("manager1$", "manager3$");
-    let error = contains("book/src/chapter-7.md:8: the node `manager3`");
+    let error = contains("book/src/chapter-7.md:8: unknown node `manager3`");
     swarmlab(labs.path()).arg("preprocessor").write_stdin(book(&bad)).assert().failure().stdout("").stderr(error);
 }
 

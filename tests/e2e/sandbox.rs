@@ -153,7 +153,7 @@ fn booting(user: &User) -> Child {
     assert_eq!(line, "Booting 5 nodes\n", "as {}", user.name());
     let early = user.run(&["cluster", "env", "c"]);
     let words = String::from_utf8_lossy(&early.stderr);
-    assert!(words.contains("is just being started: wait until it is up, or end it"), "as {}: {words}", user.name());
+    assert!(words.contains("is still starting: wait until it is up, or stop it"), "as {}: {words}", user.name());
     child
 }
 

@@ -284,7 +284,7 @@ fn a_chapter_is_worked_through_by_clicks_alone() {
     command.current_dir(&home).env("HOME", &home);
     let book = Book::of(command);
     let mut browser = Browser::open(&format!("{}chapter-2.html", book.address));
-    browser.until("document.querySelector('.live-lab')?.textContent === 'no lab runs'");
+    browser.until("document.querySelector('.live-lab')?.textContent === 'no lab is running'");
     browser.work_through(usize::MAX);
     browser.until("document.querySelector('.live-score').textContent.startsWith('35 of 35 steps')");
     // Type into a shell.

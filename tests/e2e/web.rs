@@ -71,7 +71,7 @@ fn a_chapter_is_worked_through_in_the_page_by_clicks_alone() {
     let mut browser = Browser::open(&format!("{}chapter-2.html", publish(&user)));
     browser.until("document.querySelector('#step-init .live-run')");
     browser.click("#step-init .live-run");
-    expect_message(&mut browser, "the connection broke off");
+    expect_message(&mut browser, "the connection was lost");
     let began = Instant::now();
     browser.run("step-init", 0);
     println!("the machine loaded, and its first command done: {:.1?}", began.elapsed());
@@ -90,10 +90,10 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     // Errors are shown with advice.
     browser.value("window.kept = WebAssembly; window.WebAssembly = undefined; null");
     browser.click("#step-init .live-run");
-    expect_message(&mut browser, "has no WebAssembly");
+    expect_message(&mut browser, "doesn't support WebAssembly");
     browser.value("window.WebAssembly = window.kept; null");
     browser.click("#step-init .live-run");
-    expect_message(&mut browser, "the connection broke off. Try again");
+    expect_message(&mut browser, "the connection was lost. Try again");
     // The first click loads the machine.
     browser.run("step-init", 0);
     browser.until("/done/.test(document.querySelector('#step-init .live-state').textContent)");

@@ -129,8 +129,9 @@ pub async fn nslookup_reports_unreachable_servers(lab: Lab) -> Lab {
         )
     };
     assert_eq!(code, 0, "the exit code comes from head");
-    let expected =
-        timed_out("127.0.0.7") + &timed_out("127.0.0.1") + "nslookup: no type 'mx' here\nnslookup: 'a..b' is no name\n";
+    let expected = timed_out("127.0.0.7")
+        + &timed_out("127.0.0.1")
+        + "nslookup: unsupported record type 'mx'\nnslookup: 'a..b' is not a valid DNS name\n";
     assert_eq!(out, expected);
     lab
 }
