@@ -26,7 +26,7 @@ pub enum System {
 /// Writes the autograder for `system` to `out`, and returns instructions for the teacher.
 pub fn make(system: System, home: &Path, out: &Path) -> Result<String, Failure> {
     let assignment = folder::read(home)?;
-    let program = fs::read("cannot read the swarmlab binary").map_err(Failure::io("this program"))?;
+    let program = fs::read("/proc/self/exe").map_err(Failure::io("cannot read the swarmlab binary"))?;
     let mut own = Files::new();
     let mut add = |path: &str, text: &str| {
         own.add("", path, text.as_bytes().to_vec()).map_err(|found| Failure::usage(found.to_string()))
