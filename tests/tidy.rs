@@ -57,7 +57,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "go-template",
             ],
         ),
-        ("container-runtime", &["lab-programs", "image-reference"]),
+        ("container-runtime", &["image-reference"]),
         (
             "container-engine",
             &[
@@ -108,6 +108,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
             ],
         ),
         ("versioned-file", &[]),
+        ("test-skip", &[]),
         ("kubernetes-export", &["docker-api", "docker-cli"]),
         ("lab-sandbox", &["container-runtime", "lab-programs", "overlay-network", "versioned-file"]),
         (

@@ -90,14 +90,7 @@ nosuch";
 
 #[test]
 fn both_clients_print_the_same_output() {
-    let version = Command::new("docker").arg("--version").output();
-    let Ok(version) = version else {
-        println!("SKIPPED: no docker client is installed");
-        return;
-    };
-    let version = String::from_utf8_lossy(&version.stdout).into_owned();
-    if !version.contains("version 28.2") {
-        println!("SKIPPED: this test needs the Docker 28.2 client, found {}", version.trim());
+    if !test_skip::require_docker_cli() {
         return;
     }
     let c = Cluster::one(1, 1);
@@ -127,8 +120,7 @@ fn both_clients_print_the_same_output() {
 
 #[test]
 fn docker_client_waits_for_an_update_and_reports_a_rollback() {
-    if Command::new("docker").arg("--version").output().is_err() {
-        println!("SKIPPED: no docker client is installed");
+    if !test_skip::require_program("docker") {
         return;
     }
     let c = Cluster::one(1, 1);
@@ -174,9 +166,7 @@ exec one find IN";
 
 #[test]
 fn copies_and_builds_of_both_clients_are_the_same() {
-    let version = Command::new("docker").arg("--version").output();
-    if !version.is_ok_and(|version| String::from_utf8_lossy(&version.stdout).contains("version 28.2")) {
-        println!("SKIPPED: the client of Docker 28.2 is not installed");
+    if !test_skip::require_docker_cli() {
         return;
     }
     let c = Cluster::one(1, 0);

@@ -118,8 +118,9 @@ fn cp_diff_export_pause_and_update_work() {
 
 #[test]
 fn any_container_user_can_open_dev_stdout_and_stderr() {
-    if !nix::unistd::geteuid().is_root() {
-        return eprintln!("skipped: only labs started by root always have more than one user");
+    // Only labs started by root always have more than one user.
+    if !test_skip::require_root() {
+        return;
     }
     let c = Cluster::each(1, 0).next().unwrap();
     let script = "sh -c 'echo one >/dev/stderr && echo two >/dev/stdout'";

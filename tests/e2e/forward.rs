@@ -180,8 +180,8 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
 
 #[test]
 fn udp_is_forwarded_in_both_directions() {
-    if !nix::unistd::geteuid().is_root() {
-        println!("skipped: only root can open a socket in a node's network namespace");
+    // Only root can open a socket in a node's network namespace.
+    if !test_skip::require_root() {
         return;
     }
     for user in users() {

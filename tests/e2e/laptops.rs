@@ -26,12 +26,7 @@ struct Node {
 impl Laptops {
     /// Creates the machines, or prints the reason and returns `None` if that isn't possible.
     fn new() -> Option<Self> {
-        if !nix::unistd::geteuid().is_root() {
-            eprintln!("skipped: only root can make this machine a node");
-            return None;
-        }
-        if Command::new("ip").arg("-V").output().is_err() {
-            eprintln!("skipped: `ip` is needed to create network namespaces");
+        if !(test_skip::require_root() && test_skip::require_program("ip")) {
             return None;
         }
         let laptops = Self { home: tempfile::Builder::new().prefix("lap-").tempdir_in("/tmp").unwrap() };

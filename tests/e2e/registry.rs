@@ -81,8 +81,7 @@ fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
 
 #[test]
 fn both_clients_push_and_pull_with_the_same_output() {
-    if std::process::Command::new("docker").arg("--version").output().is_err() {
-        println!("SKIPPED: no docker client is installed");
+    if !test_skip::require_program("docker") {
         return;
     }
     let c = with_registry("");

@@ -7,6 +7,7 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitCode, Output, Stdio};
 use std::time::{Duration, Instant};
+use test_skip::{require_docker_cli, require_program, require_root};
 
 type Result<T = ()> = std::result::Result<T, String>;
 
@@ -19,8 +20,8 @@ fn main() -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    if let Some(missing) = missing() {
-        println!("genuine: SKIPPED: {missing}");
+    let programs = ["dockerd", "unshare", "setpriv", "tar", "ldd"];
+    if !(require_root() && programs.into_iter().all(require_program) && require_docker_cli()) {
         return ExitCode::SUCCESS;
     }
     match compare() {
@@ -33,24 +34,6 @@ fn main() -> ExitCode {
             ExitCode::FAILURE
         }
     }
-}
-
-/// Returns the reason why the test can't run on this machine, if any.
-fn missing() -> Option<String> {
-    if !nix::unistd::geteuid().is_root() {
-        return Some("starting a private dockerd requires root".into());
-    }
-    for program in ["dockerd", "docker", "unshare", "setpriv", "tar", "ldd"] {
-        let found = std::env::var_os("PATH")
-            .is_some_and(|path| std::env::split_paths(&path).any(|folder| folder.join(program).is_file()));
-        if !found {
-            return Some(format!("{program} is not installed (Debian: apt-get install docker.io)"));
-        }
-    }
-    let version = text(&Command::new("docker").arg("--version").output().ok()?.stdout);
-    // Error messages differ between Docker versions.
-    let known = version.contains("version 28.2");
-    (!known).then(|| format!("the comparison needs Docker 28.2, but found {}", version.trim()))
 }
 
 fn compare() -> Result<usize> {

@@ -255,7 +255,7 @@ fn a_network_with_ipv6_gives_addresses_of_both_families() {
             });
             reached.unwrap();
         } else {
-            eprintln!("skipped: no IPv6 on this machine");
+            test_skip::skip("ipv6");
         }
     });
 }

@@ -124,14 +124,13 @@ mod tests {
 
     #[tokio::test]
     async fn gateway_bridge_is_created_on_demand_and_reserves_ingress_address_and_ports() {
-        // When running as root, use a separate network namespace to leave the machine's network untouched.
-        let _ = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET);
-        let dir = tempfile::tempdir().unwrap();
-        let networks = Networks::open(dir.path(), Arc::default()).await.unwrap();
-        if let Err(reason) = &*networks.driver.lock().await {
-            eprintln!("skipped: {reason}");
+        if !test_skip::require_root() {
             return;
         }
+        // Leave the machine's network untouched.
+        nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
+        let dir = tempfile::tempdir().unwrap();
+        let networks = Networks::open(dir.path(), Arc::default()).await.unwrap();
         assert!(lock(&networks.registry).by_name(GATEWAY_BRIDGE).is_none());
         let link = networks.ingress_link().await.unwrap();
         assert_eq!((link.bridge.as_str(), link.address.to_string().as_str()), ("docker_gwbridge", "172.18.0.2/16"));

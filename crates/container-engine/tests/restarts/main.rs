@@ -36,8 +36,7 @@ fn main() -> ExitCode {
         Some("--list") => return ExitCode::SUCCESS,
         _ => {}
     }
-    if !nix::unistd::geteuid().is_root() {
-        println!("skipped: containers with networks need root here");
+    if !test_skip::require_root() {
         return ExitCode::SUCCESS;
     }
     if std::env::args().nth(1).as_deref() != Some("inside") {

@@ -5,14 +5,7 @@ use super::*;
 
 /// Starts a node, or returns `None` if this user can't create bridges.
 async fn node() -> Option<Node> {
-    let node = Node::start().await;
-    let probe = node.post("/networks/create", json!({"Name": "probe"})).await;
-    if probe.status != 201 {
-        eprintln!("skipped: {}", probe.body);
-        return None;
-    }
-    assert_eq!(node.delete("/networks/probe").await.status, 204);
-    Some(node)
+    if test_skip::require_root() { Some(Node::start().await) } else { None }
 }
 
 fn network(name: &str, subnet: &str) -> Value {

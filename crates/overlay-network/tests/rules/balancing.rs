@@ -8,7 +8,7 @@ use std::time::Instant;
 
 use overlay_network::rules::{OverlayRules, Protocol};
 
-use super::namespaces::{SILENCE_TIMEOUT, TIMEOUT, ask, has, in_namespaces};
+use super::namespaces::{SILENCE_TIMEOUT, TIMEOUT, ask, in_namespaces};
 use super::overlay::*;
 
 /// Counts the occurrences of each name.
@@ -113,7 +113,7 @@ fn a_virtual_address_answers_pings_itself_and_other_addresses_are_direct() {
         for v4 in FAMILIES {
             let direct = client.connect((address(v4, 1), PORT).into()).unwrap();
             assert_eq!(direct.seen, address(v4, 0));
-            if has("ping") {
+            if test_skip::require_program("ping") {
                 let to = virtual_ip(v4, 0).to_string();
                 let ping = || Command::new("ping").args(["-c1", "-W2", &to]).stdout(Stdio::null()).status().unwrap();
                 assert!(client.run(ping).success());

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use overlay_network::rules::table::Table;
 use overlay_network::rules::*;
 
-use super::namespaces::{Net, has, in_namespaces};
+use super::namespaces::{Net, in_namespaces};
 
 fn overlay() -> OverlayRules {
     let address = |text: &str| text.parse().unwrap();
@@ -87,7 +87,7 @@ fn faults() -> Vec<FaultRule> {
 #[test]
 fn loaded_tables_match_their_text_form() {
     in_namespaces("listing::loaded_tables_match_their_text_form", || {
-        if !has("nft") {
+        if !test_skip::require_program("nft") {
             return;
         }
         let same = |table: Option<Table>, apply: &dyn Fn(&Net) -> bool| {
@@ -132,7 +132,7 @@ fn unchanged_rules_are_left_alone_and_empty_rules_remove_the_table() {
 #[test]
 fn other_programs_tables_are_left_alone() {
     in_namespaces("listing::other_programs_tables_are_left_alone", || {
-        if !has("nft") {
+        if !test_skip::require_program("nft") {
             return;
         }
         let net = Net::new();

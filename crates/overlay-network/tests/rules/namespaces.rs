@@ -26,7 +26,7 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     if std::env::var_os(MARK).is_some() {
         return inside();
     }
-    if !has("ip") {
+    if !test_skip::require_program("ip") {
         return;
     }
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
@@ -61,15 +61,6 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     for line in out.lines().filter_map(|line| line.split_once("note: ")) {
         println!("note: {}", line.1);
     }
-}
-
-/// Returns whether an external program is installed, and prints a note if it isn't.
-pub fn has(program: &str) -> bool {
-    let there = Command::new(program).arg("-V").stdout(Stdio::null()).stderr(Stdio::null()).status().is_ok();
-    if !there {
-        println!("note: skipped because `{program}` is not installed");
-    }
-    there
 }
 
 /// A network namespace.
