@@ -1,6 +1,9 @@
 //! The shape of the code base, as ARCHITECTURE.md states it: dependency directions, module heads, file sizes.
 #![allow(clippy::unwrap_used)]
 
+#[path = "tidy/imports.rs"]
+mod imports;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::process::Command;
@@ -203,4 +206,35 @@ fn components_of_the_control_plane_meet_only_through_the_store() {
             }
         }
     }
+}
+
+/// Every crate's folder of sources.
+fn crates() -> Vec<(String, PathBuf)> {
+    let folders = std::fs::read_dir(root().join("crates")).unwrap().map(|entry| entry.unwrap().path());
+    let name = |path: &Path| path.file_name().unwrap().to_string_lossy().into_owned();
+    let mut all: Vec<_> = folders.map(|path| (name(&path), path.join("src"))).collect();
+    all.push(("swarmlab".to_owned(), root().join("src")));
+    all
+}
+
+/// A crate's files without tests, which may look everywhere.
+fn sources_without_tests(src: &Path) -> Vec<PathBuf> {
+    let mut files = Vec::new();
+    sources(src, &mut files);
+    let of_tests = |part: &str| part == "tests" || part.ends_with("tests.rs");
+    files.retain(|path| !path.strip_prefix(src).unwrap().iter().any(|part| of_tests(&part.to_string_lossy())));
+    files
+}
+
+/// A module may use its parent's items, but modules with the same parent must not depend on each other in a cycle.
+#[test]
+fn modules_form_no_import_cycle() {
+    let mut found = Vec::new();
+    for (name, src) in crates() {
+        let read =
+            |path: &PathBuf| (path.strip_prefix(&src).unwrap().to_owned(), std::fs::read_to_string(path).unwrap());
+        let cycles = imports::Crate::new(sources_without_tests(&src).iter().map(read)).cycles();
+        found.extend(cycles.into_iter().map(|cycle| format!("{name}: {cycle}")));
+    }
+    assert!(found.is_empty(), "import cycles:\n{}", found.join("\n"));
 }

@@ -1,0 +1,171 @@
+//! Finds import cycles between the modules of a crate by reading its `use` declarations and qualified paths.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::path::PathBuf;
+
+type Segments = Vec<String>;
+
+/// The paths that each module of a crate mentions.
+pub struct Crate(BTreeMap<Segments, Mentions>);
+
+#[derive(Default)]
+struct Mentions {
+    /// Each imported path, under the name that it gets in the module.
+    imports: Vec<(String, Segments)>,
+    /// Paths elsewhere in the code that start with `crate` or `super`.
+    inline: Vec<Segments>,
+}
+
+/// Splits code into words and single punctuation marks, without its comments and its inline test module.
+fn tokens(source: &str) -> Vec<&str> {
+    let code = source.split("\nmod tests {").next().unwrap_or_default();
+    let is_word = |c: char| c.is_alphanumeric() || c == '_';
+    let mut tokens = Vec::new();
+    for line in code.lines() {
+        let mut rest = line.split("// ").next().unwrap_or_default().split("//!").next().unwrap_or_default();
+        while let Some(first) = rest.chars().next() {
+            let end = if is_word(first) { rest.find(|c| !is_word(c)).unwrap_or(rest.len()) } else { first.len_utf8() };
+            tokens.extend(Some(&rest[..end]).filter(|_| !first.is_whitespace()));
+            rest = &rest[end..];
+        }
+    }
+    tokens
+}
+
+/// Flattens the tree of a `use` declaration.
+fn flatten(tree: &[&str], into: &mut Vec<(String, Segments)>) {
+    let (mut path, mut groups, mut alias) = (Segments::new(), Vec::new(), None);
+    let mut tokens = tree.iter().copied().chain([","]);
+    while let Some(token) = tokens.next() {
+        match token {
+            ":" | "self" => {}
+            "as" => alias = tokens.next(),
+            "{" => groups.push(path.len()),
+            "," | "}" => {
+                if let Some(last) = path.last() {
+                    into.push((alias.take().unwrap_or(last).to_owned(), path.clone()));
+                }
+                if token == "}" {
+                    groups.pop();
+                }
+                path.truncate(groups.last().copied().unwrap_or(0));
+            }
+            name => path.push(name.to_owned()),
+        }
+    }
+}
+
+impl Mentions {
+    fn of(source: &str) -> Self {
+        let (tokens, mut mentions) = (tokens(source), Self::default());
+        let mut rest = tokens.as_slice();
+        while !rest.is_empty() {
+            let used = match rest {
+                ["use", _, ":", ":", ..] => {
+                    let end = rest.iter().position(|token| *token == ";").unwrap_or(rest.len());
+                    flatten(&rest[1..end], &mut mentions.imports);
+                    end
+                }
+                ["crate" | "super", ":", ":", ..] => {
+                    let more = rest[1..].chunks(3).take_while(|chunk| matches!(chunk, [":", ":", _])).count();
+                    mentions.inline.push((0..=more).map(|at| rest[3 * at].to_owned()).collect());
+                    1 + 3 * more
+                }
+                _ => 1,
+            };
+            rest = &rest[used..];
+        }
+        mentions
+    }
+}
+
+impl Crate {
+    /// Takes each file's path below `src`, with its contents.
+    pub fn new(files: impl Iterator<Item = (PathBuf, String)>) -> Self {
+        let module = |path: PathBuf| {
+            let names = path.with_extension("");
+            let names = names.iter().map(|name| name.to_string_lossy().into_owned());
+            names.filter(|name| !["mod", "lib"].contains(&name.as_str())).collect()
+        };
+        Self(files.map(|(path, source)| (module(path), Mentions::of(&source))).collect())
+    }
+
+    /// Returns the module that defines `path`, following re-exports, or `None` if another crate defines it.
+    fn resolve(&self, from: &[String], path: &[String]) -> Option<Segments> {
+        let mut module = from.to_vec();
+        for (at, name) in path.iter().enumerate() {
+            let child = [module.as_slice(), std::slice::from_ref(name)].concat();
+            match name.as_str() {
+                "crate" => module.clear(),
+                "super" => drop(module.pop()),
+                _ if self.0.contains_key(&child) => module = child,
+                _ if at == 0 => return None,
+                _ => {
+                    let import = self.0.get(&module)?.imports.iter().find(|(imported, _)| imported == name);
+                    return match import.filter(|(_, source)| (&module[..], &source[..]) != (from, path)) {
+                        Some((_, source)) => self.resolve(&module, source),
+                        None => Some(module),
+                    };
+                }
+            }
+        }
+        Some(module)
+    }
+
+    /// Returns the siblings that each module, or one of its descendants, depends on.
+    fn edges(&self) -> BTreeMap<String, BTreeSet<String>> {
+        let mut edges: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+        for (from, mentions) in &self.0 {
+            let paths = mentions.imports.iter().map(|(_, path)| path).chain(&mentions.inline);
+            for to in paths.filter_map(|path| self.resolve(from, path)) {
+                let shared = from.iter().zip(&to).take_while(|(a, b)| a == b).count();
+                if shared < from.len() && shared < to.len() {
+                    edges.entry(from[..=shared].join("::")).or_default().insert(to[..=shared].join("::"));
+                }
+            }
+        }
+        edges
+    }
+
+    /// Returns the shortest cycle through each module that is in one, as `a -> b -> a`.
+    pub fn cycles(&self) -> Vec<String> {
+        let edges = self.edges();
+        let mut cycles = BTreeSet::new();
+        for start in edges.keys() {
+            let (mut queue, mut seen) = (VecDeque::from([vec![start.as_str()]]), BTreeSet::new());
+            while let Some(mut path) = queue.pop_front() {
+                let next = edges.get(path[path.len() - 1]).into_iter().flatten();
+                if next.clone().any(|module| module == start) {
+                    let first = (0..path.len()).min_by_key(|at| path[*at]).unwrap_or(0);
+                    path.rotate_left(first);
+                    cycles.insert(format!("{} -> {}", path.join(" -> "), path[0]));
+                    break;
+                }
+                queue.extend(next.filter(|module| seen.insert(*module)).map(|module| [&path[..], &[module]].concat()));
+            }
+        }
+        cycles.into_iter().collect()
+    }
+}
+
+fn cycles(files: &[(&str, &str)]) -> Vec<String> {
+    Crate::new(files.iter().map(|(path, source)| (path.into(), (*source).to_owned()))).cycles()
+}
+
+#[test]
+fn cycles_are_found_at_any_depth_in_groups_and_in_inline_paths() {
+    let files = [
+        ("x/mod.rs", ""),
+        ("x/a.rs", "use super::{b::{self, B}, c as other};"),
+        ("x/b.rs", "fn f() { crate::x::a::g() }"),
+        ("x/c.rs", "// super::a::g\n/// [`super::a`]\nmod tests {\n use super::a;"),
+    ];
+    assert_eq!(cycles(&files), ["x::a -> x::b -> x::a"]);
+}
+
+#[test]
+fn a_re_export_does_not_hide_a_cycle() {
+    let files = |root| [("lib.rs", root), ("a.rs", "use crate::B;"), ("b/mod.rs", ""), ("b/c.rs", "use crate::a::A;")];
+    assert_eq!(cycles(&files("pub use b::B;")), ["a -> b -> a"]);
+    assert_eq!(cycles(&files("pub struct B;")), [""; 0]);
+}
