@@ -19,7 +19,7 @@ use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-use common::report::{Figure, Goal, RUNS, side_by_side};
+use common::report::{Figure, Goal, RUNS, run_parallel};
 use common::{BenchResult, Cluster, SWARMLAB, cpu_time, node_memory, shim_memory};
 
 const IDLE_AFTER: Duration = Duration::from_secs(5);
@@ -120,5 +120,5 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
 }
 
 fn main() -> BenchResult<()> {
-    side_by_side("cluster.json", measure)
+    run_parallel("cluster.json", measure)
 }

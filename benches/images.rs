@@ -11,7 +11,7 @@ use std::path::Path;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use common::report::{Figure, Goal, RUNS, is_bench_run, side_by_side};
+use common::report::{Figure, Goal, RUNS, is_bench_run, run_parallel};
 use common::{BenchResult, Cluster};
 
 const LAYERS: [&str; 3] = ["system", "packages", "program"];
@@ -108,5 +108,5 @@ fn main() -> BenchResult<()> {
     }
     fs::write(context.path().join("Dockerfile"), steps)?;
     fs::write(context.path().join(".dockerignore"), "*.tar.gz\nunpacked\n")?;
-    side_by_side("images.json", |engine| measure(engine, context.path()))
+    run_parallel("images.json", |engine| measure(engine, context.path()))
 }

@@ -10,7 +10,7 @@ use std::os::unix::net::UnixStream;
 use std::process::Command;
 use std::time::{Duration, Instant};
 
-use common::report::{Figure, Goal, RUNS, side_by_side};
+use common::report::{Figure, Goal, RUNS, run_parallel};
 use common::{BenchResult, Cluster, SWARMLAB, TIMEOUT, socket, write_to};
 
 /// The number of writes per measurement, and the number of clients in the concurrent one.
@@ -87,5 +87,5 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
 }
 
 fn main() -> BenchResult<()> {
-    side_by_side("managers.json", measure)
+    run_parallel("managers.json", measure)
 }

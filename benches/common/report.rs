@@ -80,7 +80,7 @@ pub fn is_bench_run() -> bool {
 }
 
 /// Measures our engine and Docker Engine, and reports the medians of [`RUNS`] runs side by side.
-pub fn side_by_side(file: &str, measure: impl Fn(&'static str) -> BenchResult<Vec<Figure>>) -> BenchResult<()> {
+pub fn run_parallel(file: &str, measure: impl Fn(&'static str) -> BenchResult<Vec<Figure>>) -> BenchResult<()> {
     if !is_bench_run() {
         return Ok(());
     }

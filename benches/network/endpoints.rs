@@ -82,7 +82,7 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     for (namespace, watch) in namespaces.iter().zip(&watches) {
         // Reading may fail if a table is being replaced at that moment, so retry on errors.
         while let Some(missing) =
-            namespace.look().await.map_or_else(|error| Some(error.to_string()), |view| missing(&view))
+            namespace.inspect().await.map_or_else(|error| Some(error.to_string()), |view| missing(&view))
         {
             if began.elapsed() > TIMEOUT {
                 return Err(format!("after {TIMEOUT:?} a node has not all: {missing}").into());

@@ -4,7 +4,7 @@ use std::net::{IpAddr, TcpListener};
 use std::path::{Path, PathBuf};
 
 use lab_learner::consent::Consent;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// The `--labs DIR` option.
 #[derive(Debug, clap::Args)]
@@ -67,10 +67,10 @@ pub struct Listen {
 
 impl Listen {
     /// Returns the address, if one was given. Fails if it can't be bound on this machine.
-    pub fn address(&self) -> Result<Option<IpAddr>, Failure> {
+    pub fn address(&self) -> Result<Option<IpAddr>, CliError> {
         if let Some(address) = self.listen {
             let refused =
-                |error| Failure::usage(format!("--listen {address}: {error}; use an IP address of this machine"));
+                |error| CliError::usage(format!("--listen {address}: {error}; use an IP address of this machine"));
             TcpListener::bind((address, 0)).map_err(refused)?;
         }
         Ok(self.listen)

@@ -10,7 +10,7 @@ use mdbook_driver::config::Config;
 
 use crate::commands::args::LabsDir;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::preprocessor::Swarmlab;
 use lab_web::online;
 
@@ -44,21 +44,21 @@ enum Action {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.labs.path())?;
     match &args.action {
         Action::Build { dest, online } => {
             if let Some(machine) = online.as_ref().filter(|machine| !online::is_machine(machine)) {
                 let why = "no machine image found; build one with `book/online/make` in the swarmlab sources, which prints its path";
-                return Err(Failure::usage(format!("{}: {why}", machine.display())));
+                return Err(CliError::usage(format!("{}: {why}", machine.display())));
             }
             let dest = dest.clone().or_else(|| content.folder().is_none().then(|| PathBuf::from("swarmlab-book")));
             let built = build(&content, dest.as_deref(), true)?;
             if let Some(machine) = online {
-                online::bring(&built, machine).map_err(Failure::io("cannot copy the machine image into the book"))?;
+                online::bring(&built, machine).map_err(CliError::io("cannot copy the machine image into the book"))?;
                 say!("Built the book in {}. Upload that directory to any static web host.", built.display());
                 return Ok(ExitCode::SUCCESS);
             }
@@ -66,12 +66,12 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             Ok(ExitCode::SUCCESS)
         }
         Action::Check { built } => {
-            let scratch = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
+            let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
             let built = match built {
                 Some(built) => built.clone(),
                 None => build(&content, Some(scratch.path()), true)?,
             };
-            let found = links::check(&built).map_err(Failure::io("cannot read the built book"))?;
+            let found = links::check(&built).map_err(CliError::io("cannot read the built book"))?;
             for broken in &found.broken {
                 say!("{broken}");
             }
@@ -83,10 +83,10 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
 
 /// Builds the book as HTML and returns the output directory. Programs that `book.toml` names, such as mdBook plugins,
 /// run only if the book is `trusted`.
-pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<PathBuf, Failure> {
-    let scratch = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
+pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<PathBuf, CliError> {
+    let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let root = content.tree(scratch.path())?;
-    let chain = |error: mdbook_driver::errors::Error| Failure::usage(format!("{error:#}"));
+    let chain = |error: mdbook_driver::errors::Error| CliError::usage(format!("{error:#}"));
     let file = root.join("book.toml");
     let mut config = if file.exists() { Config::from_disk(file).map_err(chain)? } else { Config::default() };
     if !trusted {
@@ -98,7 +98,7 @@ pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<Pa
     }
     let mut book = MDBook::load_with_config(&root, config).map_err(chain)?;
     if let Some(dest) = dest {
-        let here = std::env::current_dir().map_err(Failure::io("cannot get the current directory"))?;
+        let here = std::env::current_dir().map_err(CliError::io("cannot get the current directory"))?;
         book.config.build.build_dir = here.join(dest);
     }
     // This replaces the external preprocessor command that `book.toml` configures for mdBook.

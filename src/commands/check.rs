@@ -7,11 +7,11 @@ use lab::{Evidence, ProgressEvent, Status, Step, StepKind, StepState, WaitPolicy
 use super::step;
 use crate::commands::args::StepArgs;
 use lab_cluster::engine::Cluster;
-use lab_cluster::host_command::down_words;
+use lab_cluster::host_command::describe_down_node;
 use lab_learner::active_lab::credit::Credit;
 use lab_learner::active_lab::homework::Homework;
-use lab_learner::active_lab::{Lesson, heading};
-use lab_runner::error::Failure;
+use lab_learner::active_lab::{ActiveLab, heading};
+use lab_runner::error::CliError;
 use lab_runner::executor::LEARNER_WAIT;
 use lab_runner::report::{self, Format, Live, Paint};
 
@@ -30,15 +30,15 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
-    let mut lesson = Lesson::open(args.of.labs.path())?;
-    let mut step = lesson.turn_to(args.of.step.as_deref())?;
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
+    let mut lesson = ActiveLab::open(args.of.labs.path())?;
+    let mut step = lesson.select_step(args.of.step.as_deref())?;
     let homework = lesson.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.show_checks) {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "this assignment doesn't show whether an exercise is solved; run `swarmlab submit` when you're done",
         ));
     }
@@ -54,7 +54,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         && homework.is_none()
         && let Some(done) = just_done(&mut lesson, &*cluster, &step)?
     {
-        if done.tells() {
+        if done.is_observable() {
             print_done(&lesson, &done);
             return Ok(ExitCode::SUCCESS);
         }
@@ -70,7 +70,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     if step.checks.is_empty() {
         say!("    This step is only a demonstration, so there is nothing to check.");
     }
-    match (status, &judged.under_way) {
+    match (status, &judged.in_progress) {
         (Status::Pass | Status::Skip, _) => {
             if !credit_step(&mut lesson, &*cluster, &step)? {
                 return Ok(ExitCode::from(1));
@@ -84,7 +84,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             say!("\nNot yet, but the swarm is still converging: {what}. Run `swarmlab check` again in a moment.");
         }
         (Status::Fail, None) => {
-            if let Some(missing) = lesson.never_begun(&*cluster, &step) {
+            if let Some(missing) = lesson.unmet_precondition(&*cluster, &step) {
                 say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
                 say!("The earlier steps set it up. Run `swarmlab reset {}` to have them done for you.", step.number);
                 return Ok(report::exit_code(status));
@@ -105,13 +105,13 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         }
     }
     for down in &forgotten {
-        say!("{}.", down_words(down));
+        say!("{}.", describe_down_node(down));
     }
     Ok(report::exit_code(status))
 }
 
 /// Prints what to do after solving an exercise of an assignment.
-fn print_next_exercise(lesson: &Lesson, homework: &Homework, step: &Step) {
+fn print_next_exercise(lesson: &ActiveLab, homework: &Homework, step: &Step) {
     let position = homework.exercises().iter().position(|one| one.lab.id == lesson.lab.id && one.step == step.id);
     match homework.exercises().get(position.map_or(0, |at| at + 1)) {
         Some(next) => say!("\nAll visible checks pass. Run `swarmlab start {}` for the next exercise.", next.id),
@@ -125,21 +125,21 @@ fn print_next_exercise(lesson: &Lesson, homework: &Homework, step: &Step) {
 ///
 /// A learner who runs `check` after a command wants to know about that command. Its step may already be marked as done,
 /// and `check` would then report on the next step, which the learner hasn't started.
-fn just_done(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, Failure> {
+fn just_done(lesson: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, CliError> {
     if lesson.progress().prepared_step(&lesson.lab).is_some() {
         return Ok(None);
     }
     let unannounced = lesson.progress().unannounced.and_then(|id| lesson.lab.step(&id).cloned());
     lesson.report(ProgressEvent::Announced)?;
     // A step that only displays something passes before the learner has run it, so it doesn't count here.
-    let done_too = || step.tells() && lesson.holds(cluster, step);
+    let done_too = || step.is_observable() && lesson.holds(cluster, step);
     // The step may have stopped passing since then, in which case there is nothing to announce.
-    let still = |done: &Step| !done.tells() || lesson.holds(cluster, done);
+    let still = |done: &Step| !done.is_observable() || lesson.holds(cluster, done);
     Ok(unannounced.filter(|done| !done_too() && still(done)))
 }
 
 /// Prints a step that was marked as done in the background.
-fn print_done(lesson: &Lesson, done: &Step) {
+fn print_done(lesson: &ActiveLab, done: &Step) {
     say!("{}", heading(done));
     for check in &done.checks {
         say!("    {}  {}", Paint::stdout().with("pass", "32"), check.words);
@@ -148,7 +148,7 @@ fn print_done(lesson: &Lesson, done: &Step) {
 }
 
 /// Marks a step that passed as done, or explains why it doesn't count.
-fn credit_step(lesson: &mut Lesson, cluster: &dyn Cluster, step: &Step) -> Result<bool, Failure> {
+fn credit_step(lesson: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Result<bool, CliError> {
     let mut evidence = Evidence::default();
     evidence.claimed = true;
     let missing = match lesson.credit(cluster, step, evidence)? {

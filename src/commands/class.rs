@@ -13,10 +13,10 @@ use classroom::{Student, archive};
 use crate::commands::args::LabsDir;
 use lab_cluster::{engine, interrupt};
 use lab_learner::class;
-use lab_learner::session::Session;
+use lab_learner::session::ProgressFile;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::folder;
 use lab_runner::report::{self, count};
 use lab_runner::worker_pool::Jobs;
@@ -122,10 +122,10 @@ enum Schema {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     if matches!(args.action, Action::Leave) {
         return leave();
     }
@@ -161,8 +161,9 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn leave() -> Result<ExitCode, Failure> {
-    let student = Session::edit(Session::leave_class)?.ok_or_else(|| Failure::usage("you haven't joined a class"))?;
+fn leave() -> Result<ExitCode, CliError> {
+    let student =
+        ProgressFile::edit(ProgressFile::leave_class)?.ok_or_else(|| CliError::usage("you haven't joined a class"))?;
     let title = &student.title;
     match class::forget(&student, TIMEOUT) {
         Ok(()) => say!("You left the class `{title}`, and your data was removed from it."),
@@ -173,8 +174,8 @@ fn leave() -> Result<ExitCode, Failure> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn diagnostics_error(found: &[lab::Diagnostic]) -> Failure {
-    Failure::usage(found.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))
+fn diagnostics_error(found: &[lab::Diagnostic]) -> CliError {
+    CliError::usage(found.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))
 }
 
 fn new(
@@ -183,12 +184,14 @@ fn new(
     chapters: &[String],
     due: Option<&str>,
     time_zone: Option<&str>,
-) -> Result<(), Failure> {
+) -> Result<(), CliError> {
     // The name may be a path, whose last component is the assignment's id.
     let folder = PathBuf::from(name);
     let id = folder.file_name().map(|last| last.to_string_lossy().into_owned()).unwrap_or_default();
     if folder.exists() && fs::read_dir(&folder).is_ok_and(|mut entries| entries.next().is_some()) {
-        return Err(Failure::usage(format!("{name} already exists and isn't empty; choose another name or remove it")));
+        return Err(CliError::usage(format!(
+            "{name} already exists and isn't empty; choose another name or remove it"
+        )));
     }
     let mut wanted = Vec::new();
     for chapter in chapters {
@@ -199,7 +202,7 @@ fn new(
     let mut random = [0u8; 32];
     File::open("/dev/urandom")
         .and_then(|mut file| file.read_exact(&mut random))
-        .map_err(Failure::io("cannot read /dev/urandom"))?;
+        .map_err(CliError::io("cannot read /dev/urandom"))?;
     let zone = time_zone.map(str::to_owned).unwrap_or_else(local_time_zone);
     let week = jiff::Timestamp::now() + jiff::SignedDuration::from_hours(24 * 7);
     let in_a_week = week.to_string().chars().take(10).collect::<String>();
@@ -228,7 +231,7 @@ fn local_time_zone() -> String {
     set.or(linked).unwrap_or_else(|| "UTC".to_owned())
 }
 
-fn verify(home: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result<ExitCode, Failure> {
+fn verify(home: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result<ExitCode, CliError> {
     let class = Class::read(home, content)?;
     let differ = !class.assignment.choices.is_empty();
     let ids = class.roster.students.iter().map(|student| student.id.clone());
@@ -273,7 +276,7 @@ fn verify(home: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result
     Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-fn handout(home: &Path, content: &Content, student: Option<&str>, out: &Path) -> Result<(), Failure> {
+fn handout(home: &Path, content: &Content, student: Option<&str>, out: &Path) -> Result<(), CliError> {
     let class = Class::read(home, content)?;
     let assignment = &class.assignment;
     let students: Vec<Option<&Student>> = match student {
@@ -281,7 +284,7 @@ fn handout(home: &Path, content: &Content, student: Option<&str>, out: &Path) ->
             let found = class.roster.find(id);
             let known: Vec<&str> = class.roster.students.iter().map(|student| student.id.as_str()).collect();
             let missing = || {
-                Failure::usage(format!(
+                CliError::usage(format!(
                     "no student `{id}` in roster.csv{}",
                     super::grade::roster_suggestion(id, &known)
                 ))
@@ -290,7 +293,7 @@ fn handout(home: &Path, content: &Content, student: Option<&str>, out: &Path) ->
         }
         None if assignment.choices.is_empty() => vec![None],
         None if class.roster.students.is_empty() => {
-            return Err(Failure::usage(
+            return Err(CliError::usage(
                 "this assignment has a variant for each student, but roster.csv lists no students; add them first",
             ));
         }
@@ -307,7 +310,7 @@ fn handout(home: &Path, content: &Content, student: Option<&str>, out: &Path) ->
         grader::write_files(&files, &out.join(&name))?;
         let zip = out.join(format!("{name}.zip"));
         versioned_file::replace(&zip, &archive::pack(&assignment.id, &files))
-            .map_err(Failure::io("cannot write the handout"))?;
+            .map_err(CliError::io("cannot write the handout"))?;
     }
     match students.as_slice() {
         [_] => say!("Wrote the handout to {}, as a folder and as a .zip", out.display()),

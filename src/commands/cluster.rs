@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::commands::args::Listen;
 use crate::commands::ports::{forward_json, forwards};
 use lab_cluster::engine::{self, ClusterSpec, EngineError, Lifetime, Progress};
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// The default cluster name.
 const DEFAULT: &str = "default";
@@ -118,14 +118,14 @@ enum NodeAction {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(args.action).unwrap_or_else(Failure::report)
+    execute(args.action).unwrap_or_else(CliError::report)
 }
 
-fn execute(action: Action) -> Result<ExitCode, Failure> {
+fn execute(action: Action) -> Result<ExitCode, CliError> {
     match action {
         Action::Up { name, managers, workers, plain, engine, election_timeout, foreground, strict, listen } => {
             if engine == "dockerd" && election_timeout.is_some() {
-                return Err(Failure::usage(
+                return Err(CliError::usage(
                     "--election-timeout isn't supported with --engine dockerd, because Docker Engine always waits 10 s",
                 ));
             }

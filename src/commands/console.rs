@@ -3,13 +3,13 @@
 use std::io::Write;
 use std::process::ExitCode;
 
-use docker_endpoint::{USUAL, Wanted};
+use docker_endpoint::{ConnectOptions, DEFAULT_HOST};
 use lab_programs::{Console, Docker};
 
 use lab_cluster::engine::{self, Cluster, Role};
 use lab_cluster::tunnel;
-use lab_learner::active_lab::Lesson;
-use lab_runner::error::Failure;
+use lab_learner::active_lab::ActiveLab;
+use lab_runner::error::CliError;
 use lab_runner::listener;
 
 /// The default port, chosen to be above the range that `swarmlab serve` tries.
@@ -35,14 +35,14 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: Args) -> Result<(), Failure> {
+fn execute(args: Args) -> Result<(), CliError> {
     let (name, managers) = swarm(&args)?;
     let wanted = args.port.map_or_else(String::new, |port| format!("port {port}: "));
-    let refused = |error| Failure::usage(format!("cannot listen on this machine: {wanted}{error}"));
-    let listener = listener::here(args.port, PORT).map_err(refused)?;
+    let refused = |error| CliError::usage(format!("cannot listen on this machine: {wanted}{error}"));
+    let listener = listener::bind_local(args.port, PORT).map_err(refused)?;
     let port = listener.local_addr().map_err(refused)?.port();
     let key = super::serve::key()?;
     say!("The console for {name} is running at:\n\n  http://127.0.0.1:{port}/{key}/\n");
@@ -50,11 +50,11 @@ fn execute(args: Args) -> Result<(), Failure> {
     say!("Anyone who has this address can {may}, so keep it private. Press Ctrl-C to stop the console.");
     let _ = std::io::stdout().flush();
     let console = Console { managers, name, key, changes: args.allow_changes, local: true };
-    console.serve(&listener).map_err(Failure::usage)
+    console.serve(&listener).map_err(CliError::usage)
 }
 
 /// Returns the display name of the swarm and clients for its managers.
-fn swarm(args: &Args) -> Result<(String, Vec<Docker>), Failure> {
+fn swarm(args: &Args) -> Result<(String, Vec<Docker>), CliError> {
     let yours = "your swarm".to_owned();
     if !args.host.is_empty() {
         return Ok((
@@ -70,39 +70,40 @@ fn swarm(args: &Args) -> Result<(String, Vec<Docker>), Failure> {
         [one] => Some(one.name.clone()),
         _ => None,
     };
-    let (name, cluster) = match (&args.cluster, Lesson::open(None)) {
+    let (name, cluster) = match (&args.cluster, ActiveLab::open(None)) {
         (None, Ok(lesson)) => (lesson.lab.title.clone(), lesson.cluster()?),
         (named, _) => match named.clone().or_else(only) {
             Some(name) => (name.clone(), engine::attach(&name)?),
-            None if endpoint(&[])?.to_string() != USUAL => return Ok((yours, vec![remote_manager(&[])?])),
+            None if endpoint(&[])?.to_string() != DEFAULT_HOST => return Ok((yours, vec![remote_manager(&[])?])),
             None => {
                 let none = "no swarm to show, because no lab is open; name a cluster from `swarmlab cluster ls`, or \
                      pass a manager with --host";
-                return Err(Failure::usage(none));
+                return Err(CliError::usage(none));
             }
         },
     };
     let managers = managers(&*cluster)?;
     match managers.is_empty() {
-        true => Err(Failure::usage(format!("{name} has no managers, so there is no swarm to show"))),
+        true => Err(CliError::usage(format!("{name} has no managers, so there is no swarm to show"))),
         false => Ok((name, managers)),
     }
 }
 
 /// Returns the endpoint that `docker -H HOST` would connect to.
-fn endpoint(hosts: &[String]) -> Result<docker_endpoint::Endpoint, Failure> {
-    let found = docker_endpoint::find(&Wanted { hosts, ..Wanted::default() }, &|name| std::env::var(name).ok());
-    found.map_err(Failure::usage)
+fn endpoint(hosts: &[String]) -> Result<docker_endpoint::Endpoint, CliError> {
+    let found =
+        docker_endpoint::find(&ConnectOptions { hosts, ..ConnectOptions::default() }, &|name| std::env::var(name).ok());
+    found.map_err(CliError::usage)
 }
 
-fn remote_manager(hosts: &[String]) -> Result<Docker, Failure> {
-    let connect = tunnel::to(endpoint(hosts)?).map_err(|error| Failure::usage(error.to_string()))?;
+fn remote_manager(hosts: &[String]) -> Result<Docker, CliError> {
+    let connect = tunnel::to(endpoint(hosts)?).map_err(|error| CliError::usage(error.to_string()))?;
     Ok(Docker::through(connect))
 }
 
-fn managers(cluster: &dyn Cluster) -> Result<Vec<Docker>, Failure> {
+fn managers(cluster: &dyn Cluster) -> Result<Vec<Docker>, CliError> {
     let managers = cluster.nodes().iter().filter(|node| node.role == Role::Manager);
     managers
-        .map(|node| Docker::at(&format!("unix://{}", cluster.socket(&node.name)?.display())).map_err(Failure::usage))
+        .map(|node| Docker::at(&format!("unix://{}", cluster.socket(&node.name)?.display())).map_err(CliError::usage))
         .collect()
 }

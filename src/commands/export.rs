@@ -4,10 +4,10 @@ use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Subcommand;
-use docker_cli::compose::{Surroundings, Wrong, read};
+use docker_cli::compose::{LoadError, Surroundings, read};
 
 use kubernetes_export;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// The maximum size of an input file, in bytes.
 const MAX_FILE_BYTES: u64 = 4 << 20;
@@ -40,7 +40,7 @@ pub fn run(args: Args) -> ExitCode {
             say!("{}", text.trim_end());
             ExitCode::SUCCESS
         }
-        Err(why) => Failure::usage(why).report(),
+        Err(why) => CliError::usage(why).report(),
     }
 }
 
@@ -52,7 +52,7 @@ fn export(files: &[PathBuf]) -> Result<String, String> {
     let around =
         Surroundings { variable: &variable, folder: &folder, raw: false, warn: &|text| eprintln!("swarmlab: {text}") };
     let file = read(&texts, &around, &|path| text(Path::new(path))).map_err(|wrong| match wrong {
-        Wrong::Said(text) | Wrong::Forbidden(text) => text,
+        LoadError::Said(text) | LoadError::Forbidden(text) => text,
     })?;
     file.notes.iter().for_each(|note| eprintln!("{}", note.trim_end()));
     kubernetes_export::manifests(&file, &|path| bytes(Path::new(path)))

@@ -7,9 +7,9 @@ use crate::commands::args::LabsDir;
 use lab_cluster::engine::{Cluster, EngineError};
 use lab_cluster::host_command::{self, FaultAction};
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
-use lab_learner::active_lab::{Lesson, open_cluster};
+use lab_learner::active_lab::{ActiveLab, open_cluster};
 use lab_learner::journal;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// Arguments of `swarmlab fault`.
 #[derive(Debug, clap::Args)]
@@ -22,7 +22,7 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    let lesson = || Lesson::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
+    let lesson = || ActiveLab::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
     args.target.act("fault", |cluster| match args.action {
         FaultAction::Ls { format } => {
             Ok(host_command::list(&cluster.broken()?, format, lesson().is_some_and(|lesson| lesson.hides_down_node())))
@@ -45,7 +45,7 @@ impl Target {
     /// Runs `action` on the cluster and prints its output. For the open lab, also records the command in the learner's
     /// progress.
     pub fn act(&self, command: &str, action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>) -> ExitCode {
-        let act = || -> Result<(), Failure> {
+        let act = || -> Result<(), CliError> {
             let cluster = open_cluster(self.cluster.as_deref(), self.labs.path())?;
             if self.cluster.is_some() {
                 say!("{}", action(&*cluster)?.trim_end());
@@ -59,9 +59,9 @@ impl Target {
             if words.split(' ').next() != Some("ls") {
                 record_or_warn(|recorder| recorder.lab_command(began, format!("swarmlab {command} {words}")));
             }
-            Lesson::open(self.labs.path())?.report(lab::ProgressEvent::Fault(&words))
+            ActiveLab::open(self.labs.path())?.report(lab::ProgressEvent::Fault(&words))
         };
-        act().map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+        act().map_or_else(CliError::report, |()| ExitCode::SUCCESS)
     }
 }
 

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use classroom::Points;
 use classroom::grade::{Grade, Standing};
 use classroom::report::systems::{self, Repository};
-use classroom::report::{ClassGrades, Look, student, table};
+use classroom::report::{Badge, ClassGrades, student, table};
 use lab::Status;
 
 use crate::commands::args::LabsDir;
@@ -14,7 +14,7 @@ use lab::suggestion;
 use lab_cluster::{engine, interrupt};
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::folder;
 use lab_runner::report::{Paint, count};
 use lab_runner::worker_pool::Jobs;
@@ -93,12 +93,12 @@ impl Format {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     if let Err(error) = args.folder.symlink_metadata() {
-        return Err(Failure::usage(format!(
+        return Err(CliError::usage(format!(
             "{}: {error}; pass a submission or a folder that contains the submissions",
             args.folder.display()
         )));
@@ -107,7 +107,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     let home = folder::assignment(args.assignment.as_deref(), &[Path::new("."), &args.folder])?;
     let class = Class::read(&home, &content)?;
     if class.assignment.handed_out {
-        return Err(Failure::usage(format!(
+        return Err(CliError::usage(format!(
             "{}: this is a student handout, which lacks the checks needed for grading; pass the original \
              assignment folder with --assignment",
             home.display()
@@ -117,13 +117,13 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         && !class.assignment.exercises().any(|own| own == id)
     {
         let known: Vec<&str> = class.assignment.exercises().collect();
-        return Err(Failure::usage(format!("no exercise `{id}` in this assignment{}", suggestion(id, &known))));
+        return Err(CliError::usage(format!("no exercise `{id}` in this assignment{}", suggestion(id, &known))));
     }
     let engine = engine::by_name(&args.engine)?;
     interrupt::watch();
-    interrupt::farewell("run the same command again to resume");
+    interrupt::set_exit_message("run the same command again to resume");
     if !args.trusted && !lab_sandbox::state::privileged() {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "limiting an answer's memory and disk use requires root, and without limits a bad answer could \
              exhaust this machine; run this with sudo, or add --trusted if you trust the students",
         ));
@@ -133,7 +133,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     if args.format.is_single() && !is_single && args.student.is_none() {
         let text = "contains several submissions, but this format describes only one; pass a single submission or add \
          --student ID";
-        return Err(Failure::usage(format!("{}: {text}", args.folder.display())));
+        return Err(CliError::usage(format!("{}: {text}", args.folder.display())));
     }
     let options = GradeOptions {
         one: is_single,
@@ -146,8 +146,9 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     };
     let Graded { grades, left_out } = grader::grade(&class, &options, &*engine, &content)?;
     let one = single(&grades, is_single, args)?;
-    let written =
-        |error: std::io::Error| Failure::usage(format!("{}: {error}; choose another folder with --out", out.display()));
+    let written = |error: std::io::Error| {
+        CliError::usage(format!("{}: {error}; choose another folder with --out", out.display()))
+    };
     let whole = left_out == 0 && !is_single;
     if whole {
         reports::class(&class.assignment, &grades, &out).map_err(written)?;
@@ -175,7 +176,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
             };
             match text {
                 Some(text) => say!("{}", text.trim_end()),
-                None => return Err(Failure::usage(infrastructure_error(grade))),
+                None => return Err(CliError::usage(infrastructure_error(grade))),
             }
         }
         (_, None) => {}
@@ -190,7 +191,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
 }
 
 /// Returns the grade to show if a single submission or student was requested.
-fn single<'g>(grades: &'g ClassGrades, is_single: bool, args: &Args) -> Result<Option<&'g Grade>, Failure> {
+fn single<'g>(grades: &'g ClassGrades, is_single: bool, args: &Args) -> Result<Option<&'g Grade>, CliError> {
     if is_single {
         // The grades cover the whole roster, so pick the only student who has a submission.
         return Ok(grades.grades.iter().find(|grade| !grade.submission.is_empty()));
@@ -200,7 +201,7 @@ fn single<'g>(grades: &'g ClassGrades, is_single: bool, args: &Args) -> Result<O
         let known: Vec<&str> = grades.grades.iter().map(|grade| grade.student.id.as_str()).collect();
         return found
             .map(Some)
-            .ok_or_else(|| Failure::usage(format!("no student `{id}`{}", roster_suggestion(id, &known))));
+            .ok_or_else(|| CliError::usage(format!("no student `{id}`{}", roster_suggestion(id, &known))));
     }
     Ok(None)
 }
@@ -294,7 +295,7 @@ fn exercise(grades: &ClassGrades, id: Option<&str>) {
         let why = own.trouble.clone().or(failed.map(|check| format!("failed: {}", check.report.words)));
         let line = format!(
             "{} {:width$}  {points:>5} of {}  {}",
-            Look::of(own).sign,
+            Badge::of(own).sign,
             grade.student.id,
             own.most,
             why.unwrap_or_default()

@@ -2,31 +2,31 @@
 
 use std::process::ExitCode;
 
-use lab_cluster::host_command::down_words;
-use lab_learner::active_lab::{Lesson, heading};
-use lab_runner::error::Failure;
-use lab_runner::text::fold;
+use lab_cluster::host_command::describe_down_node;
+use lab_learner::active_lab::{ActiveLab, heading};
+use lab_runner::error::CliError;
+use lab_runner::text::wrap_to_terminal;
 
 pub use crate::commands::args::StepArgs as Args;
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: &Args) -> Result<(), Failure> {
-    let mut lesson = Lesson::open(args.labs.path())?;
-    let step = lesson.turn_to(args.step.as_deref())?;
+fn execute(args: &Args) -> Result<(), CliError> {
+    let mut lesson = ActiveLab::open(args.labs.path())?;
+    let step = lesson.select_step(args.step.as_deref())?;
     let homework = lesson.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.hints) {
-        return Err(Failure::usage("this assignment has no hints; see the chapter that the exercise comes from"));
+        return Err(CliError::usage("this assignment has no hints; see the chapter that the exercise comes from"));
     }
     let cluster = lesson.cluster()?;
     say!("{}", heading(&step));
     for down in lesson.forgotten(&*cluster, &step) {
-        say!("\n{}.", down_words(&down));
+        say!("\n{}.", describe_down_node(&down));
     }
-    if let Some(missing) = lesson.never_begun(&*cluster, &step) {
+    if let Some(missing) = lesson.unmet_precondition(&*cluster, &step) {
         say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
         say!("Run `swarmlab reset {}` to have the earlier steps done for you.", step.number);
         return Ok(());
@@ -35,7 +35,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
         say!("\n{}", super::step::no_swarm_message(&step));
         return Ok(());
     }
-    let wrong = step.checks.iter().find_map(|check| lesson.look(&*cluster, check).hint);
+    let wrong = step.checks.iter().find_map(|check| lesson.observe_once(&*cluster, check).hint);
     match wrong {
         Some(wrong) => say!("\n{wrong}"),
         None => say!("\nAll checks pass right now. Run `swarmlab check {}`.", step.number),
@@ -51,7 +51,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     }
     let shown = lesson.next_hint(&step)?;
     for (at, hint) in step.hints.iter().take(shown).enumerate() {
-        say!("\n{}", fold(&format!("Hint {} of {}: {hint}", at + 1, step.hints.len())));
+        say!("\n{}", wrap_to_terminal(&format!("Hint {} of {}: {hint}", at + 1, step.hints.len())));
     }
     let costs = homework.as_ref().map_or(0, |homework| homework.class.assignment.hint_costs);
     if shown < step.hints.len() {

@@ -5,16 +5,16 @@ use std::io::{IsTerminal, Write};
 use std::time::Duration;
 
 use classroom::room::code::Invitation;
-use classroom::room::message::{Welcome, Word, notice};
+use classroom::room::message::{ClientMessage, Welcome, notice};
 use classroom::room::{clean, limits};
 use lab::Lab;
 
-use lab_learner::class::client::{Client, Trouble};
-use lab_learner::session::Session;
+use lab_learner::class::client::{ClassError, Client};
+use lab_learner::session::ProgressFile;
 use lab_learner::session::student::Student;
 use lab_learner::session::student::now;
-use lab_runner::error::Failure;
-use lab_runner::text::fold;
+use lab_runner::error::CliError;
+use lab_runner::text::wrap_to_terminal;
 
 /// How long to wait for the class server to respond.
 const TIMEOUT: Duration = Duration::from_secs(8);
@@ -41,7 +41,7 @@ pub struct PendingJoin<'a> {
 
 impl Join {
     /// Asks the class server what the class is working on, before a lab is started. No student data is sent yet.
-    pub fn find(&self) -> Result<Option<PendingJoin<'_>>, Failure> {
+    pub fn find(&self) -> Result<Option<PendingJoin<'_>>, CliError> {
         let Some(class) = &self.class else { return Ok(None) };
         let client = Client::new(class).map_err(connection_error)?;
         let welcome = client.welcome(TIMEOUT).map_err(connection_error)?;
@@ -49,57 +49,57 @@ impl Join {
     }
 }
 
-fn connection_error(trouble: Trouble) -> Failure {
+fn connection_error(trouble: ClassError) -> CliError {
     match trouble {
-        Trouble::Away(..) => {
-            Failure::usage(format!("{trouble}\nTo start the lab without joining a class, omit `--class`."))
+        ClassError::Away(..) => {
+            CliError::usage(format!("{trouble}\nTo start the lab without joining a class, omit `--class`."))
         }
-        _ => Failure::usage(trouble.to_string()),
+        _ => CliError::usage(trouble.to_string()),
     }
 }
 
 impl PendingJoin<'_> {
     /// Shows what will be sent and joins the class. Entering a name counts as consent.
-    pub fn enter(&self, lab: &Lab) -> Result<(), Failure> {
+    pub fn enter(&self, lab: &Lab) -> Result<(), CliError> {
         let title = &self.welcome.title;
-        let session = Session::load()?;
+        let session = ProgressFile::load()?;
         let before = session.student(now()).filter(|student| student.class.code == self.class.code);
         let student = match before.filter(|_| self.join.name.is_none()) {
             // The student has already joined, but the address may have changed, for example if the teacher's laptop
             // moved.
             Some(student) => Student { class: self.class.clone(), ..student.clone() },
             None => {
-                say!("{}\n", fold(&notice(title, &self.class.address)));
+                say!("{}\n", wrap_to_terminal(&notice(title, &self.class.address)));
                 let name = self.join.name.clone().map_or_else(prompt_for_name, Ok)?;
                 let wrong =
-                    || Failure::usage(format!("`--name` must consist of 1 to {} printable characters", limits::NAME));
+                    || CliError::usage(format!("`--name` must consist of 1 to {} printable characters", limits::NAME));
                 let name = clean(&name).ok_or_else(wrong)?;
                 let new = Student::new(self.class.clone(), title.clone(), name);
-                let new = new.map_err(Failure::io("cannot generate a student id"))?;
+                let new = new.map_err(CliError::io("cannot generate a student id"))?;
                 // A student who only changes their name keeps their id.
                 Student { student: before.map_or(new.student.clone(), |before| before.student.clone()), ..new }
             }
         };
         // The lab daemon sends all later updates. Send the first one here, so that the student sees if it's rejected.
-        self.client.say(&Word::Here(student.state(&session, lab)), TIMEOUT).map_err(connection_error)?;
+        self.client.say(&ClientMessage::Here(student.state(&session, lab)), TIMEOUT).map_err(connection_error)?;
         say!("{}, you are in the class `{title}`.", student.name);
-        Ok(Session::edit(|session| session.join(student))?)
+        Ok(ProgressFile::edit(|session| session.join(student))?)
     }
 }
 
-fn prompt_for_name() -> Result<String, Failure> {
+fn prompt_for_name() -> Result<String, CliError> {
     if !std::io::stdin().is_terminal() {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "cannot ask for your name without a terminal, so nothing was sent; pass it with `--name NAME`",
         ));
     }
     print!("Enter your name to join, or leave it empty to cancel: ");
     let _ = std::io::stdout().flush();
     let mut name = String::new();
-    std::io::stdin().read_line(&mut name).map_err(Failure::io("cannot read your name"))?;
+    std::io::stdin().read_line(&mut name).map_err(CliError::io("cannot read your name"))?;
     match clean(&name) {
         Some(name) => Ok(name),
-        None => Err(Failure::usage(
+        None => Err(CliError::usage(
             "you didn't join the class, and nothing was sent. To start the lab without joining, omit `--class`",
         )),
     }

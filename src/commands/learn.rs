@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use super::join::Join;
 use super::start;
 use crate::commands::args::{LabsDir, Listen};
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_tui::{self, plain, workbook};
 
 /// Arguments of `swarmlab learn`.
@@ -30,12 +30,12 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: Args) -> Result<(), Failure> {
+fn execute(args: Args) -> Result<(), CliError> {
     if std::env::var_os(lab_learner::terminal::host_shell::INSIDE).is_some() {
-        return Err(Failure::usage("this shell is already running inside `swarmlab learn`"));
+        return Err(CliError::usage("this shell is already running inside `swarmlab learn`"));
     }
     let (lesson, _) = start::open(&start::Args::of(args.chapter, args.fresh, args.join, args.listen, args.labs))?;
     let text = lesson.content.source(&lesson.lab.id)?.chapter;

@@ -3,9 +3,9 @@
 use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
-use lab_learner::session::{Session, StepState};
+use lab_learner::session::{ProgressFile, StepState};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// Arguments of `swarmlab list`.
 #[derive(Debug, clap::Args)]
@@ -25,13 +25,13 @@ enum Format {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: &Args) -> Result<(), Failure> {
+fn execute(args: &Args) -> Result<(), CliError> {
     let labs = Content::find(args.labs.path())?.all()?;
     // Progress can't be loaded without a home directory, but the chapters can still be listed.
-    let session = Session::load().ok();
+    let session = ProgressFile::load().ok();
     let mut rows = Vec::new();
     for (_, lab) in &labs {
         let state = |id: &str| session.as_ref().map_or(StepState::Open, |s| s.step(&lab.id, id).state);

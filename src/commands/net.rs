@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use crate::commands::args::LabsDir;
 use lab_cluster::engine::EngineError;
 use lab_cluster::host_command::Format;
-use lab_cluster::netview::What;
+use lab_cluster::netview::TargetArgs;
 use lab_learner::active_lab::open_cluster;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// Arguments of `swarmlab net`.
 #[derive(Debug, clap::Args)]
@@ -15,7 +15,7 @@ pub struct Args {
     /// Node to inspect [default: all nodes]
     node: Option<String>,
     #[command(flatten)]
-    what: What,
+    what: TargetArgs,
     /// Use this playground cluster (see `swarmlab cluster up`) instead of the open lab
     #[arg(long, value_name = "NAME")]
     cluster: Option<String>,
@@ -25,10 +25,10 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let cluster = open_cluster(args.cluster.as_deref(), args.labs.path())?;
     let known: Vec<String> = cluster.nodes().iter().map(|node| node.name.clone()).collect();
     let nodes = match &args.node {

@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 use nix::unistd::{Gid, Group};
 
 use lab_cluster::engine::api::{self, ApiError};
-use lab_cluster::engine::{EngineError, log_end};
-use lab_runner::error::Failure;
+use lab_cluster::engine::{EngineError, log_tail};
+use lab_runner::error::CliError;
 use lab_sandbox::own_machine::{self, Groups};
 use lab_sandbox::state;
 use lab_teach::live_class::addresses;
@@ -63,22 +63,22 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     if !state::privileged() {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "running a node requires root, because it creates bridges and mounts on this machine; run it with `sudo`",
         ));
     }
     let name = match &args.name {
         Some(name) => name.clone(),
         None => {
-            nix::unistd::gethostname().map_err(Failure::io("cannot get the hostname"))?.to_string_lossy().into_owned()
+            nix::unistd::gethostname().map_err(CliError::io("cannot get the hostname"))?.to_string_lossy().into_owned()
         }
     };
-    check_name(&name).map_err(Failure::usage)?;
+    check_name(&name).map_err(CliError::usage)?;
     let group = args.group.as_deref().map(group_of).transpose()?;
     let (state_dir, socket) = (absolute(&args.state_dir)?, absolute(&args.socket)?);
     let _lock = lock_machine(&socket)?;
@@ -87,15 +87,15 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         .recursive(true)
         .mode(0o700)
         .create(&state_dir)
-        .map_err(|error| Failure::usage(format!("cannot create {}: {error}", state_dir.display())))?;
+        .map_err(|error| CliError::usage(format!("cannot create {}: {error}", state_dir.display())))?;
     let log = state_dir.join("daemon.log");
-    let groups = Groups::make(&state_dir);
+    let groups = Groups::create(&state_dir);
     let config = serde_json::json!({
         "node_name": name, "state_dir": state_dir, "socket": socket, "cgroup_parent": groups.as_ref().map(Groups::path),
         "labels": args.labels, "insecure-registries": args.insecure_registries,
     });
     let daemon = daemon(&state_dir, &config.to_string(), &log)
-        .map_err(Failure::io("cannot write to the node's state directory"))?;
+        .map_err(CliError::io("cannot write to the node's state directory"))?;
     let mut answered = false;
     let ended = own_machine::run(daemon, &mut || {
         answered = true;
@@ -117,10 +117,10 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
         }
         code => {
             let how = if answered { "failed" } else { "did not start" };
-            Err(Failure::usage(format!(
+            Err(CliError::usage(format!(
                 "the node {how} (exit code {code}); the last lines of {} are:\n{}",
                 log.display(),
-                log_end(&log)
+                log_tail(&log)
             )))
         }
     }
@@ -138,38 +138,38 @@ fn check_name(name: &str) -> Result<(), String> {
     }
 }
 
-fn group_of(name: &str) -> Result<Gid, Failure> {
-    let group = Group::from_name(name).map_err(Failure::io("cannot look up the group"))?;
-    group.map(|group| group.gid).ok_or_else(|| Failure::usage(format!("--group: this machine has no group {name:?}")))
+fn group_of(name: &str) -> Result<Gid, CliError> {
+    let group = Group::from_name(name).map_err(CliError::io("cannot look up the group"))?;
+    group.map(|group| group.gid).ok_or_else(|| CliError::usage(format!("--group: this machine has no group {name:?}")))
 }
 
-fn absolute(path: &Path) -> Result<PathBuf, Failure> {
-    std::path::absolute(path).map_err(|error| Failure::usage(format!("{}: {error}", path.display())))
+fn absolute(path: &Path) -> Result<PathBuf, CliError> {
+    std::path::absolute(path).map_err(|error| CliError::usage(format!("{}: {error}", path.display())))
 }
 
 /// Fails if another engine would conflict with this one. The returned listener is a lock that keeps other nodes from
 /// starting.
-fn lock_machine(socket: &Path) -> Result<UnixListener, Failure> {
+fn lock_machine(socket: &Path) -> Result<UnixListener, CliError> {
     if is_serving(Path::new(DOCKER_SOCKET)) {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "Docker is running on this machine and uses the same bridges and ports. Stop it temporarily with \
              `systemctl stop docker.socket docker`, or use Docker itself with `docker swarm init`. Docker \
              nodes and swarmlab nodes can't join the same swarm",
         ));
     }
     if is_serving(socket) {
-        return Err(Failure::usage(format!(
+        return Err(CliError::usage(format!(
             "{} is in use by another engine; choose another --socket",
             socket.display()
         )));
     }
-    let name = SocketAddr::from_abstract_name(LOCK_NAME).map_err(Failure::io("invalid name for the lock socket"))?;
+    let name = SocketAddr::from_abstract_name(LOCK_NAME).map_err(CliError::io("invalid name for the lock socket"))?;
     UnixListener::bind_addr(&name).map_err(|error| match error.kind() {
-        ErrorKind::AddrInUse => Failure::usage(
+        ErrorKind::AddrInUse => CliError::usage(
             "this machine is already a node; stop the other `swarmlab node` first. To run several nodes on \
              one machine, use `swarmlab cluster up`",
         ),
-        _ => Failure::io("cannot bind the lock socket")(error),
+        _ => CliError::io("cannot bind the lock socket")(error),
     })
 }
 

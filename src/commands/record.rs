@@ -7,7 +7,7 @@ use lab::{NewOutput, Status};
 
 use lab_cluster::engine;
 use lab_runner::content::{Content, ContentError};
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::executor::{Options, run_chapter};
 use lab_runner::report::{self, Format, Live};
 
@@ -15,13 +15,15 @@ pub use crate::commands::args::ChapterArgs as Args;
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.labs.path())?;
     let Some(folder) = content.folder() else {
-        return Err(Failure::usage("cannot record into the built-in book; run this in a checkout, or pass --labs DIR"));
+        return Err(CliError::usage(
+            "cannot record into the built-in book; run this in a checkout, or pass --labs DIR",
+        ));
     };
     let (source, lab) = content.lab(&args.chapter)?;
     let engine = engine::by_name(&args.engine)?;

@@ -6,23 +6,23 @@ use lab::ProgressEvent;
 
 use super::step;
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
-use lab_learner::active_lab::{Lesson, heading, restore};
-use lab_runner::error::Failure;
+use lab_learner::active_lab::{ActiveLab, heading, restore};
+use lab_runner::error::CliError;
 
 pub use crate::commands::args::RedoArgs as Args;
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: &Args) -> Result<(), Failure> {
+fn execute(args: &Args) -> Result<(), CliError> {
     let _lock = restore::alone()?;
-    let mut lesson = Lesson::open(args.labs.path())?;
+    let mut lesson = ActiveLab::open(args.labs.path())?;
     let named = args.step.clone().or_else(|| lesson.last().map(|step| step.id.clone()));
-    let step = lesson.turn_to(named.as_deref())?;
+    let step = lesson.select_step(named.as_deref())?;
     record_or_warn(Recorder::collect);
-    restore::begin_anew(&mut lesson, &step, args.consent)?;
+    restore::reset_step(&mut lesson, &step, args.consent)?;
     record_or_warn(|recorder| recorder.reset(&step.reset));
     lesson.report(ProgressEvent::Reset(&step))?;
     say!("You can try this step again: {}.", heading(&step));

@@ -8,9 +8,9 @@ use lab::{Lab, Source, Status};
 
 use crate::commands::args::{LabsDir, Listen};
 use lab_cluster::engine;
-use lab_learner::session::{Open, Session, cluster_name};
+use lab_learner::session::{Open, ProgressFile, cluster_name};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::executor::{Options, run_chapter};
 use lab_runner::report::{self, Format, Live};
 use lab_runner::steps::find_step;
@@ -40,17 +40,17 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.labs.path())?;
     let all = args.chapter == "all";
     if all && args.step.is_some() {
-        return Err(Failure::usage("--step requires a single chapter, not `all`"));
+        return Err(CliError::usage("--step requires a single chapter, not `all`"));
     }
     if all && args.keep {
-        return Err(Failure::usage("--keep requires a single chapter, not `all`"));
+        return Err(CliError::usage("--keep requires a single chapter, not `all`"));
     }
     let labs = if all { content.all()? } else { vec![content.lab(&args.chapter)?] };
     if let (Some(step), Some((_, lab))) = (&args.step, labs.first()) {
@@ -61,7 +61,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     lab_cluster::interrupt::watch();
     let mut chapters = Vec::new();
     for (source, lab) in &labs {
-        let scratch = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
+        let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
         let fixtures = fixtures(&content, source, scratch.path(), args.keep)?;
         let keep = args.keep.then(|| cluster_name(lab));
         let options = Options { step: args.step.clone(), keep: keep.clone(), listen, fixtures };
@@ -75,7 +75,7 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     }
     let reports = Reports::new(engine.name(), chapters);
     let status = if reports.chapters.is_empty() { Status::Skip } else { reports.status };
-    report::document(args.format, reports, all).map_err(Failure::io("cannot write to standard output"))?;
+    report::document(args.format, reports, all).map_err(CliError::io("cannot write to standard output"))?;
     Ok(report::exit_code(status))
 }
 
@@ -85,15 +85,15 @@ fn fixtures(
     source: &Source,
     scratch: &std::path::Path,
     keep: bool,
-) -> Result<Option<PathBuf>, Failure> {
-    let into = if keep { Session::fixtures_dir(&source.id)? } else { scratch.to_owned() };
+) -> Result<Option<PathBuf>, CliError> {
+    let into = if keep { ProgressFile::fixtures_dir(&source.id)? } else { scratch.to_owned() };
     Ok(content.fixtures(&source.id, &into)?)
 }
 
-fn open_kept_lab(content: &Content, lab: &Lab, engine: &str) -> Result<(), Failure> {
-    Session::edit(|session| session.enter(Open::of(content, lab, engine)))?;
+fn open_kept_lab(content: &Content, lab: &Lab, engine: &str) -> Result<(), CliError> {
+    ProgressFile::edit(|session| session.enter(Open::of(content, lab, engine)))?;
     let name = cluster_name(lab);
-    lab_learner::active_lab::restore::start_attendant(&name)?;
+    lab_learner::active_lab::restore::start_daemon(&name)?;
     eprintln!(
         "The cluster `{name}` is still running. Run `swarmlab shell` to use it, or `swarmlab stop` to shut it down."
     );

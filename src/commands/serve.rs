@@ -9,10 +9,10 @@ use std::process::ExitCode;
 use classroom::room::code::digits;
 
 use crate::commands::args::LabsDir;
-use lab_learner::session::Session;
+use lab_learner::session::ProgressFile;
 use lab_learner::session::student::random;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::listener::ShutdownSignal;
 use lab_web::{self, Files, Source};
 
@@ -36,20 +36,20 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: &Args) -> Result<(), Failure> {
+fn execute(args: &Args) -> Result<(), CliError> {
     let content = match Content::find(args.labs.path())? {
         // Assignments are done in a terminal, so serve the built-in book instead.
         Content::Assignment(_) => Content::Embedded,
         other => other,
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(Failure::io("cannot start the server"))?;
+    let runtime = runtime.map_err(CliError::io("cannot start the server"))?;
     if let Some(line) = &args.line {
         let served = runtime.block_on(lab_web::serve_line(line, Source { content, named: None }));
-        return served.map_err(Failure::io("cannot serve over the serial line"));
+        return served.map_err(CliError::io("cannot serve over the serial line"));
     }
     let page = match &args.chapter {
         Some(chapter) => format!("{}.html", content.lab(chapter)?.1.id),
@@ -57,27 +57,27 @@ fn execute(args: &Args) -> Result<(), Failure> {
     };
     let named = args.labs.path().map(ToOwned::to_owned);
     let files = {
-        let folder = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
+        let folder = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
         let built = super::book::build(&content, Some(folder.path()), named.is_none())?;
-        Files::read(&built).map_err(Failure::io("cannot read the built book"))?
+        Files::read(&built).map_err(CliError::io("cannot read the built book"))?
     };
     let key = key()?;
     runtime.block_on(async {
         let wanted = args.port.map_or_else(String::new, |port| format!("port {port}: "));
-        let refused = |error| Failure::usage(format!("cannot listen on this machine: {wanted}{error}"));
+        let refused = |error| CliError::usage(format!("cannot listen on this machine: {wanted}{error}"));
         let listener = lab_web::listen(args.port).map_err(refused)?;
         let port = listener.local_addr().map_err(refused)?.port();
         say!("The book and its labs are available at:\n\n  http://127.0.0.1:{port}/{key}/{page}\n");
         say!("Anyone who has this address can use your labs, so keep it private. Press Ctrl-C to stop the server.");
         let _ = std::io::stdout().flush();
-        let mut end = ShutdownSignal::new().map_err(Failure::io("cannot install signal handlers"))?;
+        let mut end = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
         tokio::select! {
             () = lab_web::serve((listener, port), files, Source { content, named }, key) => {}
             () = end.recv() => {}
         }
-        Ok::<_, Failure>(())
+        Ok::<_, CliError>(())
     })?;
-    let open = Session::load().ok().and_then(|session| session.open().ok().map(|open| open.chapter.clone()));
+    let open = ProgressFile::load().ok().and_then(|session| session.open().ok().map(|open| open.chapter.clone()));
     match open {
         Some(lab) => {
             eprintln!("\nThe server has stopped, but {lab} is still running. Run `swarmlab stop` to shut it down.")
@@ -89,14 +89,14 @@ fn execute(args: &Args) -> Result<(), Failure> {
 
 /// Returns the access key that is part of every page's URL. It's persistent, so that an open page can reconnect after a
 /// restart.
-pub fn key() -> Result<String, Failure> {
-    let path = Session::page_key()?;
+pub fn key() -> Result<String, CliError> {
+    let path = ProgressFile::page_key()?;
     let saved = fs::read_to_string(&path).unwrap_or_default();
     if saved.len() == KEY_LENGTH && saved.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Ok(saved);
     }
-    let io = Failure::io("cannot save the access key");
-    let key = digits(u128::from_be_bytes(random().map_err(Failure::io("cannot generate an access key"))?), KEY_LENGTH);
+    let io = CliError::io("cannot save the access key");
+    let key = digits(u128::from_be_bytes(random().map_err(CliError::io("cannot generate an access key"))?), KEY_LENGTH);
     fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(&io)?;
     // Recreate the file, so that only its owner can read it.
     let _ = fs::remove_file(&path);

@@ -6,10 +6,10 @@ use std::process::ExitCode;
 use crate::commands::args::LabsDir;
 use lab::suggestion;
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
-use lab_learner::active_lab::{Lesson, typed};
+use lab_learner::active_lab::{ActiveLab, typed};
 use lab_learner::journal;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// The exit code of a shell that was killed along with its node: 128 + SIGKILL.
 const KILLED: i32 = 128 + 9;
@@ -29,15 +29,15 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
-    let lesson = Lesson::open(args.labs.path())?;
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
+    let lesson = ActiveLab::open(args.labs.path())?;
     let nodes = lesson.lab.cluster.nodes();
     if !nodes.contains(&args.node) {
         let known: Vec<&str> = nodes.iter().map(String::as_str).collect();
-        return Err(Failure::usage(format!("no node `{}`{}", args.node, suggestion(&args.node, &known))));
+        return Err(CliError::usage(format!("no node `{}`{}", args.node, suggestion(&args.node, &known))));
     }
     let cluster = lesson.cluster()?;
     let is_homework = matches!(lesson.content, Content::Assignment(_));

@@ -7,8 +7,8 @@ use lab::report::{CheckReport, StepReport};
 use lab::{ProgressEvent, Status, Step, WaitPolicy};
 
 use super::step;
-use lab_learner::active_lab::{Lesson, heading, restore};
-use lab_runner::error::Failure;
+use lab_learner::active_lab::{ActiveLab, heading, restore};
+use lab_runner::error::CliError;
 use lab_runner::executor::{Event, Executor};
 use lab_runner::report::{self, Format, Live};
 
@@ -19,15 +19,15 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let _lock = restore::alone()?;
-    let mut lesson = Lesson::open(args.labs.path())?;
-    let step = lesson.turn_to(args.step.as_deref())?;
+    let mut lesson = ActiveLab::open(args.labs.path())?;
+    let step = lesson.select_step(args.step.as_deref())?;
     if lesson.homework(&step)?.is_some() {
-        return Err(Failure::usage(
+        return Err(CliError::usage(
             "`swarmlab solve` isn't available for the exercises of an assignment; try `swarmlab hint`",
         ));
     }
@@ -35,18 +35,18 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
     if let Some(missing) = missing_after_convergence(&lesson, &step)? {
         say!("{} isn't set up. It requires:\n  {}", heading(&step), missing.words);
         say!("The lab has to be reset to just before this step.");
-        restore::set_back(&mut lesson, &step, args.consent)?;
+        restore::rebuild_before(&mut lesson, &step, args.consent)?;
     } else if let Some(before) = lesson.not_done_before(&step) {
         say!("{} depends on {}, which isn't done yet.", heading(&step), heading(before));
         say!("The lab has to be rebuilt up to just before this step.");
-        restore::set_back(&mut lesson, &step, args.consent)?;
+        restore::rebuild_before(&mut lesson, &step, args.consent)?;
     }
     say!("{}", heading(&step));
     let mut report = attempt(&lesson, &step)?;
     if report.status == Status::Fail {
         // A half-finished attempt may be in the way, so retry from the step's starting state.
         say!("\nThe solution didn't work from the lab's current state.");
-        restore::begin_anew(&mut lesson, &step, args.consent)?;
+        restore::reset_step(&mut lesson, &step, args.consent)?;
         report = attempt(&lesson, &step)?;
     }
     if let Some(reason) = &report.reason {
@@ -62,12 +62,12 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
 
 /// Returns the first unmet condition of an exercise's starting state, after the swarm has converged. The previous step
 /// may have finished only seconds ago, and waiting for it is faster than rebuilding the lab.
-fn missing_after_convergence(lesson: &Lesson, step: &Step) -> Result<Option<CheckReport>, Failure> {
+fn missing_after_convergence(lesson: &ActiveLab, step: &Step) -> Result<Option<CheckReport>, CliError> {
     let cluster = lesson.cluster()?;
     if lesson.missing(&*cluster, step).is_none() {
         return Ok(None);
     }
-    let busy = lesson.under_way(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));
+    let busy = lesson.in_progress(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));
     let limit = if busy.is_some() { CONVERGENCE_TIMEOUT } else { Duration::ZERO };
     let lacks = |feature: &str| lesson.lacks(feature);
     Ok(Executor::new(&*cluster, &lacks)
@@ -75,7 +75,7 @@ fn missing_after_convergence(lesson: &Lesson, step: &Step) -> Result<Option<Chec
 }
 
 /// Runs the step's commands and checks.
-fn attempt(lesson: &Lesson, step: &Step) -> Result<StepReport, Failure> {
+fn attempt(lesson: &ActiveLab, step: &Step) -> Result<StepReport, CliError> {
     let cluster = lesson.cluster()?;
     let mut live = Live::new(Format::Pretty).brief();
     let mut report = {
@@ -87,7 +87,7 @@ fn attempt(lesson: &Lesson, step: &Step) -> Result<StepReport, Failure> {
             }
         };
         let mut executor = Executor::new(&*cluster, &lacks).fail_fast();
-        executor.know_tokens(&lesson.lab, step);
+        executor.bind_join_tokens(&lesson.lab, step);
         executor.step(step, &mut listen)
     };
     live.end();

@@ -9,12 +9,12 @@ use crate::commands::args::{LabsDir, Listen};
 use crate::commands::ports::print_forwards;
 use lab_cluster::engine::{self, EngineError};
 use lab_learner::active_lab::homework::{Homework, Notes, Recorder, record_or_warn};
-use lab_learner::active_lab::{Lesson, restore, user_objects};
+use lab_learner::active_lab::{ActiveLab, restore, user_objects};
 use lab_learner::consent::Consent;
 use lab_learner::session::student::now;
-use lab_learner::session::{Open, Session, StepState, cluster_name};
+use lab_learner::session::{Open, ProgressFile, StepState, cluster_name};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::report::count;
 use lab_runner::steps::find_step;
 
@@ -62,28 +62,28 @@ impl Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: &Args) -> Result<(), Failure> {
+fn execute(args: &Args) -> Result<(), CliError> {
     let (lesson, at) = open(args)?;
     print_overview(&lesson, at.as_ref())
 }
 
 /// Opens the lab and brings its cluster to the learner's position. Also returns the requested step, if any.
-pub fn open(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
+pub fn open(args: &Args) -> Result<(ActiveLab, Option<Step>), CliError> {
     let opened = prepare(args)?;
     // This enables the journals before the student can type anything.
     record_or_warn(Recorder::collect);
     Ok(opened)
 }
 
-fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
+fn prepare(args: &Args) -> Result<(ActiveLab, Option<Step>), CliError> {
     let class = args.join.find()?;
     let Target { content, lab, at, exercise } = resolve_target(args, class.as_ref())?;
     // Serialize concurrent starts, so that the second one sees the first one's lab as open.
     let _lock = restore::alone()?;
-    let before = Session::load()?;
+    let before = ProgressFile::load()?;
     // The open lab may be about to close, with commands that the lab daemon hasn't collected yet.
     record_or_warn(Recorder::collect);
     let is_done = |step: &&Step| before.step(&lab.id, &step.id).state == StepState::Done;
@@ -99,7 +99,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
         // The exercises of one assignment can come from several labs.
         let same_assignment = exercise.is_some() && open.labs == Open::of(&content, &lab, &open.engine).labs;
         if leaves_other_lab && !same_assignment {
-            return Err(Failure::usage(format!(
+            return Err(CliError::usage(format!(
                 "{} is already open; run `swarmlab stop` to close it first",
                 open.chapter
             )));
@@ -131,7 +131,7 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     let engine_name = keeps.map_or_else(|| args.engine.clone(), |cluster| cluster.engine().to_owned());
     engine::by_name(&engine_name)?;
     if at.is_some() && !args.fresh && !unfinished {
-        args.consent.to_lose(&user_objects::of_lab(&lab, &before))?;
+        args.consent.confirm_loss(&user_objects::of_lab(&lab, &before))?;
     }
     if leaves_other_lab {
         super::stop::close(false)?;
@@ -143,14 +143,14 @@ fn prepare(args: &Args) -> Result<(Lesson, Option<Step>), Failure> {
     }
     let id = lab.id.clone();
     let open = Open::of(&content, &lab, &engine_name);
-    let session = Session::edit(|session| {
+    let session = ProgressFile::edit(|session| {
         if args.fresh {
             session.forget(&id);
         }
         session.enter(open);
         session.clone()
     })?;
-    let mut lesson = Lesson { lab: lab.into(), content, session, engine: engine_name };
+    let mut lesson = ActiveLab { lab: lab.into(), content, session, engine: engine_name };
     if let (Some(exercise), Some(folder), true) = (&exercise, lesson.content.folder(), at.is_some()) {
         Notes::edit(folder, |notes| notes.begin(exercise))?;
     }
@@ -186,15 +186,15 @@ struct Target {
     exercise: Option<String>,
 }
 
-fn resolve_target(args: &Args, class: Option<&PendingJoin<'_>>) -> Result<Target, Failure> {
-    let session = Session::load()?;
+fn resolve_target(args: &Args, class: Option<&PendingJoin<'_>>) -> Result<Target, CliError> {
+    let session = ProgressFile::load()?;
     let mut content = Content::find(args.labs.path())?;
     let in_assignment = matches!(content, Content::Assignment(_));
     // A student who joins a class without naming a chapter gets the class's chapter.
     let of_class = class.filter(|_| args.chapter.is_none() && !in_assignment).map(|class| &class.welcome);
     if let Some(welcome) = of_class.filter(|welcome| welcome.chapter.is_none()) {
         let title = &welcome.title;
-        return Err(Failure::usage(format!(
+        return Err(CliError::usage(format!(
             "this class is working on the assignment `{title}`; run this command in your handout folder"
         )));
     }
@@ -206,7 +206,7 @@ fn resolve_target(args: &Args, class: Option<&PendingJoin<'_>>) -> Result<Target
     let Some(homework) = Homework::of(&content)? else {
         let none = "you haven't opened a lab yet; run `swarmlab start 1` for the first chapter, or `swarmlab list` to \
          see all chapters";
-        let chapter = chapter.or(last.map(|last| &last.chapter)).ok_or_else(|| Failure::usage(none))?;
+        let chapter = chapter.or(last.map(|last| &last.chapter)).ok_or_else(|| CliError::usage(none))?;
         let (_, lab) = content.lab(chapter)?;
         let at = args.at.as_deref().map(|step| find_step(&lab, step).cloned()).transpose()?;
         return Ok(Target { content, lab, at, exercise: None });
@@ -216,7 +216,7 @@ fn resolve_target(args: &Args, class: Option<&PendingJoin<'_>>) -> Result<Target
         (Some(name), _) => homework.named(name)?,
         (None, Some(now)) => homework.named(now)?,
         (None, None) => {
-            homework.exercises().first().ok_or_else(|| Failure::usage("this assignment has no exercises"))?
+            homework.exercises().first().ok_or_else(|| CliError::usage("this assignment has no exercises"))?
         }
     };
     let (_, lab) = content.lab(&exercise.lab.id)?;
@@ -229,7 +229,7 @@ fn resolve_target(args: &Args, class: Option<&PendingJoin<'_>>) -> Result<Target
     Ok(Target { content, lab, at: (!resumes).then_some(step), exercise })
 }
 
-fn print_overview(lesson: &Lesson, at: Option<&Step>) -> Result<(), Failure> {
+fn print_overview(lesson: &ActiveLab, at: Option<&Step>) -> Result<(), CliError> {
     let lab = &lesson.lab;
     if let Some(homework) = Homework::of(&lesson.content)? {
         return print_assignment(lesson, &homework, at);
@@ -250,13 +250,13 @@ fn print_overview(lesson: &Lesson, at: Option<&Step>) -> Result<(), Failure> {
     Ok(())
 }
 
-fn print_class_hint(lesson: &Lesson) {
+fn print_class_hint(lesson: &ActiveLab) {
     if lesson.session.student(now()).is_some() {
         say!("  raise a hand    swarmlab hand");
     }
 }
 
-fn print_assignment(lesson: &Lesson, homework: &Homework, at: Option<&Step>) -> Result<(), Failure> {
+fn print_assignment(lesson: &ActiveLab, homework: &Homework, at: Option<&Step>) -> Result<(), CliError> {
     let assignment = &homework.class.assignment;
     let notes = Notes::read(&homework.folder)?;
     say!("\n{}", assignment.title);

@@ -7,12 +7,12 @@ use serde_json::{Value, json};
 
 use crate::commands::args::LabsDir;
 use crate::commands::ports::{forward_json, forwards};
-use lab_cluster::engine::{Broken, Forwards};
-use lab_cluster::host_command::{Format, HIDDEN_NODE, down_words};
-use lab_learner::active_lab::Lesson;
+use lab_cluster::engine::{FaultState, Forwards};
+use lab_cluster::host_command::{Format, HIDDEN_NODE, describe_down_node};
+use lab_learner::active_lab::ActiveLab;
 use lab_learner::session::StepState;
 use lab_learner::session::student::now;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::report::{Paint, count};
 
 /// Arguments of `swarmlab status`.
@@ -27,11 +27,11 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: &Args) -> Result<(), Failure> {
-    let lesson = Lesson::open(args.labs.path())?;
+fn execute(args: &Args) -> Result<(), CliError> {
+    let lesson = ActiveLab::open(args.labs.path())?;
     let state = match lesson.cluster() {
         Ok(cluster) => Some((forwards(&*cluster)?, cluster.broken()?)),
         Err(_) => None,
@@ -43,7 +43,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     Ok(())
 }
 
-fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
+fn table(lesson: &ActiveLab, state: Option<&(Forwards, FaultState)>) {
     let (lab, paint) = (&lesson.lab, Paint::stdout());
     let finished = lab.steps.iter().filter(|s| !mark(lesson, s).is_empty()).count();
     let (earned, possible) = lesson.points();
@@ -64,7 +64,7 @@ fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
             for down in &broken.nodes {
                 match lesson.hides_down_node() {
                     true => say!("  fault: {HIDDEN_NODE}"),
-                    false => say!("  fault: {}", down_words(down)),
+                    false => say!("  fault: {}", describe_down_node(down)),
                 }
             }
         }
@@ -95,7 +95,7 @@ fn table(lesson: &Lesson, state: Option<&(Forwards, Broken)>) {
 }
 
 /// Returns the label for a step's state, which is empty if the step wasn't done or skipped.
-fn mark(lesson: &Lesson, step: &Step) -> &'static str {
+fn mark(lesson: &ActiveLab, step: &Step) -> &'static str {
     match lesson.state(&step.id) {
         StepState::Open | StepState::PassedBy => "",
         state => state.name(),
@@ -110,7 +110,7 @@ fn note(step: &Step) -> String {
     }
 }
 
-fn document(lesson: &Lesson, state: Option<&(Forwards, Broken)>) -> Value {
+fn document(lesson: &ActiveLab, state: Option<&(Forwards, FaultState)>) -> Value {
     let step = |step: &Step| {
         json!({
             "id": step.id, "number": step.number, "title": step.title, "section": step.section,

@@ -2,13 +2,13 @@
 
 use lab::{Lab, Step, StepKind};
 
-use lab_learner::active_lab::{Lesson, heading};
+use lab_learner::active_lab::{ActiveLab, heading};
 use lab_learner::session::StepState;
 use lab_runner::report::Paint;
 use lab_runner::text::{columns, wrap};
 
 /// Prints a demo's commands or an exercise's task.
-pub fn print(lesson: &Lesson, step: &Step) {
+pub fn print(lesson: &ActiveLab, step: &Step) {
     say!("\n{}", heading(step));
     match step.kind {
         StepKind::Demo => {
@@ -52,13 +52,13 @@ fn format_ranges(all: &[usize]) -> String {
     words.rsplit_once(", ").map_or(words.clone(), |(before, last)| format!("{before} and {last}"))
 }
 
-fn next_chapter(lesson: &Lesson) -> Option<Lab> {
+fn next_chapter(lesson: &ActiveLab) -> Option<Lab> {
     let next = lesson.content.ids().ok()?.into_iter().skip_while(|id| *id != lesson.lab.id).nth(1)?;
     Some(lesson.content.lab(&next).ok()?.1)
 }
 
 /// Prints the next unfinished step, or a summary if the chapter is finished.
-pub fn print_next(lesson: &Lesson) {
+pub fn print_next(lesson: &ActiveLab) {
     let last = lesson.progress().last_step(&lesson.lab).map_or(0, |step| step.number);
     if let Some(step) = lesson.current().filter(|step| step.number >= last) {
         return print(lesson, step);

@@ -5,9 +5,9 @@ use std::process::ExitCode;
 use lab_cluster::engine;
 use lab_cluster::engine::EngineError;
 use lab_learner::active_lab::homework::{Recorder, record_or_warn};
-use lab_learner::active_lab::{Lesson, restore, user_objects};
-use lab_learner::session::Session;
-use lab_runner::error::Failure;
+use lab_learner::active_lab::{ActiveLab, restore, user_objects};
+use lab_learner::session::ProgressFile;
+use lab_runner::error::CliError;
 
 /// Arguments of `swarmlab stop`.
 #[derive(Debug, clap::Args)]
@@ -19,10 +19,10 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: &Args) -> Result<(), Failure> {
+fn execute(args: &Args) -> Result<(), CliError> {
     let _lock = restore::alone()?;
     let (session, message) = close(args.discard)?;
     say!("{message}");
@@ -32,9 +32,9 @@ fn execute(args: &Args) -> Result<(), Failure> {
 
 /// Closes the open lab, and returns the new progress and a message for the learner. The caller must hold
 /// [`restore::alone`].
-pub(super) fn close(discard: bool) -> Result<(Session, String), Failure> {
+pub(super) fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
     record_or_warn(Recorder::collect);
-    let session = Session::load()?;
+    let session = ProgressFile::load()?;
     let name = |chapter: &str| format!("lab-{chapter}");
     // The disks of a lab that is already closed can still be discarded.
     let stopped = session.last().filter(|last| discard && engine::halted(&name(&last.chapter)).unwrap_or(false));
@@ -47,9 +47,9 @@ pub(super) fn close(discard: bool) -> Result<(Session, String), Failure> {
         Ok(cluster) => {
             // Record the learner's own objects now. A later rebuild asks before discarding them, and a stopped lab
             // can't list them.
-            if let Ok(lesson) = Lesson::open(None) {
+            if let Ok(lesson) = ActiveLab::open(None) {
                 let own = user_objects::of_lab(&lesson.lab, &lesson.session);
-                Session::edit(|session| session.leave_behind(&chapter, own))?;
+                ProgressFile::edit(|session| session.record_user_objects(&chapter, own))?;
             }
             cluster.halt()?;
             format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
@@ -61,7 +61,7 @@ pub(super) fn close(discard: bool) -> Result<(Session, String), Failure> {
         Err(EngineError::NoSuchCluster { .. }) => format!("The cluster of {chapter} was not running."),
         Err(error) => return Err(error.into()),
     };
-    let session = Session::edit(|session| {
+    let session = ProgressFile::edit(|session| {
         if discard {
             session.forget_disks(&chapter);
         }

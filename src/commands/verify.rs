@@ -10,9 +10,9 @@ use lab::{Lab, Source, Step, StepKind};
 use crate::commands::args::ChapterArgs;
 use lab_cluster::engine::{self, Engine};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::executor::{Event, Options, verify_chapter};
-use lab_runner::replay::Site;
+use lab_runner::replay::Replayer;
 use lab_runner::report;
 use lab_runner::steps::find_step;
 use lab_runner::worker_pool::Jobs;
@@ -48,10 +48,10 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).unwrap_or_else(Failure::report)
+    execute(&args).unwrap_or_else(CliError::report)
 }
 
-fn execute(args: &Args) -> Result<ExitCode, Failure> {
+fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.of.labs.path())?;
     let labs = if args.of.chapter == "all" { content.all()? } else { vec![content.lab(&args.of.chapter)?] };
     let engine = engine::by_name(&args.of.engine)?;
@@ -80,8 +80,8 @@ fn execute(args: &Args) -> Result<ExitCode, Failure> {
 }
 
 /// Prints the table of checks, and returns the number of problems in it.
-fn prove_checks(content: &Content, lab: &Lab, engine: &dyn Engine) -> Result<usize, Failure> {
-    let scratch = tempfile::tempdir().map_err(Failure::io("cannot create a temporary directory"))?;
+fn prove_checks(content: &Content, lab: &Lab, engine: &dyn Engine) -> Result<usize, CliError> {
+    let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let options = Options { fixtures: content.fixtures(&lab.id, scratch.path())?, ..Options::default() };
     let proofs = verify_chapter(lab, engine, &options, &mut |event| {
         if let Event::Step(step) = event {
@@ -100,7 +100,7 @@ fn grade_answers(
     source: &Source,
     lab: &Arc<Lab>,
     engine: &dyn Engine,
-) -> Result<usize, Failure> {
+) -> Result<usize, CliError> {
     let steps: Vec<&Step> = match args.step.is_empty() {
         true => lab.steps.iter().collect(),
         false => args.step.iter().map(|name| find_step(lab, name)).collect::<Result<_, _>>()?,
@@ -125,12 +125,12 @@ fn grade_answers(
     if trials.is_empty() {
         return match args.only.is_some() || !args.step.is_empty() {
             true if args.of.chapter != "all" => {
-                Err(Failure::usage(format!("no answer of {} matches --step and --only", lab.id)))
+                Err(CliError::usage(format!("no answer of {} matches --step and --only", lab.id)))
             }
             _ => Ok(0),
         };
     }
-    let mut site = Site::new(engine, content).map_err(Failure::io("cannot create a temporary directory"))?;
+    let mut site = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
     let replays = (0..args.repeat).flat_map(|_| &trials);
     site.prepare_snapshots(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
     let (mut done, all) = (0, trials.len() * usize::from(args.repeat));

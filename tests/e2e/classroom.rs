@@ -245,3 +245,15 @@ fn without_varying_fields(mut value: Value) -> Value {
     }
     value
 }
+
+#[test]
+fn class_ci_writes_a_repository_whose_program_runs() {
+    let user = &users()[0];
+    let (home, out) = (class(user, &[]), user.folder("repository"));
+    user.ok(&["class", "ci", "--for", "github", home.to_str().unwrap(), "--out", out.to_str().unwrap()]);
+    for name in [".github/workflows/grade.yml", "grade.sh", "assignment.toml"] {
+        assert!(out.join(name).is_file(), "{name}");
+    }
+    let version = std::process::Command::new(out.join("swarmlab")).arg("--version").output().unwrap();
+    assert_eq!(String::from_utf8(version.stdout).unwrap(), user.ok(&["--version"]));
+}

@@ -9,7 +9,7 @@ use std::process::{Child, ChildStdout, Stdio};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use classroom::room::message::{Is, Mark, State, Word};
+use classroom::room::message::{ClientMessage, Mark, State, StepStatus};
 use lab_learner::class::client;
 use serde_json::Value;
 use tokio::task::JoinSet;
@@ -233,8 +233,8 @@ fn one_machine_serves_two_hundred_concurrent_students() {
             let client = client.clone();
             all.spawn(async move {
                 let began = Instant::now();
-                let solved = Mark { is: Is::Solved, ..Mark::default() };
-                let word = Word::Here(State {
+                let solved = Mark { is: StepStatus::Solved, ..Mark::default() };
+                let word = ClientMessage::Here(State {
                     student: format!("student-{number}"),
                     name: format!("Ada {number}"),
                     chapter: "chapter-7".into(),

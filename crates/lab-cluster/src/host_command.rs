@@ -8,7 +8,7 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
 use clap::{Parser, Subcommand};
 
-use crate::engine::{Broken, Cluster, Direction, EngineError, ExecResult, Fault, Port, riddle};
+use crate::engine::{Cluster, Direction, EngineError, ExecResult, Fault, FaultState, Port, riddle};
 use crate::host_http;
 
 /// A `lab$` command line, including the program name.
@@ -45,7 +45,7 @@ pub struct Curl {
 
 /// A parsed `lab$` command.
 #[derive(Debug, Clone, PartialEq)]
-pub enum LabLine {
+pub enum HostCommand {
     /// `swarmlab fault ...`
     Fault(FaultAction),
     /// `swarmlab backup ...`
@@ -228,14 +228,14 @@ fn percent(text: &str) -> Result<f64, InvalidPercent> {
 }
 
 /// Parses a `lab$` command. The error is a single line that says what was expected.
-pub fn parse(line: &str) -> Result<LabLine, String> {
+pub fn parse(line: &str) -> Result<HostCommand, String> {
     let known = "`swarmlab fault kill|pause|start|block|partition|loss|delay|heal|ls ...`, `swarmlab backup take|restore NODE` and \
          `curl [-sSf] localhost:PORT`";
     match Line::try_parse_from(line.split_whitespace()) {
-        Ok(Line { program: Program::Swarmlab(Swarmlab::Fault { action }) }) => Ok(LabLine::Fault(action)),
-        Ok(Line { program: Program::Swarmlab(Swarmlab::Backup { action }) }) => Ok(LabLine::Backup(action)),
-        Ok(Line { program: Program::Curl(curl) }) => match host_http::objection(&curl.url) {
-            None => Ok(LabLine::Curl(curl)),
+        Ok(Line { program: Program::Swarmlab(Swarmlab::Fault { action }) }) => Ok(HostCommand::Fault(action)),
+        Ok(Line { program: Program::Swarmlab(Swarmlab::Backup { action }) }) => Ok(HostCommand::Backup(action)),
+        Ok(Line { program: Program::Curl(curl) }) => match host_http::url_error(&curl.url) {
+            None => Ok(HostCommand::Curl(curl)),
             Some(why) => Err(why),
         },
         Err(error) => {
@@ -254,7 +254,7 @@ pub fn parse(line: &str) -> Result<LabLine, String> {
     }
 }
 
-impl LabLine {
+impl HostCommand {
     /// Returns the nodes that the command names.
     pub fn nodes(&self) -> Vec<&str> {
         match self {
@@ -377,13 +377,13 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
         text.push_str("There was nothing to heal.\n");
     }
     for down in after.nodes.iter().filter(|down| node.is_none_or(|node| node == down.name)) {
-        let _ = writeln!(text, "{}", down_words(down));
+        let _ = writeln!(text, "{}", describe_down_node(down));
     }
     Ok(text)
 }
 
 /// Describes a node that is down.
-pub fn down_words(down: &crate::engine::DownNode) -> String {
+pub fn describe_down_node(down: &crate::engine::DownNode) -> String {
     let how = if down.paused { "frozen" } else { "switched off" };
     format!("{name}: {how}; start it with `swarmlab fault start {name}`", name = down.name)
 }
@@ -392,12 +392,13 @@ pub fn down_words(down: &crate::engine::DownNode) -> String {
 pub const HIDDEN_NODE: &str = "a node is switched off; finding out which is part of the exercise";
 
 /// The output of `fault ls`. With `hides_nodes`, nodes that are down aren't named.
-pub fn list(broken: &Broken, format: Format, hides_nodes: bool) -> String {
+pub fn list(broken: &FaultState, format: Format, hides_nodes: bool) -> String {
     if format == Format::Json {
         let nodes = if hides_nodes { &[][..] } else { &broken.nodes };
         return format!("{:#}\n", serde_json::json!({ "format_version": 1, "faults": broken.faults, "nodes": nodes }));
     }
-    let nodes = broken.nodes.iter().map(|down| if hides_nodes { HIDDEN_NODE.to_owned() } else { down_words(down) });
+    let nodes =
+        broken.nodes.iter().map(|down| if hides_nodes { HIDDEN_NODE.to_owned() } else { describe_down_node(down) });
     let text: String = broken.faults.iter().map(Fault::to_string).chain(nodes).map(|line| line + "\n").collect();
     if text.is_empty() { "Nothing is broken.\n".to_owned() } else { text }
 }
@@ -410,7 +411,7 @@ mod tests {
     #[test]
     fn faults_parse_as_on_the_command_line() {
         let action = |line: &str| match parse(&format!("swarmlab fault {line}")).unwrap() {
-            LabLine::Fault(action) => action,
+            HostCommand::Fault(action) => action,
             other => panic!("{other:?}"),
         };
         assert_eq!(
@@ -443,7 +444,7 @@ mod tests {
     fn common_curl_flags_parse() {
         for line in ["curl -s localhost:8080", "curl -sS http://localhost:8080/", "curl --silent --fail localhost:8080"]
         {
-            assert!(matches!(parse(line), Ok(LabLine::Curl(Curl { silent: true, .. }))), "{line}");
+            assert!(matches!(parse(line), Ok(HostCommand::Curl(Curl { silent: true, .. }))), "{line}");
         }
     }
 

@@ -23,7 +23,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 struct NotLocalUrl(String);
 
 /// Returns the reason why `url` can't refer to one of the lab's ports, if there is one.
-pub fn objection(url: &str) -> Option<String> {
+pub fn url_error(url: &str) -> Option<String> {
     port(url).err().map(|error| error.to_string())
 }
 
@@ -41,7 +41,7 @@ fn full(url: &str) -> String {
 }
 
 /// Replaces each `localhost:PORT` in `text` with the actual local port, if the forwarder had to choose another.
-pub fn as_reached(cluster: &dyn Cluster, text: &str) -> String {
+pub fn with_local_ports(cluster: &dyn Cluster, text: &str) -> String {
     let mut text = text.to_owned();
     if !text.contains("localhost:") {
         return text;
@@ -84,7 +84,7 @@ fn from_a_node(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Re
     let Some(node) = cluster.nodes().first() else { return Ok(Vec::new()) };
     match ask(cluster, &node.name, &["http", &full(url), &requests.to_string()])? {
         Answer::Lines(replies) => Ok(replies),
-        Answer::Trouble(why) => Err(EngineError::Spec(why)),
+        Answer::Failed(why) => Err(EngineError::Spec(why)),
         // This can't happen, because no container was specified.
         Answer::NoContainer => Ok(Vec::new()),
     }
@@ -162,7 +162,7 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(port(url).ok(), found, "{url}");
-            assert_eq!(objection(url).is_none(), found.is_some());
+            assert_eq!(url_error(url).is_none(), found.is_some());
         }
     }
 }

@@ -12,7 +12,7 @@ const EXIT_INTERRUPTED: i32 = 130;
 static WATCHER: Once = Once::new();
 static STOPPING: AtomicBool = AtomicBool::new(false);
 /// The explanation that is printed when the process is interrupted.
-static FAREWELL: Mutex<&str> = Mutex::new("the cluster is being removed");
+static EXIT_MESSAGE: Mutex<&str> = Mutex::new("the cluster is being removed");
 static CURRENT: Mutex<Option<Arc<dyn Cluster>>> = Mutex::new(None);
 
 fn current() -> MutexGuard<'static, Option<Arc<dyn Cluster>>> {
@@ -38,8 +38,8 @@ pub fn end_on_signal(cluster: &Arc<dyn Cluster>, keep: bool) -> Guard {
 }
 
 /// Sets the explanation that is printed when the process is interrupted.
-pub fn farewell(words: &'static str) {
-    *FAREWELL.lock().unwrap_or_else(PoisonError::into_inner) = words;
+pub fn set_exit_message(words: &'static str) {
+    *EXIT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner) = words;
 }
 
 /// Blocks forever if the process is being interrupted, so that failures caused by the shutdown aren't reported as
@@ -67,8 +67,8 @@ pub fn watch() {
             });
             STOPPING.store(true, Ordering::SeqCst);
             // `eprintln!` panics if stderr is closed, and the process would then never exit.
-            let farewell = *FAREWELL.lock().unwrap_or_else(PoisonError::into_inner);
-            let _ = writeln!(std::io::stderr(), "\nswarmlab: stopped; {farewell}");
+            let exit_message = *EXIT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner);
+            let _ = writeln!(std::io::stderr(), "\nswarmlab: stopped; {exit_message}");
             let cluster = current().take();
             if let Some(Err(error)) = cluster.map(|cluster| cluster.shutdown()) {
                 let _ = writeln!(std::io::stderr(), "swarmlab: {error}");

@@ -2,7 +2,7 @@
 
 use std::io::IsTerminal;
 
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// The maximum number of objects that the prompt lists.
 const MAX_LISTED: usize = 8;
@@ -23,7 +23,7 @@ pub const DISCARD_HINT: &str = "Pass `--yes` to discard them.";
 
 impl Consent {
     /// Asks for confirmation before the objects in `own` are lost. Without a terminal, fails unless `--yes` was passed.
-    pub fn to_lose(self, own: &[String]) -> Result<(), Failure> {
+    pub fn confirm_loss(self, own: &[String]) -> Result<(), CliError> {
         if self.yes || own.is_empty() || std::env::var_os(AGREED).is_some() {
             return Ok(());
         }
@@ -33,23 +33,23 @@ impl Consent {
         let what =
             format!("This needs a fresh cluster. You would lose what you created outside the steps:{shown}{more}");
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-            return Err(Failure::usage(format!("{what}\nThe lab wasn't changed. {DISCARD_HINT}")));
+            return Err(CliError::usage(format!("{what}\nThe lab wasn't changed. {DISCARD_HINT}")));
         }
         Self::ask(&what)
     }
 
     /// Asks for confirmation of a destructive action that the command line requested explicitly. Without a terminal,
     /// succeeds.
-    pub fn confirm(self, what: &str) -> Result<(), Failure> {
+    pub fn confirm(self, what: &str) -> Result<(), CliError> {
         let can_ask = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
         if self.yes || !can_ask || std::env::var_os(AGREED).is_some() { Ok(()) } else { Self::ask(what) }
     }
 
-    fn ask(what: &str) -> Result<(), Failure> {
+    fn ask(what: &str) -> Result<(), CliError> {
         eprint!("{what}\nContinue? [y/N] ");
         let mut answer = String::new();
         let read = std::io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0);
         let agrees = read && answer.trim().to_lowercase().starts_with('y');
-        if agrees { Ok(()) } else { Err(Failure::usage("cancelled; the lab wasn't changed")) }
+        if agrees { Ok(()) } else { Err(CliError::usage("cancelled; the lab wasn't changed")) }
     }
 }

@@ -2,7 +2,7 @@
 //! atomically.
 //!
 //! The learner's commands and the [lab daemon](crate::daemon) modify it concurrently. To avoid lost updates,
-//! [`Session::edit`] does each read-modify-write under a lock.
+//! [`ProgressFile::edit`] does each read-modify-write under a lock.
 //!
 //! Progress is keyed by chapter and step ID. It is never used for grading, which replays commands on a fresh cluster.
 
@@ -24,21 +24,21 @@ pub mod student;
 
 /// The current version of the file format.
 const FORMAT_VERSION: u32 = 1;
-/// The lock file used by [`Session::alone`].
+/// The lock file used by [`ProgressFile::alone`].
 const LAB_LOCK: &str = "open.lock";
 const FILE: &str = "progress.json";
-/// Whether this process has ever taken [`Session::alone`]'s lock.
+/// Whether this process has ever taken [`ProgressFile::alone`]'s lock.
 static HAS_LOCKED: AtomicBool = AtomicBool::new(false);
 
-impl From<SessionError> for lab_runner::error::Failure {
-    fn from(error: SessionError) -> Self {
+impl From<ProgressError> for lab_runner::error::CliError {
+    fn from(error: ProgressError) -> Self {
         Self::Other(Box::new(error))
     }
 }
 
 /// An error from reading or writing the progress file.
 #[derive(Debug, thiserror::Error)]
-pub enum SessionError {
+pub enum ProgressError {
     /// The file can't be read or written.
     #[error("can't access the progress file {}: {why}", path.display())]
     Io {
@@ -75,7 +75,7 @@ pub enum SessionError {
 
 /// The contents of the progress file.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Session {
+pub struct ProgressFile {
     format_version: u32,
     /// The lab that is open.
     #[serde(default)]
@@ -135,24 +135,24 @@ pub fn cluster_name(lab: &Lab) -> String {
     format!("lab-{stem}")
 }
 
-fn folder() -> Result<PathBuf, SessionError> {
+fn folder() -> Result<PathBuf, ProgressError> {
     let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|p| p.is_absolute());
     let state = absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
-    state.map(|s| s.join("swarmlab")).ok_or(SessionError::NoHome)
+    state.map(|s| s.join("swarmlab")).ok_or(ProgressError::NoHome)
 }
 
 /// Takes an exclusive file lock, blocking until it is available.
-fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, SessionError> {
+fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, ProgressError> {
     let path = folder.join(name);
-    let io = |why| SessionError::Io { path: path.clone(), why };
+    let io = |why| ProgressError::Io { path: path.clone(), why };
     fs::create_dir_all(folder).map_err(io)?;
     let file = fs::File::options().create(true).truncate(false).write(true).open(&path).map_err(io)?;
     Flock::lock(file, FlockArg::LockExclusive).map_err(|(_, errno)| io(errno.into()))
 }
 
-impl Session {
+impl ProgressFile {
     /// Reads the progress file, or returns an empty session if it doesn't exist.
-    pub fn load() -> Result<Self, SessionError> {
+    pub fn load() -> Result<Self, ProgressError> {
         Self::read(&folder()?.join(FILE))
     }
 
@@ -161,7 +161,7 @@ impl Session {
         fs::metadata(folder().ok()?.join(FILE)).ok()?.modified().ok()
     }
 
-    fn read(path: &Path) -> Result<Self, SessionError> {
+    fn read(path: &Path) -> Result<Self, ProgressError> {
         let text = match fs::read_to_string(path) {
             Ok(text) => text,
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
@@ -178,23 +178,23 @@ impl Session {
                     class: None,
                 });
             }
-            Err(why) => return Err(SessionError::Io { path: path.to_owned(), why }),
+            Err(why) => return Err(ProgressError::Io { path: path.to_owned(), why }),
         };
         let damaged =
-            |error: serde_json::Error| SessionError::Damaged { path: path.to_owned(), why: error.to_string() };
+            |error: serde_json::Error| ProgressError::Damaged { path: path.to_owned(), why: error.to_string() };
         #[derive(Deserialize)]
         struct Version {
             format_version: u32,
         }
         let Version { format_version: version } = serde_json::from_str(&text).map_err(damaged)?;
         if version > FORMAT_VERSION {
-            return Err(SessionError::Newer { path: path.to_owned(), version });
+            return Err(ProgressError::Newer { path: path.to_owned(), version });
         }
         serde_json::from_str(&text).map_err(damaged)
     }
 
     /// Applies `change` to the file's current contents, under a lock because other processes write it too.
-    pub fn edit<T>(change: impl FnOnce(&mut Self) -> T) -> Result<T, SessionError> {
+    pub fn edit<T>(change: impl FnOnce(&mut Self) -> T) -> Result<T, ProgressError> {
         let folder = folder()?;
         let _alone = lock(&folder, "progress.lock")?;
         let path = folder.join(FILE);
@@ -208,13 +208,13 @@ impl Session {
     }
 
     /// Takes the lock that serializes opening, closing and preparing a lab. Blocks until it is available.
-    pub fn alone() -> Result<Flock<fs::File>, SessionError> {
+    pub fn alone() -> Result<Flock<fs::File>, ProgressError> {
         let alone = lock(&folder()?, LAB_LOCK)?;
         HAS_LOCKED.store(true, Ordering::SeqCst);
         Ok(alone)
     }
 
-    /// Returns whether another process holds the lock of [`Session::alone`]. Always false once this process has taken
+    /// Returns whether another process holds the lock of [`ProgressFile::alone`]. Always false once this process has taken
     /// that lock.
     pub fn is_busy() -> bool {
         let file = folder().ok().and_then(|folder| fs::File::open(folder.join(LAB_LOCK)).ok());
@@ -223,8 +223,8 @@ impl Session {
     }
 
     /// Replaces the file atomically, so that readers never see a partial write.
-    fn write(&self, path: &Path) -> Result<(), SessionError> {
-        let io = |why| SessionError::Io { path: path.to_owned(), why };
+    fn write(&self, path: &Path) -> Result<(), ProgressError> {
+        let io = |why| ProgressError::Io { path: path.to_owned(), why };
         let folder = path.parent().unwrap_or(Path::new("."));
         fs::create_dir_all(folder).map_err(io)?;
         let mut file = tempfile::NamedTempFile::new_in(folder).map_err(io)?;
@@ -236,22 +236,22 @@ impl Session {
     }
 
     /// Returns the fixtures directory for a lab whose cluster outlives the command that booted it.
-    pub fn fixtures_dir(chapter: &str) -> Result<PathBuf, SessionError> {
+    pub fn fixtures_dir(chapter: &str) -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("fixtures").join(chapter))
     }
 
     /// Returns the directory that stores a teacher's open class.
-    pub fn class_dir() -> Result<PathBuf, SessionError> {
+    pub fn class_dir() -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("class"))
     }
 
     /// Returns the path of the access key for the pages of `swarmlab serve`.
-    pub fn page_key() -> Result<PathBuf, SessionError> {
+    pub fn page_key() -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("page.key"))
     }
 
     /// Returns the directory of extra programs for the host shell.
-    pub fn tools_dir() -> Result<PathBuf, SessionError> {
+    pub fn tools_dir() -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("bin"))
     }
 
@@ -275,11 +275,11 @@ impl Session {
     }
 
     /// Records the objects that the learner created outside the steps, because a stopped lab can't be queried.
-    pub fn leave_behind(&mut self, chapter: &str, own: Vec<String>) {
+    pub fn record_user_objects(&mut self, chapter: &str, own: Vec<String>) {
         self.left.insert(chapter.to_owned(), own);
     }
 
-    /// Returns the objects recorded by [`Session::leave_behind`].
+    /// Returns the objects recorded by [`ProgressFile::record_user_objects`].
     pub fn left(&self, chapter: &str) -> Vec<String> {
         self.left.get(chapter).cloned().unwrap_or_default()
     }
@@ -300,8 +300,8 @@ impl Session {
     }
 
     /// Returns the open lab.
-    pub fn open(&self) -> Result<&Open, SessionError> {
-        self.open.as_ref().ok_or(SessionError::NotStarted)
+    pub fn open(&self) -> Result<&Open, ProgressError> {
+        self.open.as_ref().ok_or(ProgressError::NotStarted)
     }
 
     /// Returns the open lab, or else the most recently closed one.
@@ -353,18 +353,18 @@ mod tests {
     fn progress_round_trips_and_damage_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("deep/progress.json");
-        let mut session = Session::read(&path).unwrap();
-        assert!(matches!(session.open(), Err(SessionError::NotStarted)));
+        let mut session = ProgressFile::read(&path).unwrap();
+        assert!(matches!(session.open(), Err(ProgressError::NotStarted)));
         let open = Open { chapter: "chapter-1".into(), engine: "embedded".into(), labs: None, unfinished: false };
         session.enter(open);
         session.chapters.entry("chapter-1".into()).or_default().entry("a".into()).or_default().state =
             StepState::Skipped;
         session.write(&path).unwrap();
-        assert_eq!(Session::read(&path).unwrap(), session);
+        assert_eq!(ProgressFile::read(&path).unwrap(), session);
         assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1);
         fs::write(&path, "{\"format_version\": 1, \"chap").unwrap();
-        assert!(matches!(Session::read(&path), Err(SessionError::Damaged { .. })));
+        assert!(matches!(ProgressFile::read(&path), Err(ProgressError::Damaged { .. })));
         fs::write(&path, "{\"format_version\": 9, \"new\": true}").unwrap();
-        assert!(matches!(Session::read(&path), Err(SessionError::Newer { version: 9, .. })));
+        assert!(matches!(ProgressFile::read(&path), Err(ProgressError::Newer { version: 9, .. })));
     }
 }

@@ -7,7 +7,7 @@ use classroom::assignment::{Assignment, Edition};
 use lab::{Diagnostic, Source};
 
 use crate::content::Content;
-use crate::error::Failure;
+use crate::error::CliError;
 use crate::folder;
 
 /// An assignment and its roster.
@@ -24,10 +24,12 @@ pub struct Class {
 
 impl Class {
     /// Reads an assignment's folder.
-    pub fn read(folder: &Path, content: &Content) -> Result<Self, Failure> {
+    pub fn read(folder: &Path, content: &Content) -> Result<Self, CliError> {
         let files = folder::read(folder)?;
         let wrong = |found: Vec<Diagnostic>| {
-            Failure::usage(found.iter().map(|one| format!("{}/{one}", folder.display())).collect::<Vec<_>>().join("\n"))
+            CliError::usage(
+                found.iter().map(|one| format!("{}/{one}", folder.display())).collect::<Vec<_>>().join("\n"),
+            )
         };
         let assignment = Assignment::read(&files, &book(content)?).map_err(wrong)?;
         let any = assignment.edition_of("").map_err(wrong)?;
@@ -40,6 +42,6 @@ impl Class {
 }
 
 /// Returns the chapters that exercises can be taken from.
-pub fn book(content: &Content) -> Result<Vec<Source>, Failure> {
+pub fn book(content: &Content) -> Result<Vec<Source>, CliError> {
     Ok(content.ids()?.iter().map(|id| content.source(id)).collect::<Result<_, _>>()?)
 }

@@ -88,7 +88,7 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
         .filter(|check| check.node == lab::LAB_NODE)
     {
         if let lab::CheckKind::Http { url, .. } = &check.kind
-            && let Some(why) = lab_cluster::host_http::objection(url)
+            && let Some(why) = lab_cluster::host_http::url_error(url)
         {
             wrong.push(Diagnostic::new(lab_path, check.line, format!("`url = \"{url}\"` on your own machine"), why));
         }

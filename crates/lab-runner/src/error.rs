@@ -8,7 +8,7 @@ use lab_cluster::engine::EngineError;
 
 /// An error that prevents a command from doing its work. It results in exit code 2.
 #[derive(Debug, thiserror::Error)]
-pub enum Failure {
+pub enum CliError {
     /// A chapter or lab couldn't be found or parsed.
     #[error(transparent)]
     Content(#[from] ContentError),
@@ -23,7 +23,7 @@ pub enum Failure {
     Usage(String),
 }
 
-impl Failure {
+impl CliError {
     /// Creates an error from a message.
     pub fn usage(text: impl Into<String>) -> Self {
         Self::Usage(text.into())

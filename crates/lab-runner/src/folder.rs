@@ -6,12 +6,12 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use classroom::submission::{Content, Entry, Parcel};
+use classroom::submission::{Content, Entry, RawSubmission};
 use classroom::{Files, csv, due, limits, sheet};
 use jiff::Timestamp;
 use serde::Deserialize;
 
-use crate::error::Failure;
+use crate::error::CliError;
 
 /// The file that identifies an assignment folder.
 pub const ASSIGNMENT: &str = "assignment.toml";
@@ -21,11 +21,11 @@ const TIMES: &str = "submitted.csv";
 const GRADESCOPE: &str = "submission_metadata.json";
 
 /// Returns the assignment folder: `named` if given, or else the nearest one that contains a folder in `around`.
-pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, Failure> {
+pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, CliError> {
     if let Some(folder) = named {
         return match folder.join(ASSIGNMENT).is_file() {
             true => Ok(folder.to_owned()),
-            false => Err(Failure::usage(format!(
+            false => Err(CliError::usage(format!(
                 "{}: no `{ASSIGNMENT}` found; create an assignment with `swarmlab class new NAME --chapters 2,3`",
                 folder.display()
             ))),
@@ -34,7 +34,7 @@ pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, Fai
     let whole = around.iter().filter_map(|folder| folder.canonicalize().ok()).collect::<Vec<_>>();
     let found = whole.iter().flat_map(|folder| folder.ancestors()).find(|folder| folder.join(ASSIGNMENT).is_file());
     found.map(Path::to_owned).ok_or_else(|| {
-        Failure::usage(format!(
+        CliError::usage(format!(
             "no `{ASSIGNMENT}` in this folder or its parents; pass the assignment folder, or create one with \
              `swarmlab class new`"
         ))
@@ -42,7 +42,7 @@ pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, Fai
 }
 
 /// Reads an assignment's own files, ignoring any submissions and reports in its folder.
-pub fn read(folder: &Path) -> Result<Files, Failure> {
+pub fn read(folder: &Path) -> Result<Files, CliError> {
     let mut files = Files::new();
     let mut all = Vec::new();
     for name in [ASSIGNMENT, "roster.csv", "secret.txt"] {
@@ -56,20 +56,20 @@ pub fn read(folder: &Path) -> Result<Files, Failure> {
     for (path, entry) in all {
         let Entry::File(content) = entry else {
             let path = folder.join(path);
-            return Err(Failure::usage(format!(
+            return Err(CliError::usage(format!(
                 "{}: is a symbolic link or can't be read; replace it with a regular file",
                 path.display()
             )));
         };
         let within = folder.display().to_string();
-        files.add(&within, &path, content).map_err(|found| Failure::usage(found.to_string()))?;
+        files.add(&within, &path, content).map_err(|found| CliError::usage(found.to_string()))?;
     }
     Ok(files)
 }
 
 /// Lists the submissions in `folder`. If `one` is set, `folder` itself is the only submission.
-pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<UnreadSubmission>, Failure> {
-    let unreadable = |error: std::io::Error| Failure::usage(format!("{}: {error}", folder.display()));
+pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<UnreadSubmission>, CliError> {
+    let unreadable = |error: std::io::Error| CliError::usage(format!("{}: {error}", folder.display()));
     let own = |path: PathBuf, submitted| {
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         UnreadSubmission { name, path, submitted }
@@ -94,7 +94,7 @@ pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Resu
     }
     all.sort_by(|a, b| a.name.cmp(&b.name));
     if all.is_empty() {
-        return Err(Failure::usage(format!(
+        return Err(CliError::usage(format!(
             "{} is empty; it should contain a sheet, folder or .zip for each student, as exported by course systems",
             folder.display()
         )));
@@ -111,7 +111,7 @@ pub struct UnreadSubmission {
 
 impl UnreadSubmission {
     /// Reads the submission from disk.
-    pub fn read(self) -> Parcel {
+    pub fn read(self) -> RawSubmission {
         let content = match entry(&self.path) {
             Entry::File(bytes) => Content::File(bytes),
             Entry::NoFile if self.path.is_dir() => {
@@ -121,7 +121,7 @@ impl UnreadSubmission {
             }
             other => Content::Folder(vec![(self.name.clone(), other)]),
         };
-        Parcel { name: self.name, submitted: self.submitted, content }
+        RawSubmission { name: self.name, submitted: self.submitted, content }
     }
 }
 
@@ -157,10 +157,10 @@ fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, Entry)
     }
 }
 
-fn times(path: &Path) -> Result<BTreeMap<String, Timestamp>, Failure> {
+fn times(path: &Path) -> Result<BTreeMap<String, Timestamp>, CliError> {
     let Entry::File(bytes) = entry(path) else { return Ok(BTreeMap::new()) };
     let file = path.display().to_string();
-    let text = classroom::decode(&file, &bytes).map_err(|found| Failure::usage(found.to_string()))?;
+    let text = classroom::decode(&file, &bytes).map_err(|found| CliError::usage(found.to_string()))?;
     let (rows, _) = csv::read(&file, &text);
     let mut times = BTreeMap::new();
     for row in rows {
@@ -169,7 +169,7 @@ fn times(path: &Path) -> Result<BTreeMap<String, Timestamp>, Failure> {
             Some(moment) => drop(times.insert(name.clone(), moment)),
             None if name == "name" => {}
             None => {
-                return Err(Failure::usage(format!(
+                return Err(CliError::usage(format!(
                     "{file}:{}: `{submitted}`: expected a timestamp such as 2026-10-05T21:59:00Z",
                     row.line
                 )));
@@ -212,7 +212,7 @@ pub fn is_single_submission(path: &Path, expected: bool) -> bool {
 
 /// Reads the files to submit: the sheet and the files next to it, except for the handout's own files and earlier
 /// archives.
-pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, Failure> {
+pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, CliError> {
     let mut all = Vec::new();
     walk(folder, "", 0, &mut all);
     let mut files = Files::new();
@@ -222,11 +222,11 @@ pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, Failur
             continue;
         }
         let Entry::File(content) = entry else {
-            return Err(Failure::usage(format!(
+            return Err(CliError::usage(format!(
                 "{path}: is a symbolic link or can't be read; replace it with a regular file or remove it"
             )));
         };
-        files.add(&folder.display().to_string(), &path, content).map_err(|found| Failure::usage(found.to_string()))?;
+        files.add(&folder.display().to_string(), &path, content).map_err(|found| CliError::usage(found.to_string()))?;
     }
     Ok(files)
 }

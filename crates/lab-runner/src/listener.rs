@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 const PORT_ATTEMPTS: u16 = 10;
 
 /// Listens on the loopback address, on `port` if given, or else on the first free port from `default_port` up.
-pub fn here(port: Option<u16>, default_port: u16) -> io::Result<std::net::TcpListener> {
+pub fn bind_local(port: Option<u16>, default_port: u16) -> io::Result<std::net::TcpListener> {
     let at = |port| std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     match port {
         Some(port) => at(port),

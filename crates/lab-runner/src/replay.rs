@@ -20,7 +20,7 @@ use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
 use crate::content::Content;
 use crate::digest;
 use crate::executor::answer_shell;
-use crate::executor::{Executor, ExecutorState, NoStart, Proof, Snapshot, boot, cluster_spec, verify_step};
+use crate::executor::{Executor, ExecutorState, Proof, Snapshot, StartError, boot, cluster_spec, verify_step};
 use crate::worker_pool::{self, Jobs, Semaphore};
 use lab_cluster::engine::{self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, Lifetime};
 
@@ -40,7 +40,7 @@ fn wait_policy(step: &Step) -> WaitPolicy {
 }
 
 /// Replays answers, each in a new cluster.
-pub struct Site<'a> {
+pub struct Replayer<'a> {
     engine: &'a dyn Engine,
     content: &'a Content,
     scratch: tempfile::TempDir,
@@ -54,7 +54,7 @@ pub struct Site<'a> {
     starts: BTreeMap<String, (Snapshot, ExecutorState)>,
 }
 
-impl Drop for Site<'_> {
+impl Drop for Replayer<'_> {
     fn drop(&mut self) {
         // Snapshots contain files owned by the sandbox's users, which `TempDir` can't delete.
         self.starts.values().for_each(|(snapshot, _)| snapshot.discard());
@@ -71,7 +71,7 @@ fn is_worth_saving(exercise: &Exercise) -> bool {
     let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
     let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
     let probes = exercise.step().given.iter().any(|check| !matches!(check.kind, CheckKind::Api { .. }));
-    exercise.of_book && probes && exercise.before().iter().flat_map(|step| step.way()).any(waits)
+    exercise.of_book && probes && exercise.before().iter().flat_map(|step| step.commands_to_run()).any(waits)
 }
 
 /// Returns a key that is equal for exercises with the same starting state.
@@ -110,7 +110,7 @@ pub fn step_with_all_checks(exercise: &Exercise) -> Step {
     Step { checks, ..exercise.step().clone() }
 }
 
-impl<'a> Site<'a> {
+impl<'a> Replayer<'a> {
     /// Creates a replayer that boots clusters on `engine`. `content` provides the fixtures of the book's labs.
     pub fn new(engine: &'a dyn Engine, content: &'a Content) -> io::Result<Self> {
         Ok(Self {
@@ -137,7 +137,7 @@ impl<'a> Site<'a> {
         }
         groups.retain(|_, (_, _, count)| *count >= SHARED_BY && self.engine.name() == "embedded");
         let (groups, mut starts) = (Vec::from_iter(groups), BTreeMap::new());
-        worker_pool::side_by_side(
+        worker_pool::run_parallel(
             jobs,
             &groups,
             |(key, (exercise, fixtures, _))| self.save_start(key, exercise, *fixtures),
@@ -196,11 +196,11 @@ impl<'a> Site<'a> {
                         return last;
                     }
                 }
-                Err(NoStart::Lacks(reason)) => {
+                Err(StartError::Lacks(reason)) => {
                     let skipped = |check| CheckReport::new(check, CheckResult::skipped(check, &reason));
                     return Replay { checks: step.checks.iter().map(skipped).collect(), ..blank };
                 }
-                Err(NoStart::Trouble(why)) => last = Replay { trouble: Some(why), ..blank.clone() },
+                Err(StartError::Infrastructure(why)) => last = Replay { trouble: Some(why), ..blank.clone() },
             }
         }
         for check in last.checks.iter_mut().filter(|check| check.status == Status::Error) {
@@ -210,7 +210,7 @@ impl<'a> Site<'a> {
     }
 
     /// Verifies that an exercise's checks fail in its starting state and pass after its solution.
-    pub fn prove(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<Vec<Proof>, NoStart> {
+    pub fn prove(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<Vec<Proof>, StartError> {
         let step = step_with_all_checks(exercise);
         self.in_cluster(exercise, fixtures, |executor, _, _| Ok(verify_step(executor, &step, &mut |_| {})))
     }
@@ -222,7 +222,7 @@ impl<'a> Site<'a> {
         exercise: &Exercise,
         fixtures: Option<&Files>,
         work: impl FnOnce(&mut Executor<'_>, &dyn Cluster, Duration) -> Result<T, EngineError>,
-    ) -> Result<T, NoStart> {
+    ) -> Result<T, StartError> {
         let lacks = |feature: &str| self.engine.lacks(feature);
         let before = exercise.before();
         let saved = (!self.starts.is_empty()).then(|| self.starts.get(&start_key(exercise, fixtures))).flatten();
@@ -252,15 +252,16 @@ impl<'a> Site<'a> {
             }
             None => executor.prepare(&before, Some(exercise.step()), &mut |_| {}),
         };
-        let result = prepared.and_then(|()| work(&mut executor, &*cluster, began.elapsed()).map_err(NoStart::from));
+        let result = prepared.and_then(|()| work(&mut executor, &*cluster, began.elapsed()).map_err(StartError::from));
         // A failed shutdown says nothing about the answer, and the next boot removes any leftovers.
         let _ = cluster.shutdown();
         result
     }
 
     /// Returns the specification of a uniquely named cluster for this exercise.
-    fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, NoStart> {
-        let trouble = |error: io::Error| NoStart::Trouble(format!("cannot write the lab's fixtures: {error}"));
+    fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, StartError> {
+        let trouble =
+            |error: io::Error| StartError::Infrastructure(format!("cannot write the lab's fixtures: {error}"));
         let shown = self.fixtures(&exercise.lab.id, fixtures).map_err(trouble)?;
         let name = format!("grade-{}-{}", std::process::id(), self.clusters.fetch_add(1, Ordering::SeqCst));
         Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, shown) })

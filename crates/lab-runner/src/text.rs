@@ -3,7 +3,7 @@
 use unicode_width::UnicodeWidthStr;
 
 /// Returns `text` wrapped to the width of the terminal.
-pub fn fold(text: &str) -> String {
+pub fn wrap_to_terminal(text: &str) -> String {
     wrap(text, columns()).join("\n")
 }
 

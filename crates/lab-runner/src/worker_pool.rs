@@ -113,7 +113,7 @@ impl Drop for Permit<'_> {
 
 /// Runs `work` on every item in parallel, starting them in order and within the limits of `jobs`. `done` is called on
 /// this thread as each item finishes.
-pub fn side_by_side<T: Sync, R: Send>(jobs: Jobs, items: &[T], work: impl Fn(&T) -> R + Sync, done: impl FnMut(&T, R)) {
+pub fn run_parallel<T: Sync, R: Send>(jobs: Jobs, items: &[T], work: impl Fn(&T) -> R + Sync, done: impl FnMut(&T, R)) {
     let mut before = CpuTimes::now();
     let idle = || {
         let now = CpuTimes::now();
@@ -124,7 +124,7 @@ pub fn side_by_side<T: Sync, R: Send>(jobs: Jobs, items: &[T], work: impl Fn(&T)
     run_with_idle_test(idle, jobs, items, work, done);
 }
 
-/// Like [`side_by_side`], with a custom idle test. Each time `idle` returns `true`, one extra job starts.
+/// Like [`run_parallel`], with a custom idle test. Each time `idle` returns `true`, one extra job starts.
 fn run_with_idle_test<T: Sync, R: Send>(
     mut idle: impl FnMut() -> bool,
     jobs: Jobs,
@@ -187,7 +187,7 @@ mod tests {
             inside.fetch_sub(1, Ordering::SeqCst);
             item * 2
         };
-        side_by_side(Jobs { base: 8, max: 8 }, &items, work, |item, twice| {
+        run_parallel(Jobs { base: 8, max: 8 }, &items, work, |item, twice| {
             assert_eq!(item * 2, twice);
             seen.push(*item);
         });

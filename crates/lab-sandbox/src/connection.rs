@@ -14,9 +14,9 @@ use crate::{SandboxError, io_error};
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A persistent connection to sandbox-init.
-pub struct Courier(OwnedFd);
+pub struct InitConnection(OwnedFd);
 
-impl Courier {
+impl InitConnection {
     /// Connects to the sandbox whose state directory is `dir`.
     pub fn connect(dir: &Path) -> Result<Self, SandboxError> {
         protocol::connect(&dir.join("init.sock")).map(Self).map_err(io_error("connect to sandbox-init"))
@@ -34,7 +34,7 @@ impl Courier {
     }
 
     /// Blocks until the sandbox exits.
-    pub fn wait_for_end(&self) {
+    pub fn wait_for_exit(&self) {
         // sandbox-init never sends unsolicited messages, so this returns at end of file.
         let _ = protocol::recv::<Reply>(self.0.as_fd());
     }

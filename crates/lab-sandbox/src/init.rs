@@ -27,7 +27,7 @@ use overlay_network::{Cidr, Mac, NetNamespace};
 use crate::cgroup::{self, Hierarchy};
 use crate::fault::{self, Fault, NodeFaults, Protocol};
 use crate::forwarded::Forwards;
-use crate::protocol::{Broken, DownNode, Reply, Request};
+use crate::protocol::{DownNode, FaultState, Reply, Request};
 use crate::{NodeSpec, SandboxError, SandboxSpec, backup, io_error, node_init, process, protocol, root, share};
 
 /// The bridge that connects the nodes.
@@ -443,7 +443,7 @@ impl<'a> Init<'a> {
             }
             Request::Faults => {
                 let down = |node: &Node| DownNode { name: node.spec.name.clone(), paused: node.state == State::Paused };
-                Ok(Reply::Faults(Broken {
+                Ok(Reply::Faults(FaultState {
                     faults: self.faults.clone(),
                     nodes: self.nodes.iter().filter(|node| node.state != State::Running).map(down).collect(),
                 }))

@@ -63,12 +63,12 @@ use std::time::{Duration, Instant};
 use serde::{Deserialize, Serialize};
 
 pub use budget::Budget;
-pub use connection::Courier;
+pub use connection::InitConnection;
 pub use exec::{Running, SpawnSpec, pipe};
 pub use fault::{Direction, Fault, ParsePortError, Port, Protocol, riddle};
 pub use forwarded::{Forward, Forwards, Local};
 pub use program::{build_identity, cache as cache_dir};
-pub use protocol::{Broken, DownNode, Who, poll_timeout};
+pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};
 pub use root::NODE_STATE;
 
@@ -349,7 +349,7 @@ impl Sandbox {
     }
 
     /// Returns the active faults and the nodes that are down.
-    pub fn broken(&self) -> Result<Broken, SandboxError> {
+    pub fn broken(&self) -> Result<FaultState, SandboxError> {
         match self.request(&Request::Faults)? {
             Reply::Faults(broken) => Ok(broken),
             _ => Err(SandboxError::Remote("unexpected reply".into())),

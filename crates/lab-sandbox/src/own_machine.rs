@@ -147,7 +147,7 @@ pub struct Groups {
 impl Groups {
     /// Creates the cgroups for the node with this state directory. Returns `None` if that isn't permitted, as in most
     /// containers.
-    pub fn make(state: &Path) -> Option<Self> {
+    pub fn create(state: &Path) -> Option<Self> {
         let top = Path::new(GROUPS);
         let hierarchies: Vec<PathBuf> = match top.join("cgroup.controllers").exists() {
             true => vec![top.to_owned()],

@@ -92,7 +92,7 @@ pub enum Reply {
     /// The request succeeded.
     Done,
     /// The active faults and the nodes that are down.
-    Faults(Broken),
+    Faults(FaultState),
     /// The forwarded ports, or `None` if no forwarder is running.
     Forwards(Option<Forwards>),
     /// The request failed.
@@ -103,7 +103,7 @@ pub enum Reply {
 
 /// A lab's active faults and the nodes that are down.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Broken {
+pub struct FaultState {
     /// The network faults, oldest first.
     pub faults: Vec<Fault>,
     /// The nodes that are killed or paused.

@@ -12,7 +12,7 @@ use nix::poll::{PollFd, PollFlags, PollTimeout};
 
 use crate::fault::Fault;
 use crate::forwarded::Forwards;
-use crate::protocol::{self, Broken, Reply, Request};
+use crate::protocol::{self, FaultState, Reply, Request};
 use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SWITCH_SOCKET, Share, make_world_accessible};
 use crate::{SandboxError, SandboxSpec, etc, guard, io_error, process, program, root, state};
 
@@ -176,8 +176,8 @@ impl Switch {
         }
     }
 
-    fn broken(&self) -> Result<Broken, SandboxError> {
-        let mut all = Broken::default();
+    fn broken(&self) -> Result<FaultState, SandboxError> {
+        let mut all = FaultState::default();
         for machine in &self.machines {
             if let (Reply::Faults(broken), _) = self.ask(&machine.node, &Request::Faults)? {
                 // Every machine has the same list of faults.

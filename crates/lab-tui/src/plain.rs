@@ -10,13 +10,13 @@ use lab::{Step, StepKind};
 use crate::page::{self, Block, Item};
 use crate::prose::{self, LayoutOptions};
 use crate::theme::ASCII;
-use lab_learner::active_lab::{Lesson, heading};
+use lab_learner::active_lab::{ActiveLab, heading};
 use lab_learner::session::StepState;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::{WatchEvent, holds, not_set_up_message};
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::steps::find_step;
 
 /// The text width, in columns.
@@ -30,7 +30,7 @@ enum Event {
 }
 
 struct Reader {
-    lesson: Lesson,
+    lesson: ActiveLab,
     chapter: Vec<Item>,
     at: usize,
     checks: Vec<CheckReport>,
@@ -41,7 +41,7 @@ struct Reader {
 }
 
 /// Runs the workbook from the step at index `at` until the learner quits.
-pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
+pub fn run(lesson: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> {
     let (events, receiver) = channel();
     let sender = events.clone();
     let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
@@ -70,7 +70,7 @@ fn read_line(events: Sender<Event>) {
 }
 
 impl Reader {
-    fn listen(&mut self, events: &Sender<Event>, receiver: &Receiver<Event>) -> Result<(), Failure> {
+    fn listen(&mut self, events: &Sender<Event>, receiver: &Receiver<Event>) -> Result<(), CliError> {
         read_line(events.clone());
         while let Ok(event) = receiver.recv() {
             match event {
@@ -94,7 +94,7 @@ impl Reader {
     }
 
     /// Runs a command line. Returns `false` to quit.
-    fn execute(&mut self, line: &str) -> Result<bool, Failure> {
+    fn execute(&mut self, line: &str) -> Result<bool, CliError> {
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let id = self.step().id.clone();
         match word {

@@ -19,14 +19,14 @@ use crate::shell::Shell;
 use crate::theme::Symbols;
 use crate::window::{self, Signals, Window};
 use crate::{key_bytes, panel};
-use lab_learner::active_lab::Lesson;
-use lab_learner::session::{Session, StepProgress};
+use lab_learner::active_lab::ActiveLab;
+use lab_learner::session::{ProgressFile, StepProgress};
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::{Ended, Kind};
 use lab_learner::terminal::{OpenError, Opened};
 use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::WatchEvent;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 mod typing;
 
@@ -56,7 +56,7 @@ enum Event {
 /// The state of the event loop.
 struct Workbook {
     model: Model,
-    lesson: Lesson,
+    lesson: ActiveLab,
     shells: Vec<Option<Shell>>,
     watcher: Watcher,
     events: Sender<Event>,
@@ -83,7 +83,7 @@ struct LayoutKey {
 }
 
 /// Runs the workbook until the learner quits.
-pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
+pub fn run(lesson: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> {
     let (events, receiver) = channel();
     let sender = events.clone();
     let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
@@ -102,15 +102,15 @@ pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
         layout_key: None,
         symbols: if colours { Symbols::detect() } else { Symbols::detect().colourless() },
         colours,
-        tools: Session::tools_dir()?,
+        tools: ProgressFile::tools_dir()?,
         areas: Areas::default(),
         waiting: None,
         copied: None,
         lesson,
         model,
     };
-    let signals = Signals::catch().map_err(Failure::io("install signal handlers"))?;
-    let mut window = Window::open().map_err(Failure::io("set up the terminal"))?;
+    let signals = Signals::catch().map_err(CliError::io("install signal handlers"))?;
+    let mut window = Window::open().map_err(CliError::io("set up the terminal"))?;
     if areas::divide(window.area().unwrap_or_default(), &workbook.model, 2).text.is_empty() {
         // If only one pane fits, start with the book.
         workbook.model.focus = Focus::Book;
@@ -119,7 +119,7 @@ pub fn run(lesson: Lesson, chapter: &str, at: usize) -> Result<(), Failure> {
     workbook.act(&mut window, vec![Effect::Open(workbook.model.tab)]);
     let ended = workbook.show(&mut window, &receiver);
     drop(window);
-    ended.map_err(Failure::io("draw on the terminal"))
+    ended.map_err(CliError::io("draw on the terminal"))
 }
 
 impl Workbook {
@@ -251,7 +251,7 @@ impl Workbook {
     }
 
     /// Runs `work` on another thread and sends its result to the event loop.
-    fn in_background(&self, work: impl FnOnce(&mut Lesson) -> Option<Event> + Send + 'static) {
+    fn in_background(&self, work: impl FnOnce(&mut ActiveLab) -> Option<Event> + Send + 'static) {
         let (mut lesson, events) = (self.lesson.clone(), self.events.clone());
         std::thread::spawn(move || {
             if let Some(event) = work(&mut lesson) {

@@ -40,7 +40,7 @@ pub use state::Source;
 pub const PORT: u16 = 7789;
 /// Listens on the loopback interface, on `port` or else on the first free port.
 pub fn listen(port: Option<u16>) -> std::io::Result<TcpListener> {
-    let listener = lab_runner::listener::here(port, PORT)?;
+    let listener = lab_runner::listener::bind_local(port, PORT)?;
     listener.set_nonblocking(true)?;
     TcpListener::from_std(listener)
 }

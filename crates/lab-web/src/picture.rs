@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 
-use lab_cluster::engine::{Broken, Cluster, NodePlan, api};
+use lab_cluster::engine::{Cluster, FaultState, NodePlan, api};
 use lab_runner::executor::convergence::{View, list, text};
 
 /// The maximum number of tasks drawn per node. The rest are shown as a count.
@@ -28,7 +28,7 @@ pub fn query(cluster: &dyn Cluster) -> Value {
 }
 
 /// Returns the names of a node's containers.
-fn containers(cluster: &dyn Cluster, node: &str, broken: &Broken) -> Option<Vec<String>> {
+fn containers(cluster: &dyn Cluster, node: &str, broken: &FaultState) -> Option<Vec<String>> {
     if broken.nodes.iter().any(|down| down.name == node) {
         return None;
     }
@@ -39,7 +39,7 @@ fn containers(cluster: &dyn Cluster, node: &str, broken: &Broken) -> Option<Vec<
 
 /// Builds the diagram from the lab's `nodes`, a manager's `view`, and the `containers` of engines that aren't in that
 /// view.
-fn draw(nodes: &[NodePlan], view: &View, containers: &BTreeMap<String, Vec<String>>, broken: &Broken) -> Value {
+fn draw(nodes: &[NodePlan], view: &View, containers: &BTreeMap<String, Vec<String>>, broken: &FaultState) -> Value {
     let members: Vec<&Value> = list(&view.nodes).collect();
     let drawn: Vec<Value> = nodes
         .iter()
@@ -71,7 +71,7 @@ fn role(member: Option<&Value>) -> &str {
 }
 
 /// Returns a short label for why a node takes no new tasks, or an empty string if it is healthy.
-fn state<'v>(node: &NodePlan, member: Option<&'v Value>, broken: &Broken) -> &'v str {
+fn state<'v>(node: &NodePlan, member: Option<&'v Value>, broken: &FaultState) -> &'v str {
     match broken.nodes.iter().find(|down| down.name == node.name) {
         Some(down) if down.paused => return "frozen",
         Some(_) => return "switched off",
@@ -149,7 +149,8 @@ mod tests {
                 task("s", 3, "new", "shutdown", "running"),
             ]),
         };
-        let broken = Broken { nodes: vec![DownNode { name: "worker2".into(), paused: true }], ..Broken::default() };
+        let broken =
+            FaultState { nodes: vec![DownNode { name: "worker2".into(), paused: true }], ..FaultState::default() };
         let nodes = [node("manager1"), node("worker1"), node("worker2")];
         let drawn = draw(&nodes, &view, &BTreeMap::new(), &broken);
         let names =
@@ -162,7 +163,7 @@ mod tests {
     #[test]
     fn without_a_swarm_each_engine_shows_its_own_containers() {
         let plain = BTreeMap::from([("manager1".to_owned(), vec!["web".to_owned()])]);
-        let drawn = draw(&[node("manager1")], &View::default(), &plain, &Broken::default());
+        let drawn = draw(&[node("manager1")], &View::default(), &plain, &FaultState::default());
         let tasks = json!([{ "name": "web" }]);
         assert_eq!(
             drawn["nodes"][0],

@@ -11,8 +11,8 @@ use serde_json::{Value, json};
 use crate::message::Notice;
 use crate::picture;
 use crate::state::{AppState, Look};
-use lab_learner::active_lab::Lesson;
-use lab_learner::session::{Session, StepState};
+use lab_learner::active_lab::ActiveLab;
+use lab_learner::session::{ProgressFile, StepState};
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::{WatchEvent, is_unseen, not_set_up_message};
@@ -66,7 +66,7 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
 impl LabPoller {
     fn poll(&mut self, app: &Arc<AppState>, pace: &mut Pace) {
         let (look, actions, works) = app.position();
-        let session = match Session::load() {
+        let session = match ProgressFile::load() {
             Ok(session) => session,
             Err(error) => return app.show(Notice::Trouble.name(), error.to_string().into()),
         };
@@ -77,7 +77,7 @@ impl LabPoller {
         if let Some(cluster) = &cluster {
             pace.listen_to(&**cluster);
         }
-        let prepares = works || open.is_some_and(|open| open.unfinished) || Session::is_busy();
+        let prepares = works || open.is_some_and(|open| open.unfinished) || ProgressFile::is_busy();
         let state = match (&cluster, prepares) {
             (_, true) => "preparing",
             (Some(_), false) => "on",
@@ -116,7 +116,7 @@ impl LabPoller {
         self.follow(app, lesson, (step, actions));
     }
 
-    fn follow(&mut self, app: &Arc<AppState>, lesson: Lesson, wanted: (Option<usize>, usize)) {
+    fn follow(&mut self, app: &Arc<AppState>, lesson: ActiveLab, wanted: (Option<usize>, usize)) {
         match &mut self.watcher {
             Some(watcher) if watcher.chapter == lesson.lab.id => {
                 if watcher.requested != wanted {
@@ -134,7 +134,7 @@ impl LabPoller {
     }
 
     /// Publishes the progress of the chapter that a page shows, whether or not its lab is running.
-    fn progress(&mut self, app: &AppState, look: &Look, session: &Session) {
+    fn progress(&mut self, app: &AppState, look: &Look, session: &ProgressFile) {
         let Some(chapter) = &look.chapter else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
             let open = app.lesson().ok().map(|lesson| lesson.lab).filter(|lab| lab.id == *chapter);

@@ -20,14 +20,14 @@ use crate::message::{ClientMessage, Notice, Open};
 use crate::run_command::{self, Output};
 use crate::terminals::Terminals;
 use lab_cluster::engine::{EngineError, Running};
-use lab_learner::active_lab::Lesson;
+use lab_learner::active_lab::ActiveLab;
 use lab_learner::consent::{AGREED, DISCARD_HINT};
-use lab_learner::session::{self, Session, StepState};
+use lab_learner::session::{self, ProgressFile, StepState};
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
 use lab_learner::terminal::{OpenError, Opened};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::executor::LEARNER_WAIT;
 use lab_runner::steps::find_step;
 
@@ -60,7 +60,7 @@ pub struct AppState {
     changes: watch::Sender<()>,
     activity: Mutex<Activity>,
     /// The cached open lab, keyed by its entry in the progress file.
-    lesson: Mutex<Option<(session::Open, Lesson)>>,
+    lesson: Mutex<Option<(session::Open, ActiveLab)>>,
     /// Wakes the poller.
     wake_poller: Sender<()>,
 }
@@ -156,14 +156,14 @@ impl AppState {
         (activity.look.clone(), activity.actions, activity.works > 0)
     }
 
-    /// Like [`Lesson::open`], but caches the chapter, because parsing it on every click is too slow. Progress is always
+    /// Like [`ActiveLab::open`], but caches the chapter, because parsing it on every click is too slow. Progress is always
     /// reloaded.
-    pub fn lesson(&self) -> Result<Lesson, Failure> {
-        self.lesson_in(Session::load()?)
+    pub fn lesson(&self) -> Result<ActiveLab, CliError> {
+        self.lesson_in(ProgressFile::load()?)
     }
 
     /// Like [`Self::lesson`], with progress that the caller has just loaded.
-    pub fn lesson_in(&self, session: Session) -> Result<Lesson, Failure> {
+    pub fn lesson_in(&self, session: ProgressFile) -> Result<ActiveLab, CliError> {
         let open = session.open()?.clone();
         let mut known = lock(&self.lesson);
         if let Some((before, lesson)) = &mut *known
@@ -172,7 +172,7 @@ impl AppState {
             lesson.session = session;
             return Ok(lesson.clone());
         }
-        let lesson = Lesson::open(None)?;
+        let lesson = ActiveLab::open(None)?;
         *known = Some((open, lesson.clone()));
         Ok(lesson)
     }
@@ -288,7 +288,7 @@ impl AppState {
         let open = move |size| match node.as_str() {
             LAB_NODE if untrusted => Err(OpenError::UntrustedBook),
             LAB_NODE => {
-                let tools = Session::tools_dir()?;
+                let tools = ProgressFile::tools_dir()?;
                 Opened::on_host(host_shell::shell(&tools), size).map_err(OpenError::Io)
             }
             node => {
@@ -297,8 +297,8 @@ impl AppState {
                 Opened::on_node(shell?).map_err(OpenError::Io)
             }
         };
-        let farewell = "\r\n[this shell has exited; press Enter to open a new one]";
-        self.terminals.open(&name, size, farewell, open, move || own.done());
+        let exit_message = "\r\n[this shell has exited; press Enter to open a new one]";
+        self.terminals.open(&name, size, exit_message, open, move || own.done());
     }
 
     /// Runs a swarmlab subcommand. If it fails, returns its error message.
@@ -344,7 +344,7 @@ impl AppState {
             }
         }
         // Pass only chapters and steps that exist in the book as command-line arguments.
-        let known = self.source.content.lab(&open.chapter).map_err(Failure::from);
+        let known = self.source.content.lab(&open.chapter).map_err(CliError::from);
         let known =
             known.and_then(|(_, lab)| open.at.as_deref().map_or(Ok(()), |step| find_step(&lab, step).map(drop)));
         if let Err(failure) = known {
@@ -416,15 +416,15 @@ impl AppState {
         }
     }
 
-    fn command(&self, lesson: &Lesson, step: &Step, at: usize, name: &str) -> Result<Ended, Failure> {
+    fn command(&self, lesson: &ActiveLab, step: &Step, at: usize, name: &str) -> Result<Ended, CliError> {
         let Some(command) = step.commands.get(at) else {
-            return Err(Failure::usage(format!("{} has no command {}; reload the page", step.id, at + 1)));
+            return Err(CliError::usage(format!("{} has no command {}; reload the page", step.id, at + 1)));
         };
         let cluster = lesson.cluster()?;
         // Substitute this cluster's join tokens and ports.
         let line = lesson.with_tokens(&*cluster, step).into_iter().nth(at).unwrap_or_else(|| command.line.clone());
         if command.node == LAB_NODE {
-            let done = lab_cluster::host_command::parse(&line).map_err(Failure::usage)?.run(&*cluster)?;
+            let done = lab_cluster::host_command::parse(&line).map_err(CliError::usage)?.run(&*cluster)?;
             return Ok(Ended { code: done.exit_code, stopped: false, output: Output::of(&done.output) });
         }
         let (running, output) = run_command::begin(&*cluster, &command.node, &line)?;
@@ -440,7 +440,7 @@ impl AppState {
 
     /// Records a command that exited as the book expects. Once all of a demo's commands have, the demo is evaluated
     /// immediately, because a fast reader outpaces polling and host commands leave no shell history.
-    fn count(&self, mut lesson: Lesson, step: &Step, command: usize) {
+    fn count(&self, mut lesson: ActiveLab, step: &Step, command: usize) {
         let mut activity = lock(&self.activity);
         let ran = activity.ran.entry(format!("{}/{}", lesson.lab.id, step.id)).or_default();
         ran.push(command);

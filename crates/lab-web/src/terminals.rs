@@ -65,12 +65,12 @@ impl Terminals {
     }
 
     /// Starts a program on the terminal called `name`, replacing one that has exited. Returns `false` if a program is
-    /// still running there. `farewell` is printed when the program exits.
+    /// still running there. `exit_message` is printed when the program exits.
     pub fn open(
         self: &Arc<Self>,
         name: &str,
         size: (u16, u16),
-        farewell: &'static str,
+        exit_message: &'static str,
         open: impl FnOnce((u16, u16)) -> Result<Opened, OpenError> + Send + 'static,
         ended: impl FnOnce() + Send + 'static,
     ) -> bool {
@@ -92,7 +92,7 @@ impl Terminals {
             move |code| {
                 if let Some(one) = over.lock().each.get_mut(&number) {
                     one.ended = Some(code);
-                    one.scrollback.print(farewell.as_bytes());
+                    one.scrollback.print(exit_message.as_bytes());
                 }
                 ended();
                 (over.on_change)();

@@ -17,7 +17,7 @@ use lab_cluster::host_command::Format;
 use lab_learner::session::student::now;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::folder;
 use lab_runner::listener::ShutdownSignal;
 use lab_teach::live_class::addresses;
@@ -53,7 +53,7 @@ fn socket_address(text: &str) -> Result<SocketAddr, String> {
     whole.ok_or_else(|| "expected a local IP address, a port, or both, such as `192.168.1.5:7788`".to_owned())
 }
 
-fn plan(what: &[String], content: &Content) -> Result<Plan, Failure> {
+fn plan(what: &[String], content: &Content) -> Result<Plan, CliError> {
     let named = match what {
         [one] if Path::new(one).is_dir() => Some(PathBuf::from(one)),
         _ => None,
@@ -64,7 +64,7 @@ fn plan(what: &[String], content: &Content) -> Result<Plan, Failure> {
     }
     let home = folder::assignment(named.as_deref(), &[Path::new(".")]).map_err(|error| match named {
         Some(_) => error,
-        None => Failure::usage(
+        None => CliError::usage(
             "no chapter or assignment given; pass a chapter, as in `swarmlab class open 2`, or an assignment folder",
         ),
     })?;
@@ -73,7 +73,7 @@ fn plan(what: &[String], content: &Content) -> Result<Plan, Failure> {
 }
 
 /// Serves the class until Ctrl-C.
-pub fn run(args: &Args, content: &Content) -> Result<(), Failure> {
+pub fn run(args: &Args, content: &Content) -> Result<(), CliError> {
     let plan = plan(&args.what, content)?;
     let store = ClassStore::open()?;
     let last = store.last()?.filter(|last| !args.fresh && last.room.plan == plan);
@@ -85,13 +85,13 @@ pub fn run(args: &Args, content: &Content) -> Result<(), Failure> {
     };
     saved.listen = args.listen.unwrap_or(saved.listen);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    runtime.map_err(Failure::io("cannot start the server"))?.block_on(run_server(args, store, saved, resumed))
+    runtime.map_err(CliError::io("cannot start the server"))?.block_on(run_server(args, store, saved, resumed))
 }
 
-async fn run_server(args: &Args, mut store: ClassStore, mut saved: SavedClass, resumed: bool) -> Result<(), Failure> {
+async fn run_server(args: &Args, mut store: ClassStore, mut saved: SavedClass, resumed: bool) -> Result<(), CliError> {
     let wanted = saved.listen;
     let refused = |error| {
-        Failure::usage(format!(
+        CliError::usage(format!(
             "cannot listen on {wanted}: {error}; choose another port or local address with `--listen`"
         ))
     };
@@ -113,7 +113,7 @@ async fn run_server(args: &Args, mut store: ClassStore, mut saved: SavedClass, r
     let first = reached.first().copied().unwrap_or(saved.listen);
     let class = Invitation { address: first.to_string(), code };
     let join = format!("swarmlab start --class {class}");
-    let tls = TlsAcceptor::from(saved.identity.server().map_err(Failure::io("cannot load the class certificate"))?);
+    let tls = TlsAcceptor::from(saved.identity.server().map_err(CliError::io("cannot load the class certificate"))?);
     let open = Arc::new(server::Class::new(saved.room.clone(), code, saved.page.clone(), join.clone()));
     for listener in [Some(listener), own].into_iter().flatten() {
         tokio::spawn(serve(listener, tls.clone(), open.clone()));
@@ -149,7 +149,7 @@ async fn run_server(args: &Args, mut store: ClassStore, mut saved: SavedClass, r
         }
     }
     let _ = std::io::stdout().flush();
-    let mut end = ShutdownSignal::new().map_err(Failure::io("cannot install signal handlers"))?;
+    let mut end = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
     loop {
         let over = tokio::select! {
             () = end.recv() => true,
@@ -166,7 +166,7 @@ async fn run_server(args: &Args, mut store: ClassStore, mut saved: SavedClass, r
                 }
                 (store, saved)
             });
-            (store, saved) = saving.await.map_err(Failure::io("cannot save the class"))?;
+            (store, saved) = saving.await.map_err(CliError::io("cannot save the class"))?;
         }
         if over {
             eprintln!("\nThe class is closed. Run the same command within 12 hours to reopen it with the same code.");

@@ -15,9 +15,9 @@ use lab_cluster::interrupt;
 use lab_learner::active_lab::homework::candidates::{Origin, Work};
 use lab_learner::active_lab::homework::preview::{self, Choice};
 use lab_learner::active_lab::homework::{Homework, Notes, record_or_warn};
-use lab_learner::session::{Session, StepState};
+use lab_learner::session::{ProgressFile, StepState};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::folder;
 use lab_runner::report::count;
 use versioned_file::replace;
@@ -53,13 +53,13 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(Failure::report, |()| ExitCode::SUCCESS)
+    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }
 
-fn execute(args: &Args) -> Result<(), Failure> {
+fn execute(args: &Args) -> Result<(), CliError> {
     let home = args.folder.clone().unwrap_or_else(|| PathBuf::from("."));
     let none = || {
-        Failure::usage(format!(
+        CliError::usage(format!(
             "{} is not an assignment handout; run this command in your handout folder",
             home.display()
         ))
@@ -69,15 +69,15 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
     let path = home.join(sheet::FILE);
     let text = read_sheet(&path)?;
-    sheet::check_format(&path.to_string_lossy(), &text).map_err(|newer| Failure::usage(newer.to_string()))?;
+    sheet::check_format(&path.to_string_lossy(), &text).map_err(|newer| CliError::usage(newer.to_string()))?;
     let (own, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
     let student = args.student.clone().or_else(|| assignment.student.clone()).or(own.student.clone());
     let student = student
         .or_else(|| ask("Your student id in your course system: "))
-        .ok_or_else(|| Failure::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
+        .ok_or_else(|| CliError::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
     Notes::read(&home)?;
     record_or_warn(|recorder| recorder.collect());
-    let (notes, session) = (Notes::read(&home)?, Session::load()?);
+    let (notes, session) = (Notes::read(&home)?, ProgressFile::load()?);
     let work: Vec<Work<'_>> = assignment
         .exercises()
         .map(|id| Work {
@@ -135,7 +135,7 @@ fn execute(args: &Args) -> Result<(), Failure> {
     let name = format!("{}-{}", assignment.id, Student::unknown(&student).file_name());
     let files = folder::submission_files(&home, &assignment.id)?;
     let packed = home.join(format!("{name}.zip"));
-    replace(&packed, &archive::pack(&name, &files)).map_err(Failure::io("cannot write the .zip file"))?;
+    replace(&packed, &archive::pack(&name, &files)).map_err(CliError::io("cannot write the .zip file"))?;
     say!("\nHand in {} ({}).", packed.display(), count(files.len(), "file"));
     if let Some(due) = &assignment.due {
         say!("It is due {}.", due.shown());
@@ -147,16 +147,16 @@ fn execute(args: &Args) -> Result<(), Failure> {
 fn choose<'h>(
     args: &Args,
     homework: &'h Homework,
-    session: &Session,
+    session: &ProgressFile,
     work: &[Work<'_>],
     picked: &BTreeMap<String, usize>,
-) -> Result<Vec<Choice<'h>>, Failure> {
+) -> Result<Vec<Choice<'h>>, CliError> {
     let mut choices = Vec::new();
     for (exercise, work) in homework.exercises().iter().zip(work) {
         let candidates = match picked.get(&exercise.id) {
             Some(number) => vec![work.attempt(*number).ok_or_else(|| {
                 let id = &exercise.id;
-                Failure::usage(format!("`{id}` has no attempt {number}; `swarmlab submit` shows how many there are"))
+                CliError::usage(format!("`{id}` has no attempt {number}; `swarmlab submit` shows how many there are"))
             })?],
             None => work.candidates(args.anew),
         };
@@ -164,11 +164,11 @@ fn choose<'h>(
     }
     if homework.class.assignment.show_checks && !args.no_replay {
         interrupt::watch();
-        interrupt::farewell("nothing was packed; run `swarmlab submit --no-replay` to skip the replay");
+        interrupt::set_exit_message("nothing was packed; run `swarmlab submit --no-replay` to skip the replay");
         let mut files = classroom::Files::new();
         for (path, content) in folder::submission_files(&homework.folder, &homework.class.assignment.id)?.iter() {
             if path != sheet::FILE {
-                files.add(sheet::FILE, path, content.to_vec()).map_err(|found| Failure::usage(found.to_string()))?;
+                files.add(sheet::FILE, path, content.to_vec()).map_err(|found| CliError::usage(found.to_string()))?;
             }
         }
         let engine = session.last().map_or("embedded", |open| &open.engine);
@@ -178,10 +178,10 @@ fn choose<'h>(
 }
 
 /// Parses the `--attempt` options into attempt numbers by exercise id.
-fn picked_attempts(args: &Args, homework: &Homework) -> Result<BTreeMap<String, usize>, Failure> {
+fn picked_attempts(args: &Args, homework: &Homework) -> Result<BTreeMap<String, usize>, CliError> {
     let pick = |text: &String| {
         let wrong =
-            || Failure::usage(format!("--attempt {text}: expected an exercise and a number, such as `scale=1`"));
+            || CliError::usage(format!("--attempt {text}: expected an exercise and a number, such as `scale=1`"));
         let (name, number) = text.split_once('=').ok_or_else(wrong)?;
         Ok((homework.named(name)?.id.clone(), number.parse().map_err(|_| wrong())?))
     };
@@ -193,7 +193,7 @@ fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {
 }
 
 /// Returns the number of hints used for each exercise.
-fn hints(homework: &Homework, session: &Session, sheet: &Sheet) -> BTreeMap<String, u32> {
+fn hints(homework: &Homework, session: &ProgressFile, sheet: &Sheet) -> BTreeMap<String, u32> {
     let mut hints = sheet.hints.clone();
     for exercise in homework.exercises() {
         // The first `hint` call shows only the failing check, not one of the teacher's hints.
@@ -206,28 +206,28 @@ fn hints(homework: &Homework, session: &Session, sheet: &Sheet) -> BTreeMap<Stri
 }
 
 /// Reads the sheet in any encoding that the grader accepts. Returns an empty string if there is no sheet.
-fn read_sheet(path: &Path) -> Result<String, Failure> {
+fn read_sheet(path: &Path) -> Result<String, CliError> {
     let mut bytes = Vec::new();
     match File::open(path).and_then(|file| file.take(limits::TEXT_BYTES as u64 + 1).read_to_end(&mut bytes)) {
         Err(error) if error.kind() != ErrorKind::NotFound => {
-            Err(Failure::usage(format!("{}: {error}", path.display())))
+            Err(CliError::usage(format!("{}: {error}", path.display())))
         }
-        _ => classroom::decode(&path.display().to_string(), &bytes).map_err(|found| Failure::usage(found.to_string())),
+        _ => classroom::decode(&path.display().to_string(), &bytes).map_err(|found| CliError::usage(found.to_string())),
     }
 }
 
-fn write_sheet(home: &Path, old: &str, new: &str) -> Result<(), Failure> {
+fn write_sheet(home: &Path, old: &str, new: &str) -> Result<(), CliError> {
     // If the grader couldn't read the sheet, the student would lose every exercise, so check it first.
     classroom::decode(sheet::FILE, new.as_bytes()).map_err(|found| {
-        Failure::usage(format!(
+        CliError::usage(format!(
             "the recorded commands don't fit into a sheet ({}), so nothing was changed. Write the longest answer into sheet.md \
              by hand, and put large files beside it",
             found.found
         ))
     })?;
     if new != old {
-        replace(&home.join(BACKUP), old.as_bytes()).map_err(Failure::io(BACKUP))?;
-        replace(&home.join(sheet::FILE), new.as_bytes()).map_err(Failure::io(sheet::FILE))?;
+        replace(&home.join(BACKUP), old.as_bytes()).map_err(CliError::io(BACKUP))?;
+        replace(&home.join(sheet::FILE), new.as_bytes()).map_err(CliError::io(sheet::FILE))?;
     }
     Ok(())
 }

@@ -18,8 +18,8 @@ use super::local_docker;
 use super::saved_state::SavedState;
 use super::stopped::{self, BootDisks};
 use super::{
-    Broken, Cluster, ClusterSpec, Command, EngineError, ExecOptions, ExecResult, Fault, Forwards, Lifetime, NodePlan,
-    Progress, Role,
+    Cluster, ClusterSpec, Command, EngineError, ExecOptions, ExecResult, Fault, FaultState, Forwards, Lifetime,
+    NodePlan, Progress, Role,
 };
 use crate::background;
 use crate::machine;
@@ -440,7 +440,7 @@ impl Cluster for SandboxCluster {
         Ok(self.sandbox.forwards()?)
     }
 
-    fn broken(&self) -> Result<Broken, EngineError> {
+    fn broken(&self) -> Result<FaultState, EngineError> {
         Ok(self.sandbox.broken()?)
     }
 

@@ -139,12 +139,12 @@ impl Starting {
     }
 
     fn failed(&self, why: String) -> EngineError {
-        EngineError::Node { node: self.node.clone(), why, log: log_end(&self.log) }
+        EngineError::Node { node: self.node.clone(), why, log: log_tail(&self.log) }
     }
 }
 
 /// Returns the last lines of a daemon's log, or an empty string if there is no log.
-pub fn log_end(log: &Path) -> String {
+pub fn log_tail(log: &Path) -> String {
     let text = fs::read(log).unwrap_or_default();
     let text = String::from_utf8_lossy(&text);
     let lines: Vec<&str> = text.lines().collect();

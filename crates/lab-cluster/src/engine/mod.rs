@@ -32,13 +32,13 @@ mod stopped;
 
 pub use bare::Bare;
 pub use cluster::{attach, end, list};
-pub use daemon::log_end;
+pub use daemon::log_tail;
 pub use dockerd::Dockerd;
 pub use embedded::Embedded;
 pub use node_shell::{NodeShell, resize};
 pub use stopped::{discard, halted, was_interrupted};
 
-pub use lab_sandbox::{Broken, Direction, DownNode, Fault, Forward, Forwards, Port, Protocol, Running, riddle};
+pub use lab_sandbox::{Direction, DownNode, Fault, FaultState, Forward, Forwards, Port, Protocol, Running, riddle};
 
 /// How long a node may take to start responding on its socket.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
@@ -359,7 +359,7 @@ pub trait Engine: Send + Sync {
 
     /// Checks the words of a lab's commands before the boot. An engine that uses an existing swarm fails if one of them
     /// names an object there.
-    fn refuses(&self, _words: &BTreeSet<&str>) -> Result<(), EngineError> {
+    fn check_name_conflicts(&self, _words: &BTreeSet<&str>) -> Result<(), EngineError> {
         Ok(())
     }
 
@@ -369,7 +369,7 @@ pub trait Engine: Send + Sync {
 
 /// Information about an existing swarm that the lab uses but doesn't own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Elsewhere {
+pub struct ExternalSwarm {
     /// Whether its nodes match the lab's in number and names.
     pub same_machines: bool,
 }
@@ -384,7 +384,7 @@ pub trait Cluster: Send + Sync {
 
     /// Describes the swarm if it is external. In that case [`nodes`](Self::nodes) only lists the node where commands
     /// run.
-    fn elsewhere(&self) -> Option<Elsewhere> {
+    fn external_swarm(&self) -> Option<ExternalSwarm> {
         None
     }
 
@@ -456,7 +456,7 @@ pub trait Cluster: Send + Sync {
     }
 
     /// Returns the active faults and the nodes that are down.
-    fn broken(&self) -> Result<Broken, EngineError> {
+    fn broken(&self) -> Result<FaultState, EngineError> {
         Err(self.without_faults())
     }
 

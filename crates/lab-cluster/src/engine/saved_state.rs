@@ -9,7 +9,7 @@ use jiff::Timestamp;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use super::{Broken, Cluster, EngineError, api};
+use super::{Cluster, EngineError, FaultState, api};
 use lab_sandbox::{Sandbox, SandboxError, state};
 use versioned_file::{self, FileFormat, FormatError};
 
@@ -33,7 +33,7 @@ pub struct SavedState {
     /// The standalone containers that were running at `stop`, by node. Managers replace the containers of tasks.
     containers: BTreeMap<String, Vec<String>>,
     /// Network faults, and nodes that were off or paused.
-    broken: Broken,
+    broken: FaultState,
 }
 
 impl SavedState {

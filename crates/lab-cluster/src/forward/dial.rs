@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
-use lab_sandbox::{Courier, Protocol, SandboxError};
+use lab_sandbox::{InitConnection, Protocol, SandboxError};
 
 /// The connection timeout. A node that is powered off never responds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
@@ -30,18 +30,18 @@ pub enum DialError {
 
 /// Asks sandbox-init for sockets.
 #[derive(Clone)]
-pub struct Dialer(Arc<Mutex<Courier>>);
+pub struct Dialer(Arc<Mutex<InitConnection>>);
 
 impl Dialer {
     /// Creates a dialer that uses this connection to sandbox-init.
-    pub fn new(courier: Courier) -> Self {
+    pub fn new(courier: InitConnection) -> Self {
         Self(Arc::new(Mutex::new(courier)))
     }
 
     /// Runs a request to sandbox-init on a blocking thread. It normally takes milliseconds.
     pub async fn ask<T: Send + 'static>(
         &self,
-        question: impl FnOnce(&Courier) -> Result<T, SandboxError> + Send + 'static,
+        question: impl FnOnce(&InitConnection) -> Result<T, SandboxError> + Send + 'static,
     ) -> Result<T, DialError> {
         let courier = Arc::clone(&self.0);
         let asked = move || question(&courier.lock().unwrap_or_else(PoisonError::into_inner));

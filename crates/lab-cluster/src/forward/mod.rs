@@ -23,7 +23,7 @@ use std::sync::{Arc, PoisonError};
 use tokio::sync::{Semaphore, mpsc};
 
 use dial::Dialer;
-use lab_sandbox::{Courier, Forward, Forwards, Local, SandboxError, SandboxSpec};
+use lab_sandbox::{Forward, Forwards, InitConnection, Local, SandboxError, SandboxSpec};
 use published::{Key, NodeView, Ports, merge};
 use relay::{MAX_CONNECTIONS, Relay, RelayContext, SharedTargets};
 use watch::{Report, Swarm};
@@ -45,11 +45,11 @@ pub fn main(args: &[OsString]) -> ExitCode {
 }
 
 fn run(dir: &Path, listen: Option<IpAddr>) -> Result<(), SandboxError> {
-    let life = Courier::connect(dir)?;
-    let courier = Courier::connect(dir)?;
+    let life = InitConnection::connect(dir)?;
+    let courier = InitConnection::connect(dir)?;
     let nodes = nodes(dir)?;
     std::thread::spawn(move || {
-        life.wait_for_end();
+        life.wait_for_exit();
         std::process::exit(0);
     });
     let io = |source| SandboxError::Io { what: "start event loop".into(), source };

@@ -264,7 +264,7 @@ mod tests {
         let init = socket(family, kind, SockFlag::SOCK_CLOEXEC, None).unwrap();
         nix::sys::socket::bind(init.as_raw_fd(), &UnixAddr::new(&dir.join("init.sock")).unwrap()).unwrap();
         nix::sys::socket::listen(&init, Backlog::new(1).unwrap()).unwrap();
-        let dialer = Dialer::new(lab_sandbox::Courier::connect(dir).unwrap());
+        let dialer = Dialer::new(lab_sandbox::InitConnection::connect(dir).unwrap());
         (init, RelayContext { dialer, connections: Arc::new(Semaphore::new(1)) })
     }
 

@@ -22,12 +22,12 @@ use target::{Target, TargetError};
 pub struct Args {
     /// What to show.
     #[command(flatten)]
-    pub what: What,
+    pub what: TargetArgs,
 }
 
 /// The namespace to show and the output format.
 #[derive(Debug, Clone, clap::Args)]
-pub struct What {
+pub struct TargetArgs {
     /// A network's name or ID, or a namespace in /var/run/docker/netns [default: the node's own]
     pub network: Option<String>,
     /// A container's name or ID
@@ -38,7 +38,7 @@ pub struct What {
     pub format: Format,
 }
 
-impl What {
+impl TargetArgs {
     /// Returns the equivalent `netview` command line.
     pub fn argv(&self) -> Vec<String> {
         let mut argv = vec!["netview".to_owned()];
@@ -73,7 +73,7 @@ fn refuse(why: &str) -> ExitCode {
     ExitCode::from(1)
 }
 
-async fn show(what: &What) -> Result<String, TargetError> {
+async fn show(what: &TargetArgs) -> Result<String, TargetError> {
     let target = Target::find(what).await?;
     let view = target.inspect().await?;
     Ok(match what.format {

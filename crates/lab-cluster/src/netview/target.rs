@@ -8,7 +8,7 @@ use overlay_network::NetNamespace;
 use overlay_network::inspect::View;
 use serde_json::Value;
 
-use super::What;
+use super::TargetArgs;
 use crate::engine::api::{self, ApiError};
 use lab::suggestion;
 
@@ -56,7 +56,7 @@ pub struct Target {
 
 impl Target {
     /// Resolves the target. The node's own namespace can be shown even if Docker isn't running.
-    pub async fn find(what: &What) -> Result<Self, TargetError> {
+    pub async fn find(what: &TargetArgs) -> Result<Self, TargetError> {
         if let Some(name) = &what.container {
             return container(name).await;
         }

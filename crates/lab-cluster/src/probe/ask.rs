@@ -16,7 +16,7 @@ pub enum Answer<T> {
     /// The container that should have sent the requests has exited.
     NoContainer,
     /// The probe failed for this reason.
-    Trouble(String),
+    Failed(String),
 }
 
 /// Runs `swarmlab probe ARGS` in a node.
@@ -35,7 +35,7 @@ pub fn ask<T: DeserializeOwned>(cluster: &dyn Cluster, node: &str, args: &[&str]
         _ => {
             let stderr = String::from_utf8_lossy(&done.stderr).trim().to_owned();
             let what = args.join(" ");
-            Answer::Trouble(format!("{node}: the probe `{what}` exited with code {}: {stderr}", done.exit_code))
+            Answer::Failed(format!("{node}: the probe `{what}` exited with code {}: {stderr}", done.exit_code))
         }
     })
 }

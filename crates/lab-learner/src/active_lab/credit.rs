@@ -2,10 +2,10 @@
 
 use lab::{Evidence, ProgressEvent, Step, StepKind, StepState};
 
-use super::Lesson;
+use super::ActiveLab;
 use super::typed::Histories;
 use lab_cluster::engine::Cluster;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// Whether a step that passed counts as the learner's work.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -18,13 +18,13 @@ pub enum Credit {
     NotStarted(String),
 }
 
-impl Lesson {
+impl ActiveLab {
     /// Decides whether a step that has just passed counts. Takes the caller's `evidence` and returns it with the rest
     /// filled in.
     pub fn weigh(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
         let progress = self.progress();
         let is_open = self.state(&step.id) == StepState::Open;
-        let missing = is_open.then(|| self.never_begun(cluster, step)).flatten();
+        let missing = is_open.then(|| self.unmet_precondition(cluster, step)).flatten();
         evidence.started = missing.is_none();
         if step.kind == StepKind::Demo && !progress.credits(step, evidence) {
             evidence.typed = Histories::of(cluster).typed(&self.lab, &progress, step);
@@ -38,7 +38,7 @@ impl Lesson {
     }
 
     /// Reports a step that has just passed.
-    pub fn credit(&mut self, cluster: &dyn Cluster, step: &Step, evidence: Evidence) -> Result<Credit, Failure> {
+    pub fn credit(&mut self, cluster: &dyn Cluster, step: &Step, evidence: Evidence) -> Result<Credit, CliError> {
         // The lab daemon may have seen the starting state in the meantime.
         self.refresh()?;
         let (credit, evidence) = self.weigh(cluster, step, evidence);
@@ -50,7 +50,7 @@ impl Lesson {
     }
 
     /// Uses the shell histories to report which of the demos that the learner moved past were actually run.
-    pub fn report_typed(&mut self, cluster: &dyn Cluster) -> Result<(), Failure> {
+    pub fn report_typed(&mut self, cluster: &dyn Cluster) -> Result<(), CliError> {
         let (lab, progress, mut histories) = (self.lab.clone(), self.progress(), Histories::of(cluster));
         let passed_by = lab.steps.iter().filter(|step| progress.step(step).state == StepState::PassedBy);
         let events: Vec<_> =

@@ -5,23 +5,23 @@ use std::time::Duration;
 use lab::report::CheckReport;
 use lab::{Check, ProgressEvent, Round, Standing, Step, StepJudge};
 
-use super::{Lesson, TOKEN};
-use crate::session::Session;
+use super::{ActiveLab, TOKEN};
+use crate::session::ProgressFile;
 use lab_cluster::engine::Cluster;
-use lab_cluster::host_http::as_reached;
-use lab_runner::error::Failure;
+use lab_cluster::host_http::with_local_ports;
+use lab_runner::error::CliError;
 use lab_runner::executor::Executor;
 use lab_runner::executor::convergence;
 
 /// Rewrites the published ports in a check's hint to the ports that they are mapped to on the host.
 pub(super) fn localized(cluster: &dyn Cluster, check: CheckReport) -> CheckReport {
-    CheckReport { hint: check.hint.map(|hint| as_reached(cluster, &hint)), ..check }
+    CheckReport { hint: check.hint.map(|hint| with_local_ports(cluster, &hint)), ..check }
 }
 
-impl Lesson {
+impl ActiveLab {
     /// Reloads the progress file, which other processes may have changed.
-    pub fn refresh(&mut self) -> Result<(), Failure> {
-        self.session = Session::load()?;
+    pub fn refresh(&mut self) -> Result<(), CliError> {
+        self.session = ProgressFile::load()?;
         Ok(())
     }
 
@@ -44,20 +44,20 @@ impl Lesson {
     }
 
     /// Evaluates a check once.
-    pub fn look(&self, cluster: &dyn Cluster, check: &Check) -> CheckReport {
+    pub fn observe_once(&self, cluster: &dyn Cluster, check: &Check) -> CheckReport {
         let lacks = |feature: &str| self.lacks(feature);
         let executor = Executor::for_learner(cluster, &lacks);
-        localized(cluster, executor.reports(std::slice::from_ref(check), vec![executor.look(check)]).remove(0))
+        localized(cluster, executor.reports(std::slice::from_ref(check), vec![executor.observe_once(check)]).remove(0))
     }
 
     /// Describes the work in progress in the swarm that affects this step.
-    pub fn under_way(&self, cluster: &dyn Cluster, step: &Step) -> Option<String> {
-        convergence::under_way(cluster, step)
+    pub fn in_progress(&self, cluster: &dyn Cluster, step: &Step) -> Option<String> {
+        convergence::in_progress(cluster, step)
     }
 
     /// Records a hint request, and returns how many of the author's hints to show. If hints cost points, the first
     /// request is free and shows none, so that the student learns the price first.
-    pub fn next_hint(&mut self, step: &Step) -> Result<usize, Failure> {
+    pub fn next_hint(&mut self, step: &Step) -> Result<usize, CliError> {
         let costs = self.homework(step)?.is_some_and(|homework| homework.class.assignment.hint_costs > 0);
         self.report(ProgressEvent::HintRequested { step, costs })?;
         Ok(self.progress().step(step).hints - 1)
@@ -68,8 +68,11 @@ impl Lesson {
         let lacks = |feature: &str| self.lacks(feature);
         let mut executor = Executor::new(cluster, &lacks);
         if step.commands.iter().any(|command| command.line.contains(TOKEN)) {
-            executor.know_tokens(&self.lab, step);
+            executor.bind_join_tokens(&self.lab, step);
         }
-        step.commands.iter().map(|command| as_reached(cluster, &executor.as_now(&command.line))).collect()
+        step.commands
+            .iter()
+            .map(|command| with_local_ports(cluster, &executor.substitute_bindings(&command.line)))
+            .collect()
     }
 }

@@ -14,10 +14,10 @@ use std::sync::Arc;
 
 use lab::{Check, Lab, Progress, ProgressEvent, Step, StepKind, WaitPolicy};
 
-use crate::session::{Session, StepState, cluster_name};
+use crate::session::{ProgressFile, StepState, cluster_name};
 use lab_cluster::engine::{self, Cluster, DownNode, EngineError};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::executor::{Executor, Judged, Listener, convergence};
 use lab_runner::steps::find_step;
 
@@ -30,30 +30,30 @@ const MAX_STEPS_AHEAD: usize = 2;
 
 /// The open lab.
 #[derive(Clone)]
-pub struct Lesson {
+pub struct ActiveLab {
     /// The lab.
     pub lab: Arc<Lab>,
     /// The source of the lab's content.
     pub content: Content,
     /// The progress file as of the last load or edit.
-    pub session: Session,
+    pub session: ProgressFile,
     /// The engine that its cluster runs on.
     pub engine: String,
 }
 
 /// Attaches to the named playground, or to the open lab's cluster if there is no name.
-pub fn open_cluster(named: Option<&str>, labs: Option<&Path>) -> Result<Box<dyn Cluster>, Failure> {
+pub fn open_cluster(named: Option<&str>, labs: Option<&Path>) -> Result<Box<dyn Cluster>, CliError> {
     match named {
         Some(name) => Ok(engine::attach(name)?),
-        None => Lesson::open(labs)?.cluster(),
+        None => ActiveLab::open(labs)?.cluster(),
     }
 }
 
-impl Lesson {
+impl ActiveLab {
     /// Loads the open lab from `labs`, or else from where it was started. If no lab is open, the error says how to open
     /// one.
-    pub fn open(labs: Option<&Path>) -> Result<Self, Failure> {
-        let session = Session::load()?;
+    pub fn open(labs: Option<&Path>) -> Result<Self, CliError> {
+        let session = ProgressFile::load()?;
         let open = session.open()?.clone();
         let content = Content::find(labs.or(open.labs.as_deref()))?;
         let (_, lab) = content.lab(&open.chapter)?;
@@ -61,18 +61,18 @@ impl Lesson {
     }
 
     /// Returns the assignment that the lab was opened for, if `step` is one of its exercises.
-    pub fn homework(&self, step: &Step) -> Result<Option<homework::Homework>, Failure> {
+    pub fn homework(&self, step: &Step) -> Result<Option<homework::Homework>, CliError> {
         let homework = homework::Homework::of(&self.content)?;
         Ok(homework.filter(|homework| homework.exercise(&self.lab.id, &step.id).is_some()))
     }
 
     /// Attaches to the lab's cluster. Fails if it isn't running.
-    pub fn cluster(&self) -> Result<Box<dyn Cluster>, Failure> {
+    pub fn cluster(&self) -> Result<Box<dyn Cluster>, CliError> {
         engine::attach(&cluster_name(&self.lab)).map_err(|error| match error {
-            EngineError::NoSuchCluster { .. } | EngineError::Booting { .. } if Session::is_busy() => {
-                Failure::usage("another terminal is preparing this lab; try again in a moment")
+            EngineError::NoSuchCluster { .. } | EngineError::Booting { .. } if ProgressFile::is_busy() => {
+                CliError::usage("another terminal is preparing this lab; try again in a moment")
             }
-            EngineError::NoSuchCluster { .. } => Failure::usage(format!(
+            EngineError::NoSuchCluster { .. } => CliError::usage(format!(
                 "the cluster of {id} isn't running; run `swarmlab start {id}` to continue where you left off",
                 id = self.lab.id
             )),
@@ -81,17 +81,17 @@ impl Lesson {
     }
 
     /// Finds a step by ID or by its number in the book. Without a name, returns the current step.
-    pub fn step(&self, named: Option<&str>) -> Result<&Step, Failure> {
+    pub fn step(&self, named: Option<&str>) -> Result<&Step, CliError> {
         match named {
             Some(name) => find_step(&self.lab, name),
             None => self.current().ok_or_else(|| {
-                Failure::usage(format!("every step of {} is done; name a step to revisit it", self.lab.id))
+                CliError::usage(format!("every step of {} is done; name a step to revisit it", self.lab.id))
             }),
         }
     }
 
     /// Finds a step like [`Self::step`], and makes it the current step.
-    pub fn turn_to(&mut self, named: Option<&str>) -> Result<Step, Failure> {
+    pub fn select_step(&mut self, named: Option<&str>) -> Result<Step, CliError> {
         let step = self.step(named)?.clone();
         self.report(ProgressEvent::Selected(&step))?;
         if named.is_some() {
@@ -136,7 +136,7 @@ impl Lesson {
         };
         // A token from the book remains if it has been rotated or there is no swarm. It would be rejected, so show a
         // placeholder.
-        let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::have_left(&**cluster));
+        let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::managers_have_left(&**cluster));
         let stand_in = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
         let line = |(command, line): (&lab::Command, String)| {
             let is_recorded_token = |word: &str| word.starts_with(TOKEN) && command.line.contains(word);
@@ -171,30 +171,30 @@ impl Lesson {
 
     /// Returns whether a step was completed, by the learner or by swarmlab. For a read-only demo, moving past it is
     /// enough.
-    pub fn is_through(&self, step: &Step) -> bool {
+    pub fn is_completed(&self, step: &Step) -> bool {
         match self.state(&step.id) {
             StepState::Open => false,
-            StepState::PassedBy => !step.tells(),
+            StepState::PassedBy => !step.is_observable(),
             StepState::Done | StepState::Skipped => true,
         }
     }
 
     /// Applies an event to the progress file.
-    pub fn report(&mut self, event: ProgressEvent<'_>) -> Result<(), Failure> {
+    pub fn report(&mut self, event: ProgressEvent<'_>) -> Result<(), CliError> {
         let lab = self.lab.clone();
         self.edit(|session, _| session.apply(&lab, event))
     }
 
     /// Records that the learner moved on to the next step.
-    pub fn move_past(&mut self, step: &Step) -> Result<(), Failure> {
+    pub fn move_past(&mut self, step: &Step) -> Result<(), CliError> {
         self.report(ProgressEvent::MovedPast(step))?;
         self.cluster().map_or(Ok(()), |cluster| self.report_typed(&*cluster))
     }
 
     /// Changes the progress file.
-    pub fn edit(&mut self, change: impl FnOnce(&mut Session, &str)) -> Result<(), Failure> {
+    pub fn edit(&mut self, change: impl FnOnce(&mut ProgressFile, &str)) -> Result<(), CliError> {
         let chapter = self.lab.id.clone();
-        self.session = Session::edit(|session| {
+        self.session = ProgressFile::edit(|session| {
             change(session, &chapter);
             session.clone()
         })?;
@@ -219,10 +219,10 @@ impl Lesson {
 
     /// Returns an exercise's precondition that hasn't been met since the lab was opened. Without that starting state,
     /// the exercise's checks may pass although the learner did nothing.
-    pub fn never_begun<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
+    pub fn unmet_precondition<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
         // A learner who completed all prerequisites may have moved on before the lab daemon polled.
         let before = self.lab.prerequisites(&step.id);
-        let came_here = !before.is_empty() && before.iter().all(|s| self.is_through(s));
+        let came_here = !before.is_empty() && before.iter().all(|s| self.is_completed(s));
         if came_here || self.session.step(&self.lab.id, &step.id).begun {
             return None;
         }
@@ -235,7 +235,7 @@ impl Lesson {
         let before = self.lab.prerequisites(&step.id).into_iter();
         before
             .filter(|_| step.given.is_empty())
-            .find(|before| before.tells() && self.state(&before.id) == StepState::Open)
+            .find(|before| before.is_observable() && self.state(&before.id) == StepState::Open)
     }
 
     /// Returns the nodes that are down, unless the step or one of its prerequisites injects faults.
@@ -252,16 +252,16 @@ impl Lesson {
         let is_riddle = |fault: &str| fault.starts_with("kill") && (fault.contains("--one") || fault.contains("--any"));
         self.lab.steps.iter().filter(|step| step.faults().any(is_riddle)).any(|riddle| {
             let asks = self.lab.steps.iter().skip(riddle.number).find(|step| step.kind == StepKind::Exercise);
-            let is_posed = self.session.step(&self.lab.id, &riddle.id).struck || self.is_through(riddle);
+            let is_posed = self.session.step(&self.lab.id, &riddle.id).struck || self.is_completed(riddle);
             is_posed && asks.is_some_and(|exercise| self.state(&exercise.id) == StepState::Open)
         })
     }
 
     /// Returns whether the step needs a swarm but all managers have left it.
     pub fn swarm_is_gone(&self, cluster: &dyn Cluster, step: &Step) -> bool {
-        let makes = |s: &&Step| s.way().iter().any(|command| command.line.contains("docker swarm init"));
-        let made = self.lab.prerequisites(&step.id).into_iter().filter(makes).any(|s| self.is_through(s));
-        (self.lab.cluster.swarm || made) && convergence::have_left(cluster)
+        let makes = |s: &&Step| s.commands_to_run().iter().any(|command| command.line.contains("docker swarm init"));
+        let made = self.lab.prerequisites(&step.id).into_iter().filter(makes).any(|s| self.is_completed(s));
+        (self.lab.cluster.swarm || made) && convergence::managers_have_left(cluster)
     }
 
     /// Returns whether a step passes right now. See [`Executor::passes_now`].

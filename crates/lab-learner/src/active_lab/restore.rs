@@ -13,14 +13,14 @@ use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use lab::{Check, Lab, ProgressEvent, Step, StepKind};
 
 use super::prepared::Entry;
-use super::{Lesson, user_objects};
+use super::{ActiveLab, user_objects};
 use crate::consent::Consent;
-use crate::session::{Session, cluster_name};
+use crate::session::{ProgressFile, cluster_name};
 use lab_cluster::background;
 use lab_cluster::engine::{self, ClusterSpec, Lifetime, Progress};
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::executor::convergence;
-use lab_runner::executor::{Event, Executor, NoStart, boot, cluster_spec};
+use lab_runner::executor::{Event, Executor, StartError, boot, cluster_spec};
 use lab_sandbox::state;
 
 /// Steps that take less time than this are simply run again, which also restores what processes had in memory.
@@ -31,42 +31,42 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Takes the lock for opening, closing or preparing the lab. Prints a notice if it has to wait.
-pub fn alone() -> Result<impl Drop, Failure> {
-    if Session::is_busy() {
+pub fn alone() -> Result<impl Drop, CliError> {
+    if ProgressFile::is_busy() {
         eprintln!("Another terminal is preparing this lab; waiting until it is done ...");
     }
-    Ok(Session::alone()?)
+    Ok(ProgressFile::alone()?)
 }
 
 /// Boots a stopped lab's cluster from its disks.
-pub fn resume(lesson: &Lesson, listen: Option<IpAddr>) -> Result<(), Failure> {
+pub fn resume(lesson: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError> {
     boot_cluster(lesson, &ClusterSpec { resume: true, ..spec(lesson, listen)? })?;
     convergence::await_leader(&*lesson.cluster()?);
     Ok(())
 }
 
-fn spec(lesson: &Lesson, listen: Option<IpAddr>) -> Result<ClusterSpec, Failure> {
+fn spec(lesson: &ActiveLab, listen: Option<IpAddr>) -> Result<ClusterSpec, CliError> {
     let lab = &lesson.lab;
-    let fixtures = lesson.content.fixtures(&lab.id, &Session::fixtures_dir(&lab.id)?)?;
+    let fixtures = lesson.content.fixtures(&lab.id, &ProgressFile::fixtures_dir(&lab.id)?)?;
     Ok(ClusterSpec { listen, ..cluster_spec(lab, cluster_name(lab), Lifetime::Detached, fixtures) })
 }
 
 /// Boots the lab's cluster and starts the lab daemon.
-fn boot_cluster(lesson: &Lesson, spec: &ClusterSpec) -> Result<(), Failure> {
+fn boot_cluster(lesson: &ActiveLab, spec: &ClusterSpec) -> Result<(), CliError> {
     eprintln!("Booting {} ...", lesson.lab.cluster.nodes().join(", "));
     boot(&*engine::by_name(&lesson.engine)?, spec, &mut |event| {
         if let Event::Boot(Progress::Done { elapsed }) = event {
             eprintln!("The cluster is up after {:.1} s.", elapsed.as_secs_f32());
         }
     })?;
-    start_attendant(&spec.name)
+    start_daemon(&spec.name)
 }
 
 /// Starts the lab daemon for a cluster. The daemon exits when the cluster stops.
-pub fn start_attendant(cluster: &str) -> Result<(), Failure> {
+pub fn start_daemon(cluster: &str) -> Result<(), CliError> {
     let dir = state::base_dir().map_err(engine::EngineError::from)?.join(cluster);
     let start = || background::command("attendant", &dir)?.current_dir("/").spawn();
-    start().map(drop).map_err(Failure::io("start the lab daemon"))
+    start().map(drop).map_err(CliError::io("start the lab daemon"))
 }
 
 /// Returns the steps to replay to restore the learner's position: the completed ones and their prerequisites.
@@ -79,7 +79,12 @@ pub fn done_before<'l>(lab: &'l Lab, through: &dyn Fn(&Step) -> bool) -> Vec<&'l
 }
 
 /// Creates a new cluster on which `steps` have been run. `next` is the step that the learner wants to do next.
-pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step], next: Option<&Step>) -> Result<(), Failure> {
+pub fn build(
+    lesson: &mut ActiveLab,
+    listen: Option<IpAddr>,
+    steps: &[Step],
+    next: Option<&Step>,
+) -> Result<(), CliError> {
     // This comes first, so that the watcher never mistakes the replayed steps for the learner's work.
     lesson.edit(|session, _| session.unfinished(true))?;
     let spec = spec(lesson, listen)?;
@@ -105,18 +110,18 @@ pub fn build(lesson: &mut Lesson, listen: Option<IpAddr>, steps: &[Step], next: 
 
 /// Boots the lab from a saved state. Returns false, with no cluster running, if there is none or it doesn't work.
 fn restore(
-    lesson: &Lesson,
+    lesson: &ActiveLab,
     spec: &ClusterSpec,
     entry: &Entry,
     last: Option<&Step>,
     next: Option<&Step>,
-) -> Result<bool, Failure> {
+) -> Result<bool, CliError> {
     let Some(snapshot) = entry.snapshot() else { return Ok(false) };
-    let attempt = || -> Result<(), Failure> {
+    let attempt = || -> Result<(), CliError> {
         boot_cluster(lesson, &ClusterSpec { snapshot: Some(snapshot.disks()), ..spec.clone() })?;
         let cluster = lesson.cluster()?;
         let lacks = |feature: &str| lesson.lacks(feature);
-        Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next).map_err(Failure::usage)
+        Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next).map_err(CliError::usage)
     };
     match attempt() {
         Ok(()) => eprintln!("Restored the state that was prepared earlier."),
@@ -131,7 +136,7 @@ fn restore(
 }
 
 /// Hands the cluster to the learner. Those of `steps` that they hadn't done count as skipped.
-fn finish(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
+fn finish(lesson: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     let lab = lesson.lab.clone();
     lesson.edit(|session, _| {
         session.unfinished(false);
@@ -140,7 +145,7 @@ fn finish(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
 }
 
 /// Runs these steps on the lab's new cluster. If one fails, the learner gets the cluster as it is.
-fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
+fn replay(lesson: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     let cluster = lesson.cluster()?;
     let mut started = 0_usize;
     let prepared = {
@@ -151,10 +156,10 @@ fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
             bar.next(step);
         })
     };
-    let Err(NoStart::Lacks(why) | NoStart::Trouble(why)) = prepared else { return Ok(()) };
+    let Err(StartError::Lacks(why) | StartError::Infrastructure(why)) = prepared else { return Ok(()) };
     let (worked, rest) = steps.split_at(started.saturating_sub(1));
     finish(lesson, worked)?;
-    Err(Failure::usage(format!(
+    Err(CliError::usage(format!(
         "{} failed during the replay: {why}\nThe lab stopped at that step. Run `swarmlab start {} --fresh` to start over.",
         rest.first().map(super::heading).unwrap_or_default(),
         lesson.lab.id,
@@ -162,7 +167,7 @@ fn replay(lesson: &mut Lesson, steps: &[Step]) -> Result<(), Failure> {
 }
 
 /// Starts the nodes that the learner left switched off, because a step can't be run or undone on them otherwise.
-pub fn wake(lesson: &Lesson, step: &Step) -> Result<(), Failure> {
+pub fn wake(lesson: &ActiveLab, step: &Step) -> Result<(), CliError> {
     let cluster = lesson.cluster()?;
     let forgotten = lesson.forgotten(&*cluster, step);
     for down in &forgotten {
@@ -176,18 +181,18 @@ pub fn wake(lesson: &Lesson, step: &Step) -> Result<(), Failure> {
 }
 
 /// Resets the cluster to the start of a step, with the step's `reset` commands or else with a fresh cluster.
-pub fn begin_anew(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<(), Failure> {
+pub fn reset_step(lesson: &mut ActiveLab, step: &Step, consent: Consent) -> Result<(), CliError> {
     wake(lesson, step)?;
     if undo(lesson, step)? {
         return lesson.report(ProgressEvent::Prepared(Some(step)));
     }
     eprintln!("{} can only be reset on a fresh cluster.", super::heading(step));
-    set_back(lesson, step, consent)
+    rebuild_before(lesson, step, consent)
 }
 
 /// Runs the step's `reset` commands. Returns `false` if it has none or they didn't restore its starting state, for
 /// example because later steps were done or the step was never set up.
-fn undo(lesson: &Lesson, step: &Step) -> Result<bool, Failure> {
+fn undo(lesson: &ActiveLab, step: &Step) -> Result<bool, CliError> {
     if step.reset.is_empty() {
         return Ok(false);
     }
@@ -216,8 +221,8 @@ fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
 
 /// Replaces the cluster with a fresh one at the start of `step`, if the learner agrees to lose the objects that they
 /// created.
-pub fn set_back(lesson: &mut Lesson, step: &Step, consent: Consent) -> Result<(), Failure> {
-    consent.to_lose(&user_objects::of_lab(&lesson.lab, &lesson.session))?;
+pub fn rebuild_before(lesson: &mut ActiveLab, step: &Step, consent: Consent) -> Result<(), CliError> {
+    consent.confirm_loss(&user_objects::of_lab(&lesson.lab, &lesson.session))?;
     let before: Vec<Step> = lesson.lab.prerequisites(&step.id).into_iter().cloned().collect();
     let cluster = lesson.cluster();
     if let Ok(cluster) = &cluster {

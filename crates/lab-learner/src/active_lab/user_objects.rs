@@ -8,7 +8,7 @@ use std::time::Duration;
 use lab::Lab;
 use serde_json::Value;
 
-use crate::session::{Session, cluster_name};
+use crate::session::{ProgressFile, cluster_name};
 use lab_cluster::engine::{self, Cluster, Command, ExecOptions, Role, api};
 
 /// The timeout for one request, long enough for a busy machine. A node that doesn't respond is skipped.
@@ -18,7 +18,7 @@ const BUILTIN_NETWORKS: [&str; 5] = ["bridge", "host", "none", "docker_gwbridge"
 
 /// Lists the learner's objects, such as `the service mine` or `/root/note on worker1`. For a stopped lab, returns the
 /// list that was recorded when it stopped.
-pub fn of_lab(lab: &Lab, session: &Session) -> Vec<String> {
+pub fn of_lab(lab: &Lab, session: &ProgressFile) -> Vec<String> {
     let name = cluster_name(lab);
     match engine::attach(&name) {
         Ok(cluster) => of(&*cluster, lab),
@@ -83,7 +83,7 @@ struct Known(BTreeSet<String>);
 impl Known {
     fn of(lab: &Lab) -> Self {
         let lines = |step: &lab::Step| -> Vec<String> {
-            let commands = step.way().iter().chain(&step.reset).map(|command| command.line.clone());
+            let commands = step.commands_to_run().iter().chain(&step.reset).map(|command| command.line.clone());
             commands.chain([step.task.clone()]).collect()
         };
         let text = lab.steps.iter().flat_map(lines).collect::<Vec<_>>().join(" ");

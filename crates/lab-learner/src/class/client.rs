@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use classroom::room::code::{Invitation, digits};
-use classroom::room::message::{Reply, VERSION, Welcome, Word};
+use classroom::room::message::{ClientMessage, Reply, VERSION, Welcome};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper::{Method, Request};
@@ -22,7 +22,7 @@ const MAX_LINE_CHARS: usize = 300;
 
 /// An error from a request to the class server.
 #[derive(Debug, thiserror::Error)]
-pub enum Trouble {
+pub enum ClassError {
     /// The server is unreachable. Holds its address and the cause.
     #[error("can't reach the class at {0} ({1}); check that you are on the same network as your teacher")]
     Away(String, String),
@@ -45,24 +45,24 @@ pub struct Client {
 
 impl Client {
     /// Creates a client for the class in this invitation, without connecting.
-    pub fn new(class: &Invitation) -> Result<Self, Trouble> {
-        let tls = super::tls::client(class.code).map_err(|error| Trouble::Refused(error.to_string()))?;
+    pub fn new(class: &Invitation) -> Result<Self, ClassError> {
+        let tls = super::tls::client(class.code).map_err(|error| ClassError::Refused(error.to_string()))?;
         Ok(Self { class: class.clone(), tls })
     }
 
     /// Fetches the description of the class. The request contains no information about the student.
-    pub fn welcome(&self, timeout: Duration) -> Result<Welcome, Trouble> {
+    pub fn welcome(&self, timeout: Duration) -> Result<Welcome, ClassError> {
         let mut welcome: Welcome = self.request(Method::GET, "/class", Vec::new(), timeout)?;
         welcome.title = sanitize(&welcome.title);
         if welcome.version > VERSION {
-            return Err(Trouble::Refused("your teacher runs a newer swarmlab; install the same version".to_owned()));
+            return Err(ClassError::Refused("your teacher runs a newer swarmlab; install the same version".to_owned()));
         }
         Ok(welcome)
     }
 
     /// Sends a message to the server and returns its reply.
-    pub fn say(&self, word: &Word, timeout: Duration) -> Result<Reply, Trouble> {
-        let text = serde_json::to_vec(word).map_err(|error| Trouble::Refused(error.to_string()))?;
+    pub fn say(&self, word: &ClientMessage, timeout: Duration) -> Result<Reply, ClassError> {
+        let text = serde_json::to_vec(word).map_err(|error| ClassError::Refused(error.to_string()))?;
         self.request(Method::POST, "/student", text, timeout)
     }
 
@@ -72,8 +72,9 @@ impl Client {
         path: &str,
         body: Vec<u8>,
         timeout: Duration,
-    ) -> Result<T, Trouble> {
-        let unreachable = |error: &dyn std::fmt::Display| Trouble::Away(self.class.address.clone(), error.to_string());
+    ) -> Result<T, ClassError> {
+        let unreachable =
+            |error: &dyn std::fmt::Display| ClassError::Away(self.class.address.clone(), error.to_string());
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| unreachable(&error))?;
         let answer = runtime.block_on(async {
@@ -82,19 +83,19 @@ impl Client {
         });
         // Don't block on a DNS lookup that hangs.
         runtime.shutdown_background();
-        serde_json::from_slice(&answer?).map_err(|error| Trouble::Refused(format!("invalid response: {error}")))
+        serde_json::from_slice(&answer?).map_err(|error| ClassError::Refused(format!("invalid response: {error}")))
     }
 
     /// Sends one request on a new connection and returns the response body.
-    pub async fn exchange(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, Trouble> {
+    pub async fn exchange(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, ClassError> {
         let address = &self.class.address;
-        let unreachable = |error: &dyn std::fmt::Display| Trouble::Away(address.clone(), error.to_string());
+        let unreachable = |error: &dyn std::fmt::Display| ClassError::Away(address.clone(), error.to_string());
         let stream = TcpStream::connect(address.as_str()).await.map_err(|error| unreachable(&error))?;
         let name = DnsName::try_from("class.swarmlab.internal").map_err(|error| unreachable(&error))?;
         let stream = TlsConnector::from(self.tls.clone()).connect(ServerName::DnsName(name), stream).await;
         let stream = stream.map_err(|error| {
             let is_tls_error = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
-            if is_tls_error { Trouble::Stranger(address.clone()) } else { unreachable(&error) }
+            if is_tls_error { ClassError::Stranger(address.clone()) } else { unreachable(&error) }
         })?;
         let (mut sender, connection) =
             hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| unreachable(&error))?;
@@ -115,7 +116,7 @@ impl Client {
             .to_bytes();
         match status.is_success() {
             true => Ok(body),
-            false => Err(Trouble::Refused(sanitize(&String::from_utf8_lossy(&body)))),
+            false => Err(ClassError::Refused(sanitize(&String::from_utf8_lossy(&body)))),
         }
     }
 }

@@ -11,12 +11,12 @@ pub mod tls;
 use std::time::{Duration, Instant};
 
 use classroom::room::BEAT;
-use classroom::room::message::Word;
+use classroom::room::message::ClientMessage;
 use lab::Lab;
 
-use crate::session::Session;
+use crate::session::ProgressFile;
 use crate::session::student::{Student, now};
-use client::{Client, Trouble};
+use client::{ClassError, Client};
 
 /// The interval at which the progress file is polled.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,11 +31,11 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Sends the student's state to the class server. Lowers the student's hand if the reply says that the teacher has
 /// helped them.
-pub fn tell(client: &Client, word: &Word, timeout: Duration) -> Result<(), Trouble> {
+pub fn report(client: &Client, word: &ClientMessage, timeout: Duration) -> Result<(), ClassError> {
     let reply = client.say(word, timeout)?;
     let up = |student: &Student| (1..=reply.helped).contains(&student.hand());
-    if Session::load().is_ok_and(|session| session.student(now()).is_some_and(up)) {
-        let lowered = Session::edit(|session| {
+    if ProgressFile::load().is_ok_and(|session| session.student(now()).is_some_and(up)) {
+        let lowered = ProgressFile::edit(|session| {
             if let Some(student) = session.student_mut().filter(|student| up(student)) {
                 student.helped(reply.helped);
             }
@@ -51,18 +51,18 @@ pub fn tell(client: &Client, word: &Word, timeout: Duration) -> Result<(), Troub
 /// runs this for the lifetime of the lab.
 pub fn follow(lab: &Lab) {
     let mut client: Option<(Student, Client)> = None;
-    let mut last_sent: Option<(Word, Instant)> = None;
+    let mut last_sent: Option<(ClientMessage, Instant)> = None;
     let (mut failures, mut not_before) = (0u32, Instant::now());
     // The progress file's mtime when it last had no class. Most learners aren't in a class, so this avoids rereading
     // the file.
     let mut classless_mtime = None;
     loop {
         std::thread::sleep(POLL_INTERVAL);
-        let written = Session::written();
+        let written = ProgressFile::written();
         if written == classless_mtime {
             continue;
         }
-        let Ok(session) = Session::load() else { continue };
+        let Ok(session) = ProgressFile::load() else { continue };
         let open = session.open().is_ok_and(|open| open.chapter == lab.id);
         let Some(student) = session.student(now()).filter(|_| open) else {
             // Two writes within one clock tick have the same mtime, so a recent mtime can't be trusted.
@@ -77,11 +77,11 @@ pub fn follow(lab: &Lab) {
             }
             (last_sent, failures, not_before) = (None, 0, Instant::now());
         }
-        let word = Word::Here(student.state(&session, lab));
+        let word = ClientMessage::Here(student.state(&session, lab));
         let beat = Duration::from_secs(BEAT.unsigned_abs());
         let is_due = last_sent.as_ref().is_none_or(|(last, at)| *last != word || at.elapsed() >= beat);
         let Some((_, client)) = client.as_ref().filter(|_| is_due && Instant::now() >= not_before) else { continue };
-        match tell(client, &word, TIMEOUT) {
+        match report(client, &word, TIMEOUT) {
             Ok(()) => (last_sent, failures) = (Some((word, Instant::now())), 0),
             Err(error) => {
                 if failures == 0 {
@@ -96,16 +96,16 @@ pub fn follow(lab: &Lab) {
 
 /// Notifies the class server that the lab was closed. Errors are ignored, because the server also notices missing
 /// heartbeats.
-pub fn goodbye(session: &Session) {
+pub fn goodbye(session: &ProgressFile) {
     if let Some(student) = session.student(now())
         && let Ok(client) = Client::new(&student.class)
     {
-        let _ = client.say(&Word::Gone { student: student.student.clone() }, GOODBYE_TIMEOUT);
+        let _ = client.say(&ClientMessage::Gone { student: student.student.clone() }, GOODBYE_TIMEOUT);
     }
 }
 
 /// Asks the class server to remove a student who has left the class.
-pub fn forget(student: &Student, timeout: Duration) -> Result<(), Trouble> {
-    let word = Word::Leave { student: student.student.clone() };
+pub fn forget(student: &Student, timeout: Duration) -> Result<(), ClassError> {
+    let word = ClientMessage::Leave { student: student.student.clone() };
     Client::new(&student.class).and_then(|client| client.say(&word, timeout)).map(drop)
 }

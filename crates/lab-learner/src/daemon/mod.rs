@@ -16,14 +16,14 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::active_lab::Lesson;
+use crate::active_lab::ActiveLab;
 use crate::active_lab::homework::Notes;
 use crate::watcher::pace::MIN_INTERVAL;
 use crate::watcher::{self, Background};
 use lab_cluster::engine::{self, Cluster};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
-use lab_sandbox::Courier;
+use lab_runner::error::CliError;
+use lab_sandbox::InitConnection;
 
 /// The entry point of the hidden mode `swarmlab attendant DIR`.
 pub fn main(args: &[OsString]) -> ExitCode {
@@ -37,13 +37,13 @@ pub fn main(args: &[OsString]) -> ExitCode {
     }
 }
 
-fn run(dir: &Path) -> Result<(), Failure> {
-    let life = Courier::connect(dir).map_err(engine::EngineError::from)?;
+fn run(dir: &Path) -> Result<(), CliError> {
+    let life = InitConnection::connect(dir).map_err(engine::EngineError::from)?;
     std::thread::spawn(move || {
-        life.wait_for_end();
+        life.wait_for_exit();
         std::process::exit(0);
     });
-    let lesson = Lesson::open(None)?;
+    let lesson = ActiveLab::open(None)?;
     control_socket::open(dir, &lesson.lab.cluster.nodes());
     let lab = lesson.lab.clone();
     std::thread::spawn(move || crate::class::follow(&lab));

@@ -6,16 +6,16 @@ use std::io;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use classroom::room::code::{Invitation, digits};
-use classroom::room::message::{Is, Mark, State};
+use classroom::room::message::{Mark, State, StepStatus};
 use lab::Lab;
 use ring::rand::{SecureRandom, SystemRandom};
 use serde::{Deserialize, Serialize};
 
-use super::{Session, StepProgress, StepState};
+use super::{ProgressFile, StepProgress, StepState};
 
 /// How long a membership lasts, in seconds. It expires so that practising on the next day isn't reported to the
 /// teacher.
-pub const LASTS: i64 = 12 * 3600;
+pub const MEMBERSHIP_SECS: i64 = 12 * 3600;
 
 /// A learner's membership in a class.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -57,7 +57,7 @@ impl Student {
     /// Creates a membership with a random student ID.
     pub fn new(class: Invitation, title: String, name: String) -> io::Result<Self> {
         let student = digits(u128::from_be_bytes(random()?), 25);
-        Ok(Self { class, title, student, name, until: now() + LASTS, raised: 0, up: false })
+        Ok(Self { class, title, student, name, until: now() + MEMBERSHIP_SECS, raised: 0, up: false })
     }
 
     /// Returns the sequence number of the raised hand, or 0 if the hand is down.
@@ -82,7 +82,7 @@ impl Student {
     }
 
     /// Returns the state that is reported to the class server.
-    pub fn state(&self, session: &Session, lab: &Lab) -> State {
+    pub fn state(&self, session: &ProgressFile, lab: &Lab) -> State {
         let mark = |step: &lab::Step| {
             let mark = mark(&session.step(&lab.id, &step.id));
             (mark != Mark::default()).then(|| (step.id.clone(), mark))
@@ -100,15 +100,15 @@ impl Student {
 
 fn mark(progress: &StepProgress) -> Mark {
     let is = match progress.state {
-        StepState::Open => Is::Open,
-        StepState::Done => Is::Solved,
-        StepState::Skipped => Is::Shown,
-        StepState::PassedBy => Is::Passed,
+        StepState::Open => StepStatus::Open,
+        StepState::Done => StepStatus::Solved,
+        StepState::Skipped => StepStatus::Shown,
+        StepState::PassedBy => StepStatus::Passed,
     };
     Mark { is, tries: progress.tries, hints: u32::try_from(progress.hints.saturating_sub(1)).unwrap_or(u32::MAX) }
 }
 
-impl Session {
+impl ProgressFile {
     /// Returns the learner's class membership, unless it has expired.
     pub fn student(&self, now: i64) -> Option<&Student> {
         self.class.as_ref().filter(|student| student.until > now)

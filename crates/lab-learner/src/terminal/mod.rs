@@ -16,9 +16,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use nix::libc;
 
-use crate::session::SessionError;
+use crate::session::ProgressError;
 use lab_cluster::engine::{self, EngineError, NodeShell};
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use tab::Ended;
 
 /// An error from opening a terminal. Its message is printed on that terminal.
@@ -26,10 +26,10 @@ use tab::Ended;
 pub enum OpenError {
     /// The open lab, its cluster or the requested step isn't available.
     #[error(transparent)]
-    Lab(#[from] Failure),
+    Lab(#[from] CliError),
     /// The state directory can't be located.
     #[error(transparent)]
-    Session(#[from] SessionError),
+    Progress(#[from] ProgressError),
     /// The engine can't start a shell on the node.
     #[error(transparent)]
     Engine(#[from] EngineError),

@@ -3,14 +3,14 @@
 
 use lab::{Evidence, ProgressEvent, StepKind, Tracker};
 
-use crate::active_lab::Lesson;
+use crate::active_lab::ActiveLab;
 use crate::active_lab::credit::Credit;
 use lab_cluster::engine::Cluster;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::executor::{Executor, Observer};
 
 /// Checks the upcoming steps once. Returns each step's number and whether the evaluated checks pass.
-pub fn poll(lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, Failure> {
+pub fn poll(lesson: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, CliError> {
     let (lab, progress, unchanged) = (lesson.lab.clone(), lesson.progress(), lesson.clone());
     let lacks = |feature: &str| unchanged.lacks(feature);
     let (executor, observer) = (Executor::new(cluster, &lacks), Observer::new(cluster));

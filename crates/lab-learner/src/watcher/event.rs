@@ -27,7 +27,7 @@ pub fn holds(check: &CheckReport) -> bool {
 /// Returns whether `step` is a read-only demo that the learner hasn't run yet. The checks of such a demo always pass,
 /// so they are shown as passed only after its commands were run.
 pub fn is_unseen(step: &Step, state: StepState) -> bool {
-    step.kind == StepKind::Demo && !step.tells() && state == StepState::Open
+    step.kind == StepKind::Demo && !step.is_observable() && state == StepState::Open
 }
 
 /// Returns the message for [`WatchEvent::NotSetUp`].

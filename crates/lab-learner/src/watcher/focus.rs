@@ -6,10 +6,10 @@ use lab::{Evidence, Standing, Step, StepJudge, StepKind, StepState, WaitPolicy};
 
 use super::event::WatchEvent;
 use super::pace::{MAX_INTERVAL_WITH_EVENTS, MAX_INTERVAL_WITHOUT_EVENTS, max_interval_for};
-use crate::active_lab::Lesson;
+use crate::active_lab::ActiveLab;
 use crate::active_lab::credit::Credit;
 use lab_cluster::engine::Cluster;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// The evaluation state of a step since it came on screen.
 pub struct Focus {
@@ -55,7 +55,7 @@ impl Focus {
     }
 
     /// Observes the step's checks once.
-    pub fn poll(&mut self, lesson: &Lesson, cluster: &dyn Cluster) -> WatchEvent {
+    pub fn poll(&mut self, lesson: &ActiveLab, cluster: &dyn Cluster) -> WatchEvent {
         let (standing, checks, busy) = lesson.observe(cluster, &self.step, &mut self.judge, self.since.elapsed());
         self.standing = standing;
         self.saw_failing |= standing == Standing::Waiting;
@@ -64,7 +64,7 @@ impl Focus {
     }
 
     /// Reports the step to the learner's progress if it has just passed.
-    pub fn credit(&mut self, lesson: &mut Lesson, cluster: &dyn Cluster) -> Result<Option<WatchEvent>, Failure> {
+    pub fn credit(&mut self, lesson: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Option<WatchEvent>, CliError> {
         if self.standing != Standing::Passed || self.settled {
             return Ok(None);
         }

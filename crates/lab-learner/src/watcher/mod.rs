@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 
 use lab::StepProgress;
 
-use crate::active_lab::Lesson;
+use crate::active_lab::ActiveLab;
 use event::WatchEvent;
 use focus::Focus;
 use lab_cluster::engine::Cluster;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use pace::{MAX_INTERVAL_WITH_EVENTS, MIN_INTERVAL, Pace, cooldown, max_interval_for};
 
 /// A subscription to a watcher. The watcher has its own thread, because a poll blocks until the cluster responds.
@@ -60,7 +60,7 @@ impl Control {
 
 impl Watcher {
     /// Starts watching, and sends changes to `subscriber`.
-    pub fn subscribe(lesson: Lesson, step: Option<usize>, subscriber: impl Fn(WatchEvent) + Send + 'static) -> Self {
+    pub fn subscribe(lesson: ActiveLab, step: Option<usize>, subscriber: impl Fn(WatchEvent) + Send + 'static) -> Self {
         let control = Arc::new(Control::default());
         control.change(|request| request.step = step);
         let handle = Self(Arc::clone(&control));
@@ -99,7 +99,7 @@ pub struct Background<'a> {
 }
 
 /// Tracks the upcoming demos and the starting states of exercises until the process exits.
-pub fn follow_in_background(lesson: Lesson, background: Background<'_>) {
+pub fn follow_in_background(lesson: ActiveLab, background: Background<'_>) {
     let log = |event| {
         if let WatchEvent::Error(why) = event {
             eprintln!("{why}");
@@ -110,7 +110,7 @@ pub fn follow_in_background(lesson: Lesson, background: Background<'_>) {
 
 /// The state of a watcher's loop.
 struct Watch<'a> {
-    lesson: Lesson,
+    lesson: ActiveLab,
     subscriber: &'a dyn Fn(WatchEvent),
     background: Option<Background<'a>>,
     pace: Pace,
@@ -126,7 +126,7 @@ struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    fn new(lesson: Lesson, subscriber: &'a dyn Fn(WatchEvent), background: Option<Background<'a>>) -> Self {
+    fn new(lesson: ActiveLab, subscriber: &'a dyn Fn(WatchEvent), background: Option<Background<'a>>) -> Self {
         let (progress, ahead) = Default::default();
         let pace = Pace::begin();
         Self { lesson, subscriber, background, pace, focus: None, progress, status: None, ahead, changed: false }
@@ -166,7 +166,7 @@ impl<'a> Watch<'a> {
         }
     }
 
-    fn poll(&mut self) -> Result<(), Failure> {
+    fn poll(&mut self) -> Result<(), CliError> {
         // Attach on every poll, because `reset` may have replaced the cluster.
         let cluster = (self.focus.is_some() || self.background.is_some()).then(|| self.lesson.cluster());
         if let (Some(background), Some(Ok(cluster))) = (&self.background, &cluster) {
@@ -178,9 +178,11 @@ impl<'a> Watch<'a> {
         match self.lesson.session.open() {
             Ok(open) if open.chapter == *chapter && !open.unfinished => {}
             // Nothing that happens in the cluster now is the learner's work.
-            Ok(open) if open.chapter == *chapter => return Err(Failure::usage("the lab is being prepared")),
+            Ok(open) if open.chapter == *chapter => return Err(CliError::usage("the lab is being prepared")),
             _ => {
-                return Err(Failure::usage(format!("{chapter} was closed; `swarmlab learn {chapter}` opens it again")));
+                return Err(CliError::usage(format!(
+                    "{chapter} was closed; `swarmlab learn {chapter}` opens it again"
+                )));
             }
         }
         let Some(cluster) = cluster.transpose()? else { return Ok(()) };

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use lab::{Check, CheckKind};
 
-use crate::session::Session;
+use crate::session::ProgressFile;
 use lab_cluster::engine::Cluster;
 use lab_cluster::engine::events::Events;
 
@@ -41,7 +41,7 @@ impl Pace {
     /// Creates the state for a loop whose first poll starts now.
     pub fn begin() -> Self {
         let now = Instant::now();
-        Self { events: Events::default(), progress: Session::written(), quiet_since: now, poll_began: now }
+        Self { events: Events::default(), progress: ProgressFile::written(), quiet_since: now, poll_began: now }
     }
 
     /// Subscribes to the cluster's events, so that they trigger the next poll early.
@@ -70,7 +70,7 @@ impl Pace {
     }
 
     fn happened(&mut self) -> bool {
-        let before = std::mem::replace(&mut self.progress, Session::written());
+        let before = std::mem::replace(&mut self.progress, ProgressFile::written());
         self.events.happened() || before != self.progress
     }
 }

@@ -131,7 +131,7 @@ impl Executor<'_> {
     /// the newest value of its kind in this cluster; if the command then fails, older values are tried.
     fn typed(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         self.bind_unrecorded(&command.line);
-        let once = || self.once(command, &self.as_now(&command.line), timeout);
+        let once = || self.once(command, &self.substitute_bindings(&command.line), timeout);
         let mut done = retry_transient(once, |done| &done.output)?;
         let copied =
             recording::values(&command.line).into_iter().find(|(_, quoted)| self.bindings.contains_key(quoted));
@@ -147,7 +147,7 @@ impl Executor<'_> {
             }
             for other in others.into_iter().take(MAX_ALTERNATIVE_IDS) {
                 self.bindings.insert(quoted.clone(), other);
-                let again = self.once(command, &self.as_now(&command.line), timeout)?;
+                let again = self.once(command, &self.substitute_bindings(&command.line), timeout)?;
                 if again.end == End::Exit(0) {
                     done = again;
                     break;

@@ -84,7 +84,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     let lifetime = if options.keep.is_some() { Lifetime::Detached } else { Lifetime::Foreground };
     let name = options.keep.clone().unwrap_or_else(|| unique_name(lab));
     let spec = ClusterSpec { listen: options.listen, ..cluster_spec(lab, name, lifetime, options.fixtures.clone()) };
-    let cluster = match engine.refuses(&names(&wanted)).and_then(|()| boot(engine, &spec, listen)) {
+    let cluster = match engine.check_name_conflicts(&names(&wanted)).and_then(|()| boot(engine, &spec, listen)) {
         Ok(cluster) => cluster,
         Err(error) => return trouble(lab, engine.name(), started, began, &wanted, &error.to_string()),
     };
@@ -105,7 +105,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
 
 /// Returns every word in the steps' commands that could be the name of an object they create.
 fn names<'s>(steps: &[&'s Step]) -> BTreeSet<&'s str> {
-    let lines = steps.iter().flat_map(|step| step.way()).map(|command| command.line.as_str());
+    let lines = steps.iter().flat_map(|step| step.commands_to_run()).map(|command| command.line.as_str());
     let in_names = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
     lines.flat_map(|line| line.split(move |c: char| !in_names(c))).filter(|word| !word.is_empty()).collect()
 }

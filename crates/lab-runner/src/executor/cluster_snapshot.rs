@@ -12,7 +12,7 @@ use lab::{LAB_NODE, Step};
 use serde_json::Value;
 
 use super::Executor;
-use super::convergence::{View, list, text, under_way};
+use super::convergence::{View, in_progress, list, text};
 use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, api};
 use lab_sandbox::{SandboxError, state};
 
@@ -46,7 +46,7 @@ impl Snapshot {
     pub fn take(cluster: &dyn Cluster, steps: &[&Step], dir: &Path) -> Result<Option<Self>, EngineError> {
         // A task that is being replaced would be gone by the time a restored cluster is compared.
         let deadline = Instant::now() + SETTLE;
-        while steps.last().is_some_and(|last| under_way(cluster, last).is_some()) && Instant::now() < deadline {
+        while steps.last().is_some_and(|last| in_progress(cluster, last).is_some()) && Instant::now() < deadline {
             std::thread::sleep(POLL);
         }
         let Summary(before) = Summary::of(cluster, true);
@@ -57,7 +57,7 @@ impl Snapshot {
         // it.
         let Summary(after) = Summary::of(cluster, true);
         // The book relies on the first manager leading until a fault says otherwise.
-        let any_may_lead = steps.iter().flat_map(|step| step.way()).any(|command| command.node == LAB_NODE);
+        let any_may_lead = steps.iter().flat_map(|step| step.commands_to_run()).any(|command| command.node == LAB_NODE);
         let facts = before.intersection(&after).filter(|fact| !(any_may_lead && fact.ends_with(LEADS)));
         fs::write(dir.join(SUMMARY), facts.map(|fact| format!("{fact}\n")).collect::<String>())
             .map_err(|source| SandboxError::Io { what: format!("write {}", dir.display()), source })?;

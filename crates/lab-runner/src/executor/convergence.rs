@@ -15,7 +15,7 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Describes one change in progress that affects `step`. Returns `None` if the swarm has converged or can't be queried.
-pub fn under_way(cluster: &dyn Cluster, step: &Step) -> Option<String> {
+pub fn in_progress(cluster: &dyn Cluster, step: &Step) -> Option<String> {
     let Some((manager, nodes)) = nodes(cluster) else {
         return can_elect(cluster)
             .then(|| "no manager is responding yet, as happens during a leader election".to_owned());
@@ -27,7 +27,7 @@ pub fn under_way(cluster: &dyn Cluster, step: &Step) -> Option<String> {
 }
 
 /// Returns whether all reachable managers have left the swarm.
-pub fn have_left(cluster: &dyn Cluster) -> bool {
+pub fn managers_have_left(cluster: &dyn Cluster) -> bool {
     let info = |node: &str| api::call(&cluster.socket(node).ok()?, "GET", "/info", None, TIMEOUT).ok();
     let managers = cluster.nodes().iter().filter(|node| node.role != Role::Worker);
     let all: Vec<Value> = managers.filter_map(|node| info(&node.name)).collect();

@@ -24,7 +24,7 @@ pub struct Judged {
     /// The results of its checks, in order.
     pub checks: Vec<CheckReport>,
     /// What the swarm was still working on when a failing step was last observed.
-    pub under_way: Option<String>,
+    pub in_progress: Option<String>,
     /// Whether the cluster responded so slowly that a failure may be the machine's fault.
     pub slow: bool,
 }
@@ -46,7 +46,7 @@ impl Executor<'_> {
     pub fn judge(&self, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let mut judge = StepJudge::new(step, policy);
         let mut slow = false;
-        let under_way = loop {
+        let in_progress = loop {
             let round = self.round(&judge, step);
             slow |= round.latency > OVERLOADED;
             let activity = round.activity.clone();
@@ -66,7 +66,7 @@ impl Executor<'_> {
         };
         let checks = self.reports(&step.checks, judge.results());
         checks.iter().for_each(|check| listen(Event::CheckDone(check)));
-        Judged { checks, under_way, slow }
+        Judged { checks, in_progress, slow }
     }
 
     /// Waits for an exercise's starting state, and returns the first condition that is still unmet.
@@ -91,7 +91,7 @@ impl Executor<'_> {
     pub fn round(&self, judge: &StepJudge, step: &Step) -> Round {
         let activity = || {
             let asked = Instant::now();
-            (convergence::under_way(self.cluster, step), asked.elapsed())
+            (convergence::in_progress(self.cluster, step), asked.elapsed())
         };
         // Query activity first, so that an exercise's checks only count if the swarm had converged before they ran.
         let before = (step.kind == StepKind::Exercise).then(activity);

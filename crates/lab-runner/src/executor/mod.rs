@@ -27,7 +27,7 @@ pub use chapter::{Options, boot, cluster_spec, run_chapter};
 pub use cluster_snapshot::Snapshot;
 pub use judge::{Judged, LEARNER_WAIT};
 pub use observe::Observer;
-pub use prepare::NoStart;
+pub use prepare::StartError;
 pub use verify::{Proof, verify_chapter, verify_step};
 
 use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, Progress};
@@ -142,7 +142,7 @@ impl<'a> Executor<'a> {
     /// Runs a demo's commands or an exercise's solution, and then the step's checks.
     pub fn step(&mut self, step: &Step, listen: &mut Listener<'_>) -> StepReport {
         let began = Instant::now();
-        let elsewhere = || self.cluster.elsewhere().and_then(|swarm| reach::remote_skip_reason(step, swarm));
+        let elsewhere = || self.cluster.external_swarm().and_then(|swarm| reach::remote_skip_reason(step, swarm));
         if let Some(reason) = self.skips(&step.skip, &step.requires).or_else(elsewhere) {
             return StepReport::new(step, Status::Skip, Some(reason));
         }
@@ -167,8 +167,8 @@ impl<'a> Executor<'a> {
         report: &mut StepReport,
         listen: &mut Listener<'_>,
     ) -> Result<bool, EngineError> {
-        let last = step.way().len();
-        for (at, command) in step.way().iter().enumerate() {
+        let last = step.commands_to_run().len();
+        for (at, command) in step.commands_to_run().iter().enumerate() {
             let number = at + 1;
             let settle = step.settle.filter(|_| number == last);
             let (done, timed_out, compared) = self.until_settled(step, command, settle, listen)?;
@@ -222,12 +222,12 @@ impl<'a> Executor<'a> {
         let mut quiet_since = Instant::now();
         loop {
             listen(Event::Command(&command.node, &command.line));
-            let held = unrecorded && step.checks.iter().all(|c| self.look(c).status == Status::Pass);
+            let held = unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
             let (done, timed_out) = self.command(command, step.timeout)?;
             let Some(compared) = lab::judge_recording(command, step.recording, &done.output) else {
                 return Ok((done, timed_out, None));
             };
-            if done.exit == command.exit || !self.fails_fast || convergence::under_way(self.cluster, step).is_some() {
+            if done.exit == command.exit || !self.fails_fast || convergence::in_progress(self.cluster, step).is_some() {
                 quiet_since = Instant::now();
             }
             if held || quiet_since.elapsed() >= lab::PROPAGATION {
@@ -290,7 +290,7 @@ impl<'a> Executor<'a> {
         if command.recording.is_some() {
             self.bind_unrecorded(&command.line);
         }
-        let line = self.as_now(&command.line);
+        let line = self.substitute_bindings(&command.line);
         let result = if command.node == LAB_NODE {
             let wrong = |why| EngineError::Spec(format!("`lab$ {line}`: {why}"));
             host_command::parse(&line).map_err(wrong).and_then(|known| known.run(self.cluster))
@@ -336,7 +336,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Observes a check once.
-    pub fn look(&self, check: &Check) -> CheckResult {
+    pub fn observe_once(&self, check: &Check) -> CheckResult {
         self.observe_with(&Observer::new(self.cluster), check)
     }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 
 use lab_cluster::engine::api::{self, ApiError};
 use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult};
-use lab_cluster::host_command::down_words;
+use lab_cluster::host_command::describe_down_node;
 use lab_cluster::host_http;
 use lab_cluster::probe::{Answer, ask};
 
@@ -83,7 +83,9 @@ fn fetch(cluster: &dyn Cluster, node: &str, path: &str) -> Result<Value, Observa
         }
         ApiError::Transport(why) => {
             let down = cluster.broken().unwrap_or_default().nodes.into_iter().find(|down| down.name == *node);
-            Observation::Trouble(down.map_or_else(|| format!("{node}: GET {path}: {why}"), |down| down_words(&down)))
+            Observation::Trouble(
+                down.map_or_else(|| format!("{node}: GET {path}: {why}"), |down| describe_down_node(&down)),
+            )
         }
     })
 }
@@ -143,7 +145,7 @@ fn replies(
     Ok(match ask(cluster, node, &args)? {
         Answer::Lines(replies) => Observation::Replies(replies),
         Answer::NoContainer => ended(node),
-        Answer::Trouble(why) => Observation::Trouble(why),
+        Answer::Failed(why) => Observation::Trouble(why),
     })
 }
 
@@ -163,7 +165,7 @@ fn records(
             None => Observation::Trouble(format!("{node}: the DNS probe for {name} returned no result")),
         },
         Answer::NoContainer => ended(node),
-        Answer::Trouble(why) => Observation::Trouble(why),
+        Answer::Failed(why) => Observation::Trouble(why),
     })
 }
 

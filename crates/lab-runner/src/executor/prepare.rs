@@ -20,16 +20,16 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The reason why a step can't start.
 #[derive(Debug)]
-pub enum NoStart {
+pub enum StartError {
     /// The engine or machine lacks a feature that the step needs.
     Lacks(String),
     /// An infrastructure error, or an earlier step that failed.
-    Trouble(String),
+    Infrastructure(String),
 }
 
-impl From<EngineError> for NoStart {
+impl From<EngineError> for StartError {
     fn from(error: EngineError) -> Self {
-        Self::Trouble(error.to_string())
+        Self::Infrastructure(error.to_string())
     }
 }
 
@@ -43,22 +43,22 @@ impl Executor<'_> {
         before: &[&Step],
         step: Option<&Step>,
         started: &mut dyn FnMut(&Step),
-    ) -> Result<(), NoStart> {
+    ) -> Result<(), StartError> {
         let mut steps = before.iter().copied().chain(step);
         if let Some(reason) = steps.find_map(|one| self.skips(&one.skip, &one.requires)).filter(|_| self.grades) {
-            return Err(NoStart::Lacks(reason));
+            return Err(StartError::Lacks(reason));
         }
         self.saved.extend(answer::monitor_env());
         // A shorter heartbeat would show in a learner's `docker info`.
         let mut loses_nodes =
-            self.grades && before.iter().flat_map(|one| one.way()).any(|command| command.node == LAB_NODE);
+            self.grades && before.iter().flat_map(|one| one.commands_to_run()).any(|command| command.node == LAB_NODE);
         for one in before {
             started(one);
             loses_nodes = loses_nodes && !self.shorten_heartbeat();
             if self.skips(&one.skip, &one.requires).is_none() {
                 let result = self.redo(one)?;
                 let failed = |why| {
-                    NoStart::Trouble(if self.grades {
+                    StartError::Infrastructure(if self.grades {
                         format!("the earlier step `{}` failed: {why}", one.id)
                     } else {
                         why
@@ -91,7 +91,7 @@ impl Executor<'_> {
                 Err(report.reason.clone().or(failed.map(why)).unwrap_or_default())
             });
         }
-        if let Err(done) = self.commands(step.way(), step.timeout)? {
+        if let Err(done) = self.commands(step.commands_to_run(), step.timeout)? {
             return Ok(Err(format!("{}$ {}: {}", done.node, done.command, done.output.trim())));
         }
         Ok(self.await_checks(&brief))
@@ -101,7 +101,7 @@ impl Executor<'_> {
         self.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure().map(why).map_or(Ok(()), Err)
     }
 
-    fn await_start(&self, step: &Step) -> Result<(), NoStart> {
+    fn await_start(&self, step: &Step) -> Result<(), StartError> {
         let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
         // A reader takes a while to get to an exercise, and by then no node is still changing its role.
         let end = Instant::now() + STARTING_STATE_TIMEOUT;
@@ -110,13 +110,15 @@ impl Executor<'_> {
             missing = (Instant::now() > end).then_some(activity);
             std::thread::sleep(POLL_INTERVAL);
         }
-        missing.map_or(Ok(()), |missing| Err(NoStart::Trouble(format!("the starting state wasn't reached: {missing}"))))
+        missing.map_or(Ok(()), |missing| {
+            Err(StartError::Infrastructure(format!("the starting state wasn't reached: {missing}")))
+        })
     }
 }
 
 /// Converts an earlier step to a demo that waits no longer than necessary.
 fn brief(step: &Step) -> Step {
-    let mut brief = Step { kind: StepKind::Demo, commands: step.way().to_vec(), ..step.clone() };
+    let mut brief = Step { kind: StepKind::Demo, commands: step.commands_to_run().to_vec(), ..step.clone() };
     for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {
         rule.stable_for = rule.stable_for.min(MAX_STABLE_FOR);
     }

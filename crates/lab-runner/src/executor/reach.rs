@@ -5,7 +5,7 @@
 
 use lab::{Check, CheckKind, LAB_NODE, Location, Step};
 
-use lab_cluster::engine::Elsewhere;
+use lab_cluster::engine::ExternalSwarm;
 
 /// The `docker` subcommands that act on the swarm rather than on one machine.
 const SWARM_COMMANDS: [&str; 8] = ["service", "network", "secret", "config", "stack", "node", "info", "version"];
@@ -34,8 +34,8 @@ const NODE_REFERENCES: [&str; 10] = [
 const NODE_PREFIXES: [&str; 2] = ["manager", "worker"];
 
 /// Returns the reason why `step` can't run on a remote swarm, if there is one.
-pub fn remote_skip_reason(step: &Step, swarm: Elsewhere) -> Option<String> {
-    let commands = step.way().iter().map(|command| (command.node.as_str(), command.line.as_str()));
+pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
+    let commands = step.commands_to_run().iter().map(|command| (command.node.as_str(), command.line.as_str()));
     let asked = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));
     for (node, line) in commands.chain(asked) {
         if node == LAB_NODE {
@@ -91,7 +91,7 @@ fn machine_command(line: &str) -> Option<String> {
 }
 
 fn counts_machines(step: &Step) -> bool {
-    let commands = step.way().iter().flat_map(|command| {
+    let commands = step.commands_to_run().iter().flat_map(|command| {
         [Some(command.line.as_str()), command.recording.as_ref().map(|recording| recording.text.as_str())]
     });
     let mut texts: Vec<String> = commands.flatten().map(str::to_owned).collect();
@@ -117,7 +117,7 @@ mod tests {
         let read = |path: &str| std::fs::read_to_string(format!("{root}{path}")).unwrap();
         let (chapter, file) = ("book/src/chapter-3.md", "labs/chapter-3/lab.toml");
         let lab = lab::parse(chapter, &read(chapter), file, &read(file)).unwrap();
-        let why = |id: &str, same_machines| remote_skip_reason(lab.step(id).unwrap(), Elsewhere { same_machines });
+        let why = |id: &str, same_machines| remote_skip_reason(lab.step(id).unwrap(), ExternalSwarm { same_machines });
         for id in ["create", "ls", "inspect", "logs", "scale", "restart-never", "tidy"] {
             assert_eq!(why(id, false), None, "{id}");
         }

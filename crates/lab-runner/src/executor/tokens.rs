@@ -31,7 +31,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 impl Executor<'_> {
     /// Maps the recorded tokens that are valid at `step` to the swarm's current tokens. A token that the chapter has
     /// already rotated stays unmapped, because the step may demonstrate that it's invalid.
-    pub fn know_tokens(&mut self, lab: &Lab, step: &Step) {
+    pub fn bind_join_tokens(&mut self, lab: &Lab, step: &Step) {
         let answers = self.cluster.nodes().iter().filter_map(|node| {
             let socket = self.cluster.socket(&node.name).ok()?;
             api::call(&socket, "GET", "/swarm", None, TIMEOUT).ok()
@@ -45,7 +45,7 @@ impl Executor<'_> {
     }
 
     /// Returns `line` with recorded ids and tokens replaced by those of this run.
-    pub fn as_now(&self, line: &str) -> String {
+    pub fn substitute_bindings(&self, line: &str) -> String {
         let bindings: Vec<(String, String)> = self.bindings.iter().map(|(a, b)| (a.clone(), b.clone())).collect();
         recording::substitute(line, &bindings)
     }

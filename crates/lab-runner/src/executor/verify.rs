@@ -207,7 +207,7 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
     } else {
         "commands, run again after the reset,"
     };
-    run(executor, step.way(), what)?;
+    run(executor, step.commands_to_run(), what)?;
     match executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure() {
         None => Ok(()),
         Some(result) => Err(format!(
@@ -221,7 +221,7 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
 fn until_it_fails(executor: &Executor<'_>, check: &Check, timeout: Duration) -> Status {
     let began = Instant::now();
     loop {
-        let status = executor.look(check).status;
+        let status = executor.observe_once(check).status;
         if status != Status::Pass || began.elapsed() >= timeout {
             return status;
         }

@@ -8,7 +8,7 @@ use std::path::Path;
 use classroom::{Files, archive};
 
 use super::write_files;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::folder;
 use versioned_file::replace;
 
@@ -24,23 +24,23 @@ pub enum System {
 }
 
 /// Writes the autograder for `system` to `out`, and returns instructions for the teacher.
-pub fn make(system: System, home: &Path, out: &Path) -> Result<String, Failure> {
+pub fn make(system: System, home: &Path, out: &Path) -> Result<String, CliError> {
     let assignment = folder::read(home)?;
-    let program = fs::read("/proc/self/exe").map_err(Failure::io("cannot read the swarmlab binary"))?;
+    let program = fs::read("/proc/self/exe").map_err(CliError::io("cannot read the swarmlab binary"))?;
     let mut own = Files::new();
     let mut add = |path: &str, text: &str| {
-        own.add("", path, text.as_bytes().to_vec()).map_err(|found| Failure::usage(found.to_string()))
+        own.add("", path, text.as_bytes().to_vec()).map_err(|found| CliError::usage(found.to_string()))
     };
     if system == System::Gradescope {
         add("setup.sh", include_str!("ci/setup.sh"))?;
         add("run_autograder", include_str!("ci/run_autograder"))?;
         for (path, content) in assignment.iter() {
             let path = format!("assignment/{path}");
-            own.add("", &path, content.to_vec()).map_err(|found| Failure::usage(found.to_string()))?;
+            own.add("", &path, content.to_vec()).map_err(|found| CliError::usage(found.to_string()))?;
         }
         let zip = out.join("autograder.zip");
         let packed = archive::pack_with("", &own, &[("swarmlab", &program)]);
-        replace(&zip, &packed).map_err(Failure::io("cannot write autograder.zip"))?;
+        replace(&zip, &packed).map_err(CliError::io("cannot write autograder.zip"))?;
         return Ok(format!("{}: upload it as the assignment's autograder", zip.display()));
     }
     let done = match system {
@@ -57,10 +57,10 @@ pub fn make(system: System, home: &Path, out: &Path) -> Result<String, Failure> 
     write_files(&own, out)?;
     write_files(&assignment, out)?;
     // `Files` is meant for students' files, which don't include `.gitignore`, so write it directly.
-    fs::write(out.join(".gitignore"), "grades/\nsubmissions/\n").map_err(Failure::io("cannot write .gitignore"))?;
+    fs::write(out.join(".gitignore"), "grades/\nsubmissions/\n").map_err(CliError::io("cannot write .gitignore"))?;
     let to = out.join("swarmlab");
-    replace(&to, &program).map_err(Failure::io("cannot copy the swarmlab binary"))?;
+    replace(&to, &program).map_err(CliError::io("cannot copy the swarmlab binary"))?;
     fs::set_permissions(&to, fs::Permissions::from_mode(0o755))
-        .map_err(Failure::io("cannot make the copy of swarmlab executable"))?;
+        .map_err(CliError::io("cannot make the copy of swarmlab executable"))?;
     Ok(format!("{}: {done}", out.display()))
 }

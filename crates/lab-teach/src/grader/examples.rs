@@ -6,7 +6,7 @@ use classroom::assignment::Exercise;
 use lab::report::CheckReport;
 use lab::{Example, Status};
 
-use lab_runner::replay::{Answer, Site};
+use lab_runner::replay::{Answer, Replayer};
 use lab_runner::worker_pool::{self, Jobs};
 
 /// The command timeout for mutants, which may block on a service that can't converge. The judge still waits afterwards
@@ -48,7 +48,7 @@ impl Outcome {
 /// Grades every trial `repeat` times, and returns the outcomes in the order of `trials`. `done` is called after each
 /// replay.
 pub fn run(
-    site: &Site<'_>,
+    site: &Replayer<'_>,
     trials: &[Trial<'_>],
     repeat: usize,
     jobs: Jobs,
@@ -56,7 +56,7 @@ pub fn run(
 ) -> Vec<Outcome> {
     let order: Vec<usize> = (0..repeat).flat_map(|_| 0..trials.len()).collect();
     let mut outcomes: Vec<Option<Outcome>> = vec![None; trials.len()];
-    worker_pool::side_by_side(
+    worker_pool::run_parallel(
         jobs,
         &order,
         |at| grade(site, &trials[*at]),
@@ -82,7 +82,7 @@ fn difference(first: &[CheckReport], again: &[CheckReport]) -> Option<String> {
 }
 
 /// Grades one trial once.
-pub fn grade(site: &Site<'_>, trial: &Trial<'_>) -> Outcome {
+pub fn grade(site: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
     let Trial { exercise, fixtures, example } = trial;
     let mut exercise = (*exercise).clone();
     if matches!(example.kind, lab::ExampleKind::Mutant { .. }) {

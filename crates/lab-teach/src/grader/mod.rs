@@ -30,9 +30,9 @@ use lab_cluster::engine::Engine;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::digest::key;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use lab_runner::folder;
-use lab_runner::replay::{Answer, Site, adapt_to_sheet, write};
+use lab_runner::replay::{Answer, Replayer, adapt_to_sheet, write};
 use lab_runner::worker_pool::{self, Jobs};
 use progress::Progress;
 use replay_cache::ReplayCache;
@@ -71,16 +71,22 @@ struct Task<'a> {
 }
 
 /// Grades a folder of submissions.
-pub fn grade(class: &Class, options: &GradeOptions, engine: &dyn Engine, content: &Content) -> Result<Graded, Failure> {
+pub fn grade(
+    class: &Class,
+    options: &GradeOptions,
+    engine: &dyn Engine,
+    content: &Content,
+) -> Result<Graded, CliError> {
     let Class { assignment, any, roster, notes } = class;
-    let wrong = |found: Vec<Diagnostic>| Failure::usage(found.iter().map(|one| format!("{one}\n")).collect::<String>());
+    let wrong =
+        |found: Vec<Diagnostic>| CliError::usage(found.iter().map(|one| format!("{one}\n")).collect::<String>());
     let unread = folder::list_submissions(&options.folder, options.one, options.student.as_deref())?;
     let submissions = collect(assignment, any, roster, unread.into_iter().map(folder::UnreadSubmission::read));
     let counting: Vec<&Submission> = submissions.iter().filter(|submission| submission.counts).collect();
     let editions: Result<Vec<Edition>, _> =
         counting.iter().map(|submission| assignment.edition_of(&submission.student.id)).collect();
     let editions = editions.map_err(wrong)?;
-    let io = Failure::io("cannot create the replay cache");
+    let io = CliError::io("cannot create the replay cache");
     let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
     // Tasks are keyed so that identical answers are replayed once. Exercises late in a chapter take longest, so they go
     // first.
@@ -113,12 +119,12 @@ pub fn grade(class: &Class, options: &GradeOptions, engine: &dyn Engine, content
     todo.extend(own.iter().flatten().filter(|task| waiting.remove(&task.key)));
     todo.sort_by_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
     if !todo.is_empty() {
-        let mut site = Site::new(engine, content).map_err(Failure::io("cannot create a temporary directory"))?;
+        let mut site = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
         let mut progress = Progress::new(todo.len(), options.jobs);
         site.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
         let mut cache_error = None;
         let work = |task: &&Task<'_>| site.replay(&task.answer);
-        worker_pool::side_by_side(options.jobs, &todo, work, |task, (replay, took)| {
+        worker_pool::run_parallel(options.jobs, &todo, work, |task, (replay, took)| {
             progress.done(&task.answer.exercise.id, took);
             if replay.trouble.is_none()
                 && let Err(error) = cache.put(&task.key, &replay)
@@ -203,8 +209,8 @@ fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
 }
 
 /// Writes the files of a handout or report under `folder`, creating it if necessary.
-pub fn write_files(files: &Files, folder: &Path) -> Result<(), Failure> {
-    write(files, folder).map_err(|error| Failure::usage(format!("{}: {error}", folder.display())))
+pub fn write_files(files: &Files, folder: &Path) -> Result<(), CliError> {
+    write(files, folder).map_err(|error| CliError::usage(format!("{}: {error}", folder.display())))
 }
 
 #[cfg(test)]

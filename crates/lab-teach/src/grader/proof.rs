@@ -12,10 +12,10 @@ use super::examples::{self, Outcome, Trial};
 use lab_cluster::engine::Engine;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
-use lab_runner::executor::{NoStart, Proof};
+use lab_runner::error::CliError;
+use lab_runner::executor::{Proof, StartError};
 use lab_runner::replay::Answer;
-use lab_runner::replay::Site;
+use lab_runner::replay::Replayer;
 use lab_runner::worker_pool;
 
 /// The verification results for one variant of an exercise.
@@ -39,8 +39,9 @@ pub fn prove(
     engine: &dyn Engine,
     content: &Content,
     mut done: impl FnMut(&Proved),
-) -> Result<(Vec<Proved>, Vec<Diagnostic>), Failure> {
-    let wrong = |found: Vec<Diagnostic>| Failure::usage(found.iter().map(|one| format!("{one}\n")).collect::<String>());
+) -> Result<(Vec<Proved>, Vec<Diagnostic>), CliError> {
+    let wrong =
+        |found: Vec<Diagnostic>| CliError::usage(found.iter().map(|one| format!("{one}\n")).collect::<String>());
     let editions: Result<Vec<Edition>, _> = variants.iter().map(|id| class.assignment.edition_of(id)).collect();
     let editions = editions.map_err(wrong)?;
     let mut leaks = Vec::new();
@@ -56,9 +57,9 @@ pub fn prove(
             }
         }
     }
-    let site = Site::new(engine, content).map_err(Failure::io("cannot create a temporary directory"))?;
+    let site = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
     let mut all = Vec::new();
-    worker_pool::side_by_side(
+    worker_pool::run_parallel(
         jobs,
         &todo,
         |&(edition, exercise, fixtures)| {
@@ -70,8 +71,8 @@ pub fn prove(
         },
         |(edition, exercise, _), (proofs, answers)| {
             let proofs = proofs.map_err(|why| match why {
-                NoStart::Lacks(reason) => format!("it can't be verified on this machine: {reason}"),
-                NoStart::Trouble(why) => why,
+                StartError::Lacks(reason) => format!("it can't be verified on this machine: {reason}"),
+                StartError::Infrastructure(why) => why,
             });
             let proved = Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs, answers };
             done(&proved);

@@ -12,7 +12,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use classroom::room::code::{Code, digits};
-use classroom::room::message::Word;
+use classroom::room::message::ClientMessage;
 use classroom::room::{Room, limits};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
@@ -138,8 +138,8 @@ async fn student(class: &Class, request: Request<Incoming>) -> HttpResponse {
     let Ok(Ok(body)) = timeout(READ_TIMEOUT, Limited::new(request.into_body(), limits::MESSAGE).collect()).await else {
         return text(StatusCode::PAYLOAD_TOO_LARGE, "the request is too large or timed out");
     };
-    match serde_json::from_slice::<Word>(&body.to_bytes()) {
-        Ok(word) => match class.room().hear(&word, now()) {
+    match serde_json::from_slice::<ClientMessage>(&body.to_bytes()) {
+        Ok(word) => match class.room().handle_message(&word, now()) {
             Ok(reply) => json(&reply),
             Err(why) => text(StatusCode::CONFLICT, &why),
         },
@@ -153,7 +153,7 @@ async fn student(class: &Class, request: Request<Incoming>) -> HttpResponse {
 /// Handles a request for the teacher's page. The caller has already checked the key.
 fn teacher(class: &Class, request: &Request<Incoming>, path: &[&str]) -> HttpResponse {
     let mut room = class.room();
-    room.look(now());
+    room.mark_silent(now());
     match (request.method(), path) {
         (&Method::GET, []) => {
             // Redirect to add a trailing slash, because the page uses relative URLs.

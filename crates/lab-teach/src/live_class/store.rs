@@ -14,9 +14,9 @@ use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
 use lab_learner::class::tls::Identity;
-use lab_learner::session::Session;
-use lab_learner::session::student::{LASTS, now, random};
-use lab_runner::error::Failure;
+use lab_learner::session::ProgressFile;
+use lab_learner::session::student::{MEMBERSHIP_SECS, now, random};
+use lab_runner::error::CliError;
 use versioned_file::{self, FileFormat};
 
 const FORMAT: FileFormat = FileFormat { name: "the saved class", version: 1, max_bytes: 64 << 20 };
@@ -41,16 +41,16 @@ pub struct SavedClass {
 
 impl SavedClass {
     /// Creates a class with a new certificate, code and page key.
-    pub fn new(room: Room, listen: SocketAddr) -> Result<Self, Failure> {
-        let identity = Identity::create().map_err(Failure::io("cannot create the class certificate"))?;
-        let random_bytes = || random().map_err(Failure::io("cannot generate the class code"));
+    pub fn new(room: Room, listen: SocketAddr) -> Result<Self, CliError> {
+        let identity = Identity::create().map_err(CliError::io("cannot create the class certificate"))?;
+        let random_bytes = || random().map_err(CliError::io("cannot generate the class code"));
         let page = digits(u128::from(u64::from_be_bytes(random_bytes()?)), 12);
         Ok(Self { format_version: FORMAT.version, identity, random: random_bytes()?, page, listen, at: now(), room })
     }
 
     /// Returns the code that students use to join.
-    pub fn code(&self) -> Result<Code, Failure> {
-        let digest = self.identity.digest().map_err(Failure::io("cannot read the class certificate"))?;
+    pub fn code(&self) -> Result<Code, CliError> {
+        let digest = self.identity.digest().map_err(CliError::io("cannot read the class certificate"))?;
         Ok(Code::new(digest, self.random))
     }
 }
@@ -63,31 +63,31 @@ pub struct ClassStore {
 
 impl ClassStore {
     /// Opens the store. Fails if another class is open.
-    pub fn open() -> Result<Self, Failure> {
-        let folder = Session::class_dir()?;
-        let io = Failure::io("cannot open the class state directory");
+    pub fn open() -> Result<Self, CliError> {
+        let folder = ProgressFile::class_dir()?;
+        let io = CliError::io("cannot open the class state directory");
         fs::create_dir_all(&folder).map_err(&io)?;
         let file =
             File::options().create(true).truncate(false).write(true).open(folder.join("class.lock")).map_err(&io)?;
         let lock = Flock::lock(file, FlockArg::LockExclusiveNonblock);
-        let busy = |_| Failure::usage("a class is already open in another terminal; press Ctrl-C there to close it");
+        let busy = |_| CliError::usage("a class is already open in another terminal; press Ctrl-C there to close it");
         Ok(Self { path: folder.join(FILE), _lock: lock.map_err(busy)? })
     }
 
     /// Loads the most recent class, unless it has expired. A damaged or newer file is an error, because opening a new
     /// class would overwrite it.
-    pub fn last(&self) -> Result<Option<SavedClass>, Failure> {
+    pub fn last(&self) -> Result<Option<SavedClass>, CliError> {
         let remedy = "move it away; `swarmlab class open` then opens a new class, which students have to join again";
         let read = || {
             let Some(saved) = FORMAT.read::<SavedClass>(&self.path)? else { return Ok(None) };
             saved.identity.server().map_err(|error| FORMAT.damaged(&self.path, error))?;
-            Ok((now().saturating_sub(saved.at) < LASTS).then_some(saved))
+            Ok((now().saturating_sub(saved.at) < MEMBERSHIP_SECS).then_some(saved))
         };
-        read().map_err(|error: versioned_file::FormatError| Failure::usage(error.with_remedy(remedy)))
+        read().map_err(|error: versioned_file::FormatError| CliError::usage(error.with_remedy(remedy)))
     }
 
     /// Saves a class in a file that only its owner can read.
-    pub fn save(&self, saved: &SavedClass) -> Result<(), Failure> {
-        versioned_file::write(&self.path, saved).map_err(Failure::io("cannot save the class"))
+    pub fn save(&self, saved: &SavedClass) -> Result<(), CliError> {
+        versioned_file::write(&self.path, saved).map_err(CliError::io("cannot save the class"))
     }
 }

@@ -13,8 +13,8 @@ use serde_json::Value;
 
 use super::dockerd::images;
 use super::{
-    Bare, Cluster, ClusterSpec, Command, Elsewhere, Engine, EngineError, ExecOptions, ExecResult, Lifetime, NodePlan,
-    Progress,
+    Bare, Cluster, ClusterSpec, Command, Engine, EngineError, ExecOptions, ExecResult, ExternalSwarm, Lifetime,
+    NodePlan, Progress,
 };
 use lab_sandbox::state;
 
@@ -43,7 +43,7 @@ impl Engine for Remote {
         Some(format!("`{feature}` can't be checked on an external swarm"))
     }
 
-    fn refuses(&self, words: &BTreeSet<&str>) -> Result<(), EngineError> {
+    fn check_name_conflicts(&self, words: &BTreeSet<&str>) -> Result<(), EngineError> {
         let swarm = find()?;
         wait(async {
             for kind in CREATABLE {
@@ -110,7 +110,7 @@ fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, Engi
 
 /// Compares the swarm's nodes with the lab's, and loads the lab images into a single-node swarm that lacks them. The
 /// flag says whether it loaded them.
-async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewhere, bool), RemoteError> {
+async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(ExternalSwarm, bool), RemoteError> {
     let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
     let Value::Array(nodes) = nodes else {
         let why = nodes["message"].as_str().unwrap_or("it didn't return a list of nodes");
@@ -129,7 +129,7 @@ async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(Elsewher
     let names = nodes.iter().filter_map(|node| node["Description"]["Hostname"].as_str());
     let names: BTreeSet<String> = names.map(str::to_owned).collect();
     let wanted: BTreeSet<String> = spec.nodes().into_iter().map(|node| node.name).collect();
-    Ok((Elsewhere { same_machines: names == wanted && nodes.len() == wanted.len() }, loaded_images))
+    Ok((ExternalSwarm { same_machines: names == wanted && nodes.len() == wanted.len() }, loaded_images))
 }
 
 /// An external swarm that a lab is using.
@@ -138,7 +138,7 @@ struct RemoteCluster {
     proxy: Proxy,
     /// The local sandbox that runs the lab's commands.
     sandbox: Box<dyn Cluster>,
-    elsewhere: Elsewhere,
+    elsewhere: ExternalSwarm,
 }
 
 impl RemoteCluster {
@@ -156,7 +156,7 @@ impl Cluster for RemoteCluster {
         self.sandbox.nodes()
     }
 
-    fn elsewhere(&self) -> Option<Elsewhere> {
+    fn external_swarm(&self) -> Option<ExternalSwarm> {
         Some(self.elsewhere)
     }
 

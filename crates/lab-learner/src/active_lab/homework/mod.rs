@@ -22,7 +22,7 @@ pub use recorder::{Recorder, record_or_warn};
 
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// An assignment that was handed out.
 pub struct Homework {
@@ -34,7 +34,7 @@ pub struct Homework {
 
 impl Homework {
     /// Loads the assignment that `content` belongs to, if any.
-    pub fn of(content: &Content) -> Result<Option<Self>, Failure> {
+    pub fn of(content: &Content) -> Result<Option<Self>, CliError> {
         let Content::Assignment(folder) = content else { return Ok(None) };
         Ok(Some(Self { folder: folder.clone(), class: Class::read(folder, &Content::Embedded)? }))
     }
@@ -45,11 +45,12 @@ impl Homework {
     }
 
     /// Finds an exercise by name or number.
-    pub fn named(&self, name: &str) -> Result<&Exercise, Failure> {
+    pub fn named(&self, name: &str) -> Result<&Exercise, CliError> {
         let all = self.exercises();
         let numbered = name.parse::<usize>().ok().and_then(|number| all.get(number.checked_sub(1)?));
         let known: Vec<&str> = all.iter().map(|exercise| exercise.id.as_str()).collect();
-        let missing = || Failure::usage(format!("no exercise `{name}` in this assignment{}", suggestion(name, &known)));
+        let missing =
+            || CliError::usage(format!("no exercise `{name}` in this assignment{}", suggestion(name, &known)));
         numbered.or_else(|| all.iter().find(|exercise| exercise.id == name)).ok_or_else(missing)
     }
 

@@ -15,9 +15,9 @@ use serde::{Deserialize, Serialize};
 
 use super::transcript::{self, Line};
 use crate::journal::{self, Event, Header};
-use crate::session::Session;
+use crate::session::ProgressFile;
 use lab_cluster::engine::{Cluster, Command, ExecOptions, ExecResult};
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 use versioned_file::replace;
 
 const FILE: &str = ".typed.json";
@@ -76,13 +76,13 @@ pub struct Submitted {
 impl Notes {
     /// Reads the file in `folder`. A file that is damaged or from a newer version is an error, and is never
     /// overwritten.
-    pub fn read(folder: &Path) -> Result<Self, Failure> {
+    pub fn read(folder: &Path) -> Result<Self, CliError> {
         #[derive(Deserialize)]
         struct Version {
             format_version: u32,
         }
         let path = folder.join(FILE);
-        let refuse = |why: String| Failure::usage(format!("{}, the record of your commands, {why}", path.display()));
+        let refuse = |why: String| CliError::usage(format!("{}, the record of your commands, {why}", path.display()));
         let damaged = |why: &dyn std::fmt::Display| {
             refuse(format!(
                 "is damaged ({why}). Fix it, or move it away to start a new record; sheet.md keeps its answers"
@@ -110,9 +110,9 @@ impl Notes {
     }
 
     /// Modifies the file under a lock, because the lab daemon writes it too.
-    pub fn edit<T>(folder: &Path, change: impl FnOnce(&mut Self) -> T) -> Result<T, Failure> {
+    pub fn edit<T>(folder: &Path, change: impl FnOnce(&mut Self) -> T) -> Result<T, CliError> {
         let path = folder.join(FILE);
-        let failed = |why: &dyn std::fmt::Display| Failure::usage(format!("can't write {}: {why}", path.display()));
+        let failed = |why: &dyn std::fmt::Display| CliError::usage(format!("can't write {}: {why}", path.display()));
         let lock = Flock::lock(File::open(folder).map_err(|error| failed(&error))?, FlockArg::LockExclusive);
         let _lock = lock.map_err(|(_, errno)| failed(&errno))?;
         let before = Self::read(folder)?;
@@ -167,7 +167,8 @@ impl Notes {
     /// the same chapter.
     fn owns_open_lab(&self) -> bool {
         let folder = self.folder.canonicalize().ok();
-        Session::load().is_ok_and(|session| session.open().is_ok_and(|open| !open.unfinished && open.labs == folder))
+        ProgressFile::load()
+            .is_ok_and(|session| session.open().is_ok_and(|open| !open.unfinished && open.labs == folder))
     }
 
     /// Reads the next part of a node's journal. Returns `true` if there is more.

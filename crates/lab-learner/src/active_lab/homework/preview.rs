@@ -10,8 +10,8 @@ use super::Homework;
 use super::candidates::Candidate;
 use lab_cluster::engine;
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
-use lab_runner::replay::{Answer, Site};
+use lab_runner::error::CliError;
+use lab_runner::replay::{Answer, Replayer};
 use lab_runner::worker_pool::{self, Jobs};
 
 /// An exercise and its possible answers.
@@ -26,7 +26,7 @@ pub struct Choice<'a> {
 
 /// Replays each exercise's candidates until one passes, and moves the one with the most passing checks to the front.
 /// `files` are the files next to the sheet.
-pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [Choice<'_>]) -> Result<(), Failure> {
+pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [Choice<'_>]) -> Result<(), CliError> {
     let has_work =
         |choice: &Choice<'_>| !choice.candidates[0].commands.is_empty() && !choice.exercise.checks.is_empty();
     let todo: Vec<(usize, &Choice<'_>)> = choices.iter().enumerate().filter(|(_, choice)| has_work(choice)).collect();
@@ -38,7 +38,7 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
         lab_runner::report::count(todo.len(), "answer")
     );
     let engine = engine::by_name(engine)?;
-    let site = Site::new(&*engine, &Content::Embedded).map_err(Failure::io("create a temporary directory"))?;
+    let site = Replayer::new(&*engine, &Content::Embedded).map_err(CliError::io("create a temporary directory"))?;
     let best = |(_, choice): &(usize, &Choice<'_>)| {
         let exercise = choice.exercise;
         let fixtures = homework.class.any.fixtures.get(&exercise.lab.id).filter(|_| !exercise.of_book);
@@ -57,7 +57,7 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
         best
     };
     let mut results = Vec::new();
-    worker_pool::side_by_side(Jobs::of(None), &todo, best, |(at, _), best| {
+    worker_pool::run_parallel(Jobs::of(None), &todo, best, |(at, _), best| {
         results.extend(best.map(|best| (*at, best)))
     });
     for (at, (best, replay)) in results {

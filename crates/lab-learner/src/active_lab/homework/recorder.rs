@@ -9,10 +9,10 @@ use lab::{Command, LAB_NODE};
 use super::notes::Notes;
 use super::transcript::Line;
 use crate::journal;
-use crate::session::{Session, cluster_name};
+use crate::session::{ProgressFile, cluster_name};
 use lab_cluster::engine::{self, Cluster};
 use lab_runner::content::Content;
-use lab_runner::error::Failure;
+use lab_runner::error::CliError;
 
 /// Records work in the open lab, if it belongs to an assignment and is running.
 pub struct Recorder {
@@ -23,7 +23,7 @@ pub struct Recorder {
 impl Recorder {
     /// Returns a recorder for the open lab, or `None` if there is nothing to record.
     pub fn of_open_lab() -> Option<Self> {
-        let open = Session::load().ok()?.open().ok()?.clone();
+        let open = ProgressFile::load().ok()?.open().ok()?.clone();
         let content = Content::find(Some(open.labs.as_deref()?)).ok()?;
         let Content::Assignment(folder) = &content else { return None };
         let cluster = engine::attach(&cluster_name(&content.lab(&open.chapter).ok()?.1)).ok()?;
@@ -31,12 +31,12 @@ impl Recorder {
     }
 
     /// Collects what was done on the nodes so far. Call it before a node or the whole lab goes away.
-    pub fn collect(&self) -> Result<(), Failure> {
+    pub fn collect(&self) -> Result<(), CliError> {
         self.then(|_| {})
     }
 
     /// Records a `swarmlab` command that began at `at`, see [`journal::now`].
-    pub fn lab_command(&self, at: u64, line: String) -> Result<(), Failure> {
+    pub fn lab_command(&self, at: u64, line: String) -> Result<(), CliError> {
         let (at, ended) = (Some(at), Some(journal::now()));
         self.then(|notes| {
             notes.push(Line { node: LAB_NODE.into(), line, at, ended, status: Some(0), ..Line::default() })
@@ -45,7 +45,7 @@ impl Recorder {
 
     /// Records the commands with which `swarmlab reset` undid a step. Files and other objects survive such a reset, so the commands
     /// before it remain part of the answer. On fresh machines the attempt is empty and needs no undoing.
-    pub fn reset(&self, commands: &[Command]) -> Result<(), Failure> {
+    pub fn reset(&self, commands: &[Command]) -> Result<(), CliError> {
         self.then(|notes| {
             let attempts = notes.now.as_deref().map(|now| notes.attempts(now)).unwrap_or_default();
             if attempts.last().is_some_and(|lines| !lines.is_empty()) {
@@ -57,7 +57,7 @@ impl Recorder {
         })
     }
 
-    fn then(&self, change: impl FnOnce(&mut Notes)) -> Result<(), Failure> {
+    fn then(&self, change: impl FnOnce(&mut Notes)) -> Result<(), CliError> {
         Notes::edit(&self.folder, |notes| {
             notes.follow(&*self.cluster);
             change(notes);
@@ -66,7 +66,7 @@ impl Recorder {
 }
 
 /// Runs `record` if the open lab belongs to an assignment. A failure is only a warning: the lab must stay usable and stoppable.
-pub fn record_or_warn(record: impl FnOnce(&Recorder) -> Result<(), Failure>) {
+pub fn record_or_warn(record: impl FnOnce(&Recorder) -> Result<(), CliError>) {
     if let Some(Err(failure)) = Recorder::of_open_lab().as_ref().map(record) {
         eprintln!("swarmlab: warning: {failure}");
     }
