@@ -31,6 +31,8 @@ pub mod node;
 mod ports;
 pub mod record;
 #[cfg(test)]
+mod reference;
+#[cfg(test)]
 mod released;
 pub mod reset;
 pub mod run;

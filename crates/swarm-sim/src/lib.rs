@@ -9,15 +9,15 @@
 //!
 //! Meanwhile, clients create, scale, update and remove services, jobs, networks, secrets and configs. They publish
 //! ports, attach containers, and drain, promote and demote nodes. In some runs an operator enables autolock
-//! ([`world::locks`]).
+//! (`world::locks`).
 //!
 //! Gossip carries the networks, addresses and services of each node's tasks. Each host's resulting view
-//! ([`swarm_gossip::view`]) is compared with what is actually running ([`world::views`]). Each host also has a model
-//! kernel ([`data_plane`]), which the real plans ([`network_plan`]) reconcile with that view despite crashes and manual
+//! ([`swarm_gossip::view`]) is compared with what is actually running (`world::views`). Each host also has a model
+//! kernel (`data_plane`), which the real plans ([`network_plan`]) reconcile with that view despite crashes and manual
 //! changes. Packets are traced through these kernels between all containers.
 //!
 //! The same seed and commit produce the same run, event for event, so `cargo sim -- --seed N` replays a failure on any
-//! machine. The [`world::invariants`] are checked after every step. Once the faults stop, the swarm must converge to
+//! machine. The `world::invariants` are checked after every step. Once the faults stop, the swarm must converge to
 //! the desired state, and then converge again with one host down.
 //!
 //! Not modelled: certificate contents other than the issuer, wire encodings (except for gossip, messages are passed as

@@ -1,7 +1,7 @@
 //! The lab daemon: a background process that tracks the learner's progress and runs exactly as long as the lab's
 //! cluster.
 //!
-//! It runs the [watcher](crate::watcher) and serves a control socket. The socket lets learners run `swarmlab check`,
+//! It runs the [watcher] and serves a control socket. The socket lets learners run `swarmlab check`,
 //! `hint` and `status` inside a node, which has no access to the progress file or to the other nodes.
 //!
 //! If the learner has joined a [class](crate::class), the daemon reports their progress to the teacher. If the lab

@@ -42,11 +42,11 @@ pub struct Work<'a> {
 }
 
 impl Work<'_> {
-    /// Returns the possible answers, preferred first. There is always at least one. With `anew`, recorded work replaces
+    /// Returns the possible answers, preferred first. There is always at least one. With `overwrite`, recorded work replaces
     /// edits of the sheet.
-    pub fn candidates(&self, anew: bool) -> Vec<Candidate> {
+    pub fn candidates(&self, overwrite: bool) -> Vec<Candidate> {
         let sheet = Candidate { origin: Origin::Sheet, commands: self.written.clone() };
-        if anew || !self.is_edited() {
+        if overwrite || !self.is_edited() {
             let numbers = (1..=self.attempts.len()).rev();
             let changes = |number: &usize| transcript::changes_something(self.attempts[number - 1]);
             let mut recorded: Vec<Candidate> =
@@ -139,9 +139,9 @@ mod tests {
         lines.iter().map(|line| Typed { node: "n".into(), line: (*line).into() }).collect()
     }
 
-    fn offered(work: &Work<'_>, anew: bool) -> Vec<String> {
+    fn offered(work: &Work<'_>, overwrite: bool) -> Vec<String> {
         let text = |one: Candidate| one.commands.into_iter().map(|typed| typed.line).collect::<Vec<_>>().join(" ");
-        work.candidates(anew).into_iter().map(text).collect()
+        work.candidates(overwrite).into_iter().map(text).collect()
     }
 
     #[test]
