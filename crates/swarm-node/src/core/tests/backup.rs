@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use swarm_types::NodeRole;
 
 use super::force_new_cluster::{create_secret, force_new_cluster, forced, secret_exists};
-use super::managers::{change_role, reachable, three_managers};
+use super::managers::{change_role, reachable, three_managers, three_managers_with};
 use super::*;
 
 /// The files in a `swarm` directory, keyed by relative path.
@@ -120,12 +120,20 @@ async fn the_log_of_one_swarm_with_the_keys_of_another_is_refused() {
 
 #[tokio::test]
 async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demotion() {
-    let mut managers = three_managers().await;
+    // A new leader wouldn't know what the third manager had acknowledged, and would simply send the entries again.
+    let mut options = init_options();
+    options.spec.raft.election_tick = 50;
+    let mut managers = three_managers_with(options).await;
     let stopped = managers.remove(2).stop().await;
     let backup = read(stopped.dir.path());
     let third = stopped.start();
     let id = third.handle.swarm_info().await.node_id.unwrap();
+    // The loss can be noticed only if the leader has the third manager's acknowledgement. With the second manager
+    // stopped, the secret can't be committed without it.
+    let second = managers.remove(1).stop().await;
     create_secret(&managers[0], &third).await;
+    let second = second.start();
+    second.wait_for_nodes("three managers", |nodes| reachable(nodes) == 3).await;
     let stopped = third.stop().await;
     write(&backup, stopped.dir.path());
 

@@ -9,8 +9,12 @@ use crate::transport::dial;
 use crate::transport::wire::Request;
 
 pub(super) async fn three_managers() -> Vec<TestNode> {
+    three_managers_with(init_options()).await
+}
+
+pub(super) async fn three_managers_with(options: InitOptions) -> Vec<TestNode> {
     let first = TestNode::start("manager1");
-    first.init().await;
+    timeout(TIMEOUT, first.handle.swarm_init(options)).await.unwrap().unwrap();
     let token = first.cluster().await.root_ca.join_tokens.manager;
     let mut managers = vec![first];
     for number in 2..=3 {
