@@ -137,7 +137,11 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
             Ok(_) => Err("open".into()),
             Err(_) => Ok(()),
         });
-        assert_eq!(user.ok(&["cluster", "ports", "c"]), "No ports are published.\n");
+        // The forwarder closes a listener first, and reports that afterwards.
+        eventually("the port isn't listed", || {
+            let listed = user.ok(&["cluster", "ports", "c"]);
+            if listed == "No ports are published.\n" { Ok(()) } else { Err(listed) }
+        });
         user.ok(&["cluster", "down", "c"]);
         eventually("the forwarder has exited", || match user.processes() {
             left if left.is_empty() => Ok(()),

@@ -73,10 +73,9 @@ fn start(learner: &Learner) -> String {
     prepare(learner, &["start", "chapter-7", "--at", "scale", "--yes"])
 }
 
-/// Runs a command with a cache that is private to this test.
+/// Runs a command that must succeed, and returns its progress messages.
 fn prepare(learner: &Learner, args: &[&str]) -> String {
-    let mut command = learner.command(args);
-    let done = CommandResult::of(command.env_remove("XDG_CACHE_HOME").output().unwrap());
+    let done = CommandResult::of(learner.command(args).output().unwrap());
     assert_eq!(done.code, Some(0), "as {}: {done:?}", learner.user.name());
     done.err
 }

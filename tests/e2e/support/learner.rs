@@ -40,7 +40,8 @@ impl Learner {
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = self.user.command(args);
         command.current_dir(&self.home).env("HOME", &self.home).env("NO_COLOR", "1");
-        command.env_remove("XDG_STATE_HOME").env_remove("XDG_RUNTIME_DIR");
+        // The cache holds saved states, so sharing it would let one test change how another's lab starts.
+        command.env_remove("XDG_STATE_HOME").env_remove("XDG_RUNTIME_DIR").env_remove("XDG_CACHE_HOME");
         command
     }
 
