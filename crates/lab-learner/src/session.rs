@@ -56,7 +56,7 @@ pub enum ProgressError {
         why: String,
     },
     /// The file was written by a newer swarmlab.
-    #[error("the progress file {} has format_version {version}, but this swarmlab supports only {FORMAT_VERSION}; upgrade swarmlab", path.display())]
+    #[error("the progress file {} was written by a newer swarmlab (format_version {version}; this one reads {FORMAT_VERSION}); upgrade swarmlab", path.display())]
     Newer {
         /// The file.
         path: PathBuf,

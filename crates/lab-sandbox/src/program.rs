@@ -153,6 +153,8 @@ mod tests {
 
     #[test]
     fn concurrent_boots_all_get_a_complete_binary() {
+        static BOOK: [u8; 8] = *b"the book";
+        embedded::register(embedded::Archive { index: &[], bytes: &BOOK, magic: b"the" });
         let folder = tempfile::tempdir().unwrap();
         let cache = folder.path().join("cache");
         fs::create_dir(&cache).unwrap();
