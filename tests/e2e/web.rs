@@ -118,7 +118,7 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     browser.go(&format!("{address}first-lab.html"));
     browser.until("document.querySelector('.live-bar')");
     browser.click(".live-bar > button:last-child");
-    browser.until("document.querySelector('.live-lab').textContent === 'chapter-1 runs in this page'");
+    browser.until("document.querySelector('.live-lab').textContent === 'chapter-1 is running in this page'");
     // A chapter without a machine says so and suggests an alternative.
     browser.go(&format!("{address}chapter-5.html"));
     browser.until("document.querySelector('.live-run')");

@@ -161,7 +161,7 @@ impl Browser {
             if commands == 0 {
                 self.click(&format!("#{id} .live-try button:last-child"));
             }
-            self.until(&format!("/done|shown/.test(document.querySelector('#{id} .live-state').textContent)"));
+            self.until(&format!("/done|solved for you/.test(document.querySelector('#{id} .live-state').textContent)"));
         }
     }
 
