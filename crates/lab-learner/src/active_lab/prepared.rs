@@ -44,18 +44,22 @@ impl Entry {
         Snapshot::open(&self.0)
     }
 
-    /// Takes a snapshot of a cluster that has just been prepared. The caller must hold the lock of the open lab.
+    /// Takes a snapshot of a cluster that has just been prepared.
     pub fn save(&self, cluster: &dyn Cluster, steps: &[Step]) -> Result<(), EngineError> {
         if self.0.exists() {
             return Ok(());
         }
         let io = |source| SandboxError::Io { what: format!("write {}", self.0.display()), source };
-        let partial = self.0.with_file_name("partial");
+        // Labs with different state directories share this cache, and may save at the same time.
+        let partial = self.0.with_file_name(format!("partial-{}", std::process::id()));
         state::remove(&partial)?;
         if Snapshot::take(cluster, &steps.iter().collect::<Vec<_>>(), &partial)?.is_none() {
             return Ok(());
         }
-        fs::rename(&partial, &self.0).map_err(io)?;
+        match fs::rename(&partial, &self.0) {
+            Err(_) if self.0.exists() => state::remove(&partial)?,
+            renamed => renamed.map_err(io)?,
+        }
         let entries = fs::read_dir(self.0.parent().unwrap_or(&self.0)).map_err(io)?;
         let mut entries: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
         entries.sort_by_cached_key(|entry| age(entry));

@@ -109,9 +109,12 @@ impl Summary {
         let view = with_swarm.then(|| View::of_any(cluster)).flatten().unwrap_or_default();
         let off = cluster.broken().unwrap_or_default().nodes;
         let is_on = |name: &str| off.iter().all(|off| off.name != name);
-        // The managers may not have noticed yet that a node is off.
-        let is_settled =
-            |node: &&Value| is_on(text(node, "/Description/Hostname")) || node["Status"]["State"] == "down";
+        // A new leader may not have heard from a node yet, or noticed that it is off.
+        let is_settled = |node: &&Value| match text(node, "/Status/State") {
+            "down" => true,
+            "unknown" => false,
+            _ => is_on(text(node, "/Description/Hostname")),
+        };
         for node in list(&view.nodes).filter(is_settled) {
             let (state, reachability) = (text(node, "/Status/State"), text(node, "/ManagerStatus/Reachability"));
             facts.insert(format!("{NODE}{} is {state} {reachability}", text(node, "/Description/Hostname")));
