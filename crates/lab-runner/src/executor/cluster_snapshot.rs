@@ -95,6 +95,8 @@ impl Executor<'_> {
             }
             std::thread::sleep(POLL);
         }
+        // The state may have been saved before the managers noticed a power cut. A new leader would take 30 s to notice.
+        self.report_lost_nodes();
         std::thread::sleep(GOSSIP.saturating_sub(began.elapsed()));
         self.await_between(last, next)
     }

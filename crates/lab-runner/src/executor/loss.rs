@@ -1,4 +1,4 @@
-//! Tells the managers directly which nodes are powered off, to speed up grading.
+//! Tells the managers directly which nodes are powered off, to speed up grading and restoring a saved state.
 //!
 //! Managers normally detect a lost node by missed heartbeats, and wait twice as long after a leader change. The grader
 //! may have 120 answers to replay and already knows which nodes are off.
@@ -29,7 +29,8 @@ impl Executor<'_> {
         }
     }
 
-    fn report_lost_nodes(&self) {
+    /// Marks every powered-off node as down, if the swarm has a leader or can elect one.
+    pub(super) fn report_lost_nodes(&self) {
         let end = Instant::now() + LEADER_TIMEOUT;
         while Instant::now() < end {
             let Ok(broken) = self.cluster.broken() else { return };
