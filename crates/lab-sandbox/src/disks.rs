@@ -1,7 +1,7 @@
 //! Where a learner's lab keeps its disks, so that they survive logout and reboot.
 //!
 //! A lab's *disk directory* holds `nodes/NODE/{data,home}`, the backup, the file [`KEPT`] and a lock. It is normally in the
-//! persistent directory, and the sandbox mounts the disks from there. It is the sandbox's own [state](super::state) directory
+//! persistent directory, and the sandbox mounts the disks from there. It is the sandbox's own [state] directory
 //! if `SWARMLAB_STATE_DIR` is set, if the home directory can't hold disks, or if swarmlab 0.1.0 stopped the lab and it hasn't
 //! been moved yet. Throw-away clusters use only the snapshots of this module.
 
