@@ -281,7 +281,8 @@ fn solve_submit_and_grade(from: &str, step: &lab::Step) {
         let mut shell = Terminal::open(student.command(&["shell", &command.node]), (40, 200));
         shell.until(&format!("{}$ ", command.node));
         shell.types(&format!("{copied}{}\nexit\n", command.line));
-        assert_eq!(shell.finish(), Some(command.exit), "{}", command.line);
+        let (code, output) = shell.finish_with_output();
+        assert_eq!(code, Some(command.exit), "{}: {output}", command.line);
         if let Some(name) = &command.save {
             let value = student.sh(&command.node, &command.line);
             copied.push_str(&format!("export {name}={}\n", classroom::shell::quote(value.trim())));

@@ -98,11 +98,16 @@ impl Terminal {
 
     /// Waits for the program to exit, and returns its exit code.
     #[track_caller]
-    pub fn finish(mut self) -> Option<i32> {
+    pub fn finish(self) -> Option<i32> {
+        self.finish_with_output().0
+    }
+
+    /// Like [`Self::finish`], and also returns the output that no earlier wait has consumed.
+    pub fn finish_with_output(mut self) -> (Option<i32>, String) {
         let deadline = Instant::now() + TIMEOUT;
         while self.reads(deadline) {}
         assert!(Instant::now() < deadline, "the program didn't exit: {:?}", self.seen);
-        self.child.wait().unwrap().code()
+        (self.child.wait().unwrap().code(), self.seen.clone())
     }
 
     /// Reads more output. Returns `false` if the program has closed the terminal or the deadline has passed.
