@@ -1,6 +1,7 @@
 //! Reads and writes CSV as spreadsheets do: RFC 4180 with comma, semicolon or tab separators, and multi-line quoted
 //! cells. Output is escaped so that student input can't become a formula.
 
+use csv::{QuoteStyle, ReaderBuilder, Terminator, WriterBuilder};
 use lab::Diagnostic;
 
 /// One row of a CSV file.
@@ -14,80 +15,77 @@ pub struct Row {
 
 /// Parses all non-empty rows. An unclosed quote is reported, because it swallows the remaining rows.
 pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
-    let mut rows: Vec<Row> = Vec::new();
-    let mut found = Vec::new();
+    // The parser accepts an unclosed quote. This extra line reveals one, because it then doesn't come back as a row.
+    const END: &str = "\nend";
     // Excel can declare the separator in a `sep=` line.
-    let named = text.strip_prefix("sep=").and_then(|rest| rest.chars().next());
-    let separator = named.unwrap_or_else(|| separator(text));
-    let mut row = Row { line: 1, cells: Vec::new() };
-    let mut cell = String::new();
-    let mut line = 1;
-    let mut quoted_since = None;
-    let mut chars = text.chars().peekable();
-    while let Some(c) = chars.next() {
-        line += usize::from(c == '\n');
-        match (c, quoted_since) {
-            ('"', Some(_)) if chars.peek() == Some(&'"') => {
-                chars.next();
-                cell.push('"');
-            }
-            ('"', Some(_)) => quoted_since = None,
-            (c, Some(_)) => cell.push(c),
-            ('"', None) if cell.trim().is_empty() => {
-                cell.clear();
-                quoted_since = Some(line);
-            }
-            ('\n', None) => {
-                row.cells.push(core::mem::take(&mut cell).trim().to_owned());
-                rows.push(core::mem::replace(&mut row, Row { line, cells: Vec::new() }));
-            }
-            (c, None) if c == separator => row.cells.push(core::mem::take(&mut cell).trim().to_owned()),
-            (c, None) => cell.push(c),
-        }
+    let declared = text.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
+    let separator = declared.filter(u8::is_ascii).unwrap_or_else(|| separator(text));
+    let input = unpad_quotes(text, separator) + END;
+    let mut parser = ReaderBuilder::new();
+    parser.has_headers(false).flexible(true).delimiter(separator).terminator(Terminator::Any(b'\n'));
+    let mut rows = Vec::new();
+    // Parsing can't fail: the input is valid UTF-8 in memory, and rows may have any length.
+    for record in parser.from_reader(input.as_bytes()).into_records().flatten() {
+        // A record's position is where the parser resumed, before the empty lines that it then skipped.
+        let (byte, line) = record.position().map_or((0, 1), |at| (at.byte() as usize, at.line() as usize));
+        let skipped = input.as_bytes().iter().skip(byte).take_while(|byte| **byte == b'\n').count();
+        rows.push(Row { line: line + skipped, cells: record.iter().map(str::to_owned).collect() });
     }
-    row.cells.push(cell.trim().to_owned());
-    rows.push(row);
-    if let Some(line) = quoted_since {
+    let mut found = Vec::new();
+    if let Some(mut last) = rows.pop()
+        && let Some((cell, before)) = last.cells.split_last_mut()
+        && let Some(swallowed) = cell.strip_suffix(END)
+    {
+        let line = last.line + before.iter().map(|cell| cell.matches('\n').count()).sum::<usize>();
         found.push(Diagnostic::new(file, line, "this `\"` is never closed", "a closing `\"` at the end of the cell"));
+        *cell = swallowed.to_owned();
+        rows.push(last);
     }
-    if named.is_some() {
-        rows.remove(0);
+    for cell in rows.iter_mut().flat_map(|row| &mut row.cells) {
+        *cell = cell.trim().to_owned();
     }
-    rows.retain(|row| row.cells.iter().any(|cell| !cell.is_empty()));
-    (rows, found)
+    let rows = rows.into_iter().skip(usize::from(declared.is_some()));
+    (rows.filter(|row| row.cells.iter().any(|cell| !cell.is_empty())).collect(), found)
+}
+
+/// Removes the blanks that people type before an opening quote, as in `7, "Lovelace, Ada"`. The parser would take such a
+/// quote literally.
+fn unpad_quotes(text: &str, separator: u8) -> String {
+    let separator = char::from(separator);
+    let parts = text.split('"').enumerate().map(|(at, part)| {
+        let trimmed = part.trim_end_matches(|c: char| c.is_whitespace() && c != '\n' && c != separator);
+        let starts_cell = trimmed.ends_with([separator, '\n']) || (at == 0 && trimmed.is_empty());
+        if at % 2 == 0 && starts_cell { trimmed } else { part }
+    });
+    parts.collect::<Vec<_>>().join("\"")
 }
 
 /// Returns the most frequent separator in the first non-empty line.
-fn separator(text: &str) -> char {
+fn separator(text: &str) -> u8 {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
-    let mut quoted = false;
-    let mut counts = [(',', 0), (';', 0), ('\t', 0)];
-    for c in first.chars() {
-        quoted ^= c == '"';
-        for (separator, count) in &mut counts {
-            *count += usize::from(!quoted && c == *separator);
-        }
-    }
-    // Reversing makes the first separator win a tie.
-    counts.iter().rev().max_by_key(|(_, count)| *count).map_or(',', |(separator, _)| *separator)
+    let count = |separator: &u8| first.split('"').step_by(2).flat_map(str::bytes).filter(|c| c == separator).count();
+    // The last one wins a tie.
+    [b'\t', b';', b','].into_iter().max_by_key(count).unwrap_or(b',')
 }
 
 /// Formats one row, including its line ending. Cells that a spreadsheet would treat as formulas are prefixed with `'`,
 /// as OWASP advises (<https://owasp.org/www-community/attacks/CSV_Injection>).
 pub fn row<'a>(cells: impl IntoIterator<Item = &'a str>) -> String {
-    let cells: Vec<String> = cells.into_iter().map(cell).collect();
-    format!("{}\r\n", cells.join(","))
+    let cells: Vec<String> = cells.into_iter().map(defuse_formula).collect();
+    // In many locales, spreadsheets also split at `;` and tabs. Unquoted, `a;=1+1` would become a formula there.
+    let fragile = cells.iter().any(|cell| cell.contains([';', '\t']) || cell.trim() != cell);
+    let style = if fragile { QuoteStyle::Always } else { QuoteStyle::Necessary };
+    let mut writer = WriterBuilder::new().quote_style(style).terminator(Terminator::CRLF).from_writer(Vec::new());
+    // Writing one record to memory can't fail.
+    let _ = writer.write_record(&cells);
+    String::from_utf8_lossy(&writer.into_inner().unwrap_or_default()).into_owned()
 }
 
-fn cell(text: &str) -> String {
+fn defuse_formula(text: &str) -> String {
     let number = text.parse::<f64>().is_ok_and(f64::is_finite);
     let formula = text.trim_start().starts_with(['=', '+', '-', '@', '|', '%', '＝', '＋', '－', '＠'])
         || text.starts_with(['\t', '\r', '\n']);
-    let text = if formula && !number { format!("'{text}") } else { text.to_owned() };
-    match text.contains([',', ';', '\t', '"', '\n', '\r']) || text.trim() != text {
-        true => format!("\"{}\"", text.replace('"', "\"\"")),
-        false => text,
-    }
+    if formula && !number { format!("'{text}") } else { text.to_owned() }
 }
 
 #[cfg(test)]
@@ -115,8 +113,19 @@ mod tests {
     }
 
     #[test]
+    fn hand_typed_rows_keep_their_cells_and_lines() {
+        let (rows, found) = read("x.csv", "id, name\r\n\n\n7, \"Lovelace, \"\"A\"\"\n\" \n\n8,5\" disk,x\nend");
+        let rows: Vec<_> = rows.iter().map(|row| (row.line, row.cells.join("|"))).collect();
+        let expected = [(1, "id|name"), (4, "7|Lovelace, \"A\""), (7, "8|5\" disk|x"), (8, "end")];
+        assert_eq!(rows, expected.map(|(line, cells)| (line, cells.to_owned())));
+        assert_eq!(found, []);
+    }
+
+    #[test]
     fn no_text_becomes_a_formula() {
-        let written = row(["=1+1", "+49 30", "-2.5", "@SUM(A1)", " =1", "a-b", "\t=1", "＝1", "x,\"y\""]);
-        assert_eq!(written, "'=1+1,'+49 30,-2.5,'@SUM(A1),' =1,a-b,\"'\t=1\",'＝1,\"x,\"\"y\"\"\"\r\n");
+        let written = row(["=1+1", "+49 30", "-2.5", "@SUM(A1)", " =1", "a-b", "＝1", "x,\"y\""]);
+        assert_eq!(written, "'=1+1,'+49 30,-2.5,'@SUM(A1),' =1,a-b,'＝1,\"x,\"\"y\"\"\"\r\n");
+        assert_eq!(row(["\t=1"]), "\"'\t=1\"\r\n");
+        assert_eq!(row(["a;=1+1"]), "\"a;=1+1\"\r\n");
     }
 }

@@ -151,7 +151,7 @@ fn the_page_shows_everybody_and_runs_nothing_that_a_student_typed() {
     let page = room.page(CODE, 130);
     for part in [
         "<b>2</b> here",
-        "&lt;script&gt;alert(1)&lt;/script&gt;&quot;&#39;&amp;",
+        "&lt;script&gt;alert(1)&lt;/script&gt;&quot;'&amp;",
         "hand up for 2 min",
         "2. The &lt;2th&gt; <span class=\"quiet\">(tried 4 times)</span>",
         "connect-src 'self'",

@@ -1,7 +1,8 @@
-//! Renders HTML that contains untrusted text. All text is escaped, and as a second line of defence each page's Content
+//! Renders HTML that contains untrusted text. Templates escape all text, and as a second line of defence each page's Content
 //! Security Policy blocks foreign scripts and network access.
 
 use base64::Engine as _;
+use maud::{DOCTYPE, Markup, PreEscaped, html};
 use pulldown_cmark::{CowStr, Event, Options, Parser, Tag, TagEnd};
 use sha2::{Digest, Sha256};
 
@@ -10,28 +11,34 @@ const STYLE: &str = include_str!("page.css");
 
 /// Escapes text for use in HTML content or quoted attributes.
 pub fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\'' => out.push_str("&#39;"),
-            c if c.is_control() && !matches!(c, '\n' | '\t') => out.push('\u{fffd}'),
-            c => out.push(c),
-        }
-    }
-    out
+    render(html! { (text) }).replace('\'', "&#39;")
 }
 
 /// Escapes a message and renders the parts between backticks as `<code>`.
 pub fn line(text: &str) -> String {
+    render(message(text))
+}
+
+/// Like [`line()`], for use in a template.
+pub(crate) fn message(text: &str) -> Markup {
     let paired = text.matches('`').count().is_multiple_of(2);
-    let parts = text.split('`').enumerate();
-    let parts = parts
-        .map(|(at, part)| if at % 2 == 1 && paired { format!("<code>{}</code>", escape(part)) } else { escape(part) });
-    parts.collect::<Vec<_>>().join(if paired { "" } else { "`" })
+    html! {
+        @if paired {
+            @for (at, part) in text.split('`').enumerate() {
+                @if at % 2 == 1 { code { (part) } } @else { (part) }
+            }
+        } @else { (text) }
+    }
+}
+
+/// Joins the parts with commas.
+pub(crate) fn commas(parts: impl IntoIterator<Item = Markup>) -> Markup {
+    html! { @for (at, part) in parts.into_iter().enumerate() { @if at > 0 { ", " } (part) } }
+}
+
+/// Returns the HTML as text. Control characters, which HTML forbids, are replaced.
+pub(crate) fn render(markup: Markup) -> String {
+    markup.into_string().replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), "\u{fffd}")
 }
 
 /// Builds a standalone page. `style` and `script` must be trusted, and `body` is HTML.
@@ -49,14 +56,27 @@ fn document(title: &str, style: &str, script: &str, body: &str, extra_policy: &s
         "" => "'none'".to_owned(),
         _ => format!("'sha256-{}'", base64::engine::general_purpose::STANDARD.encode(Sha256::digest(script))),
     };
-    let script = if script.is_empty() { String::new() } else { format!("<script>{script}</script>\n") };
-    format!(
-        "<!doctype html>\n<html lang=\"en\">\n<head>\n<meta charset=\"utf-8\">\n\
-         <meta http-equiv=\"Content-Security-Policy\" content=\"default-src 'none'; style-src 'unsafe-inline'; script-src {allowed}; {extra_policy}base-uri 'none'; form-action 'none'\">\n\
-         <meta name=\"viewport\" content=\"width=device-width, initial-scale=1\">\n<meta name=\"referrer\" content=\"no-referrer\">\n\
-         <title>{}</title>\n<style>\n{STYLE}{style}</style>\n</head>\n<body>\n{body}{script}</body>\n</html>\n",
-        escape(title)
-    )
+    let policy = format!(
+        "default-src 'none'; style-src 'unsafe-inline'; script-src {allowed}; {extra_policy}base-uri 'none'; form-action 'none'"
+    );
+    let page = html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta http-equiv="Content-Security-Policy" content=(policy);
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                meta name="referrer" content="no-referrer";
+                title { (PreEscaped(escape(title))) }
+                style { (PreEscaped(STYLE)) (PreEscaped(style)) }
+            }
+            body {
+                (PreEscaped(body))
+                @if !script.is_empty() { script { (PreEscaped(script)) } }
+            }
+        }
+    };
+    page.into_string() + "\n"
 }
 
 /// Renders Markdown as HTML. Embedded HTML is shown as text, and links are limited to HTTP(S) URLs and fragments.

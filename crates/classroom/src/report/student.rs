@@ -65,8 +65,8 @@ pub fn markdown(assignment: &Assignment, edition: &Edition, grade: &Grade) -> St
 
 /// Renders the report as a standalone HTML page.
 pub fn page(assignment: &Assignment, edition: &Edition, grade: &Grade) -> String {
-    let body =
-        format!("<main class=\"text\">\n{}</main>\n", html::from_markdown(&markdown(assignment, edition, grade)));
+    let report = html::from_markdown(&markdown(assignment, edition, grade));
+    let body = maud::html! { main.text { (maud::PreEscaped(report)) } }.into_string();
     html::page(&format!("{}: {}", assignment.title, grade.student.shown()), "", "", &body)
 }
 

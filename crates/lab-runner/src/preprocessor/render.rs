@@ -3,8 +3,9 @@
 //! In Markdown, an HTML block ends at the first blank line. So the output has blank lines only around an exercise's
 //! task, which is Markdown itself, and newlines inside `<pre>` are written as `&#10;`.
 
-use lab::{Check, Command, Lab, Step, StepKind};
-use pulldown_cmark::{Event, Parser, Tag, TagEnd, html};
+use lab::{Command, Lab, Step, StepKind};
+use maud::{Markup, PreEscaped, html};
+use pulldown_cmark::{Event, Parser, Tag, TagEnd};
 
 /// Returns the chapter's text with each step's block replaced by HTML.
 pub fn chapter(text: &str, lab: &Lab) -> String {
@@ -23,144 +24,131 @@ pub fn chapter(text: &str, lab: &Lab) -> String {
 }
 
 fn demo(lab: &Lab, step: &Step, number: usize) -> String {
-    let body = format!("{}{}", terminal(&step.commands), checks(step));
-    format!("<section class=\"lab-step\" id=\"step-{}\">{}{body}</section>\n", step.id, head(lab, step, number))
+    let section = html! {
+        section.lab-step id={ "step-" (step.id) } { (head(lab, step, number)) (terminal(&step.commands)) (checks(step)) }
+    };
+    hide_from_markdown(section) + "\n"
 }
 
 fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
-    let hints: String = step
-        .hints
-        .iter()
-        .enumerate()
-        .map(|(at, hint)| {
-            let of = if step.hints.len() > 1 { format!(" {} of {}", at + 1, step.hints.len()) } else { String::new() };
-            format!("<details class=\"lab-hint\"><summary>Hint{of}</summary><p>{}</p></details>", inline(hint))
-        })
-        .collect();
-    let solution = format!(
-        "<details class=\"lab-solution\"><summary>One solution</summary>{}</details>",
-        terminal(&step.solution)
-    );
-    let try_it = format!(
-        "<p class=\"lab-try\">Try it: run <code>swarmlab start {} --at {}</code>, solve the exercise, then run <code>swarmlab check</code></p>",
-        lab.id, step.id
-    );
-    // The blank lines make the task render as Markdown. `swarmlab serve` replaces `try_it` with buttons, which go above
-    // the checks so that they don't move when check results appear.
-    format!(
-        "<section class=\"lab-step lab-exercise\" id=\"step-{}\">{}\n\n{}\n\n<div class=\"lab-foot\">{try_it}{}{hints}{solution}</div></section>\n",
-        step.id,
-        head(lab, step, number),
-        step.task,
-        checks(step),
-    )
-}
-
-fn head(lab: &Lab, step: &Step, number: usize) -> String {
-    let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
-    let points = match step.points {
-        0 => String::new(),
-        1 => " <span class=\"lab-points\">1 point</span>".to_owned(),
-        n => format!(" <span class=\"lab-points\">{n} points</span>"),
-    };
-    format!(
-        "<div class=\"lab-head\"><span class=\"lab-kind\">{kind} {number} of {}</span> <span class=\"lab-title\">{}</span>{points} <a class=\"lab-id\" href=\"#step-{id}\" title=\"{}, step {id}\">{id}</a></div>",
-        lab.steps.len(),
-        inline(&step.title),
-        lab.id,
-        id = step.id,
-    )
-}
-
-fn terminal(commands: &[Command]) -> String {
-    let mut out = String::from("<div class=\"lab-term\">");
-    for command in commands {
-        let continued = command.line.replace('\n', "\n> ");
-        let role = if command.node.starts_with("worker") { " lab-worker" } else { "" };
-        out.push_str(&format!(
-            "<div class=\"lab-cmd\"><pre class=\"lab-line\"><span class=\"lab-prompt{role}\">{}$ </span>{}</pre>\
-             <button class=\"lab-copy\" type=\"button\" data-copy=\"{}\" title=\"Copy the command\" aria-label=\"Copy the command for {}\">copy</button></div>",
-            escape(&command.node),
-            escape(&continued),
-            escape(&command.line),
-            escape(&command.node),
-        ));
-        if let Some(save) = &command.save {
-            out.push_str(&format!(
-                "<div class=\"lab-note\">saved as <code>${}</code> for later commands</div>",
-                escape(save)
-            ));
+    let foot = html! {
+        div.lab-foot {
+            // `swarmlab serve` replaces this paragraph with buttons. They go above the checks so that they don't move
+            // when check results appear.
+            p.lab-try {
+                "Try it: run " code { "swarmlab start " (lab.id) " --at " (step.id) }
+                ", solve the exercise, then run " code { "swarmlab check" }
+            }
+            (checks(step))
+            @for (at, hint) in step.hints.iter().enumerate() {
+                details.lab-hint {
+                    summary { "Hint" @if step.hints.len() > 1 { " " (at + 1) " of " (step.hints.len()) } }
+                    p { (inline(hint)) }
+                }
+            }
+            details.lab-solution { summary { "One solution" } (terminal(&step.solution)) }
         }
-        let output = command.recording.as_ref().map(|r| r.text.as_str()).unwrap_or_default();
-        if !output.is_empty() {
-            out.push_str(&format!(
-                "<pre class=\"lab-out\" tabindex=\"0\" aria-label=\"Output\">{}</pre>",
-                elided(output)
-            ));
+    };
+    let section = html! {
+        section.lab-step.lab-exercise id={ "step-" (step.id) } {
+            (PreEscaped(hide_from_markdown(head(lab, step, number))))
+            // The blank lines make the task render as Markdown.
+            "\n\n" (PreEscaped(&step.task)) "\n\n"
+            (PreEscaped(hide_from_markdown(foot)))
+        }
+    };
+    section.into_string() + "\n"
+}
+
+fn head(lab: &Lab, step: &Step, number: usize) -> Markup {
+    let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
+    html! {
+        div.lab-head {
+            span.lab-kind { (kind) " " (number) " of " (lab.steps.len()) } " "
+            span.lab-title { (inline(&step.title)) } " "
+            @if step.points > 0 {
+                span.lab-points { (step.points) @if step.points == 1 { " point" } @else { " points" } } " "
+            }
+            a.lab-id href={ "#step-" (step.id) } title={ (lab.id) ", step " (step.id) } { (step.id) }
         }
     }
-    out.push_str("</div>");
-    out
+}
+
+fn terminal(commands: &[Command]) -> Markup {
+    html! {
+        div.lab-term {
+            @for command in commands {
+                div.lab-cmd {
+                    pre.lab-line {
+                        span.lab-prompt.lab-worker[command.node.starts_with("worker")] { (command.node) "$ " }
+                        (command.line.replace('\n', "\n> "))
+                    }
+                    button.lab-copy type="button" data-copy=(command.line) title="Copy the command"
+                        aria-label={ "Copy the command for " (command.node) } { "copy" }
+                }
+                @if let Some(save) = &command.save {
+                    div.lab-note { "saved as " code { "$" (save) } " for later commands" }
+                }
+                @if let Some(recording) = command.recording.as_ref().filter(|recording| !recording.text.is_empty()) {
+                    pre.lab-out tabindex="0" aria-label="Output" { (elided(&recording.text)) }
+                }
+            }
+        }
+    }
 }
 
 /// Renders recorded output, showing wildcards as ellipses.
-fn elided(output: &str) -> String {
-    let lines: Vec<String> = output
-        .lines()
-        .map(|line| {
-            if line.trim() == lab::recording::ANY_LINES {
-                "<span class=\"lab-any\">⋮</span>".to_owned()
-            } else {
-                escape(line).replace("[..]", "<span class=\"lab-any\" title=\"varies between runs\">…</span>")
+fn elided(output: &str) -> Markup {
+    html! {
+        @for (at, line) in output.lines().enumerate() {
+            @if at > 0 { "\n" }
+            @if line.trim() == lab::recording::ANY_LINES {
+                span.lab-any { "⋮" }
+            } @else {
+                @for (at, part) in line.split("[..]").enumerate() {
+                    @if at > 0 { span.lab-any title="varies between runs" { "…" } }
+                    (part)
+                }
             }
-        })
-        .collect();
-    lines.join("&#10;")
+        }
+    }
 }
 
-fn checks(step: &Step) -> String {
-    if step.checks.is_empty() {
-        return String::new();
+fn checks(step: &Step) -> Markup {
+    html! {
+        @if !step.checks.is_empty() {
+            div.lab-checks {
+                span.lab-checks-head { "What is checked" }
+                ul {
+                    @for check in &step.checks {
+                        li {
+                            (inline(&check.words))
+                            @if let Some(eventually) = check.eventually {
+                                " " span.lab-within { "within " (lab::show_duration(eventually.timeout)) }
+                            }
+                        }
+                    }
+                }
+            }
+        }
     }
-    let item = |check: &Check| {
-        let timeout = check
-            .eventually
-            .map(|e| format!(" <span class=\"lab-within\">within {}</span>", lab::show_duration(e.timeout)));
-        format!("<li>{}{}</li>", inline(&check.words), timeout.unwrap_or_default())
-    };
-    let items: String = step.checks.iter().map(item).collect();
-    format!("<div class=\"lab-checks\"><span class=\"lab-checks-head\">What is checked</span><ul>{items}</ul></div>")
 }
 
 /// Renders inline Markdown (code, emphasis, links) without a surrounding paragraph.
-fn inline(text: &str) -> String {
+fn inline(text: &str) -> Markup {
     let one_line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let events =
         Parser::new(&one_line).filter(|e| !matches!(e, Event::Start(Tag::Paragraph) | Event::End(TagEnd::Paragraph)));
     let mut out = String::new();
-    html::push_html(&mut out, events);
-    out.replace('\n', " ")
+    pulldown_cmark::html::push_html(&mut out, events);
+    PreEscaped(out.replace('\n', " "))
 }
 
-fn escape(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for c in text.chars() {
-        match c {
-            '&' => out.push_str("&amp;"),
-            '<' => out.push_str("&lt;"),
-            '>' => out.push_str("&gt;"),
-            '"' => out.push_str("&quot;"),
-            '\n' => out.push_str("&#10;"),
-            // mdBook interprets `{` (as in `{{#include}}`), and Markdown interprets the other characters.
-            '{' => out.push_str("&#123;"),
-            '*' => out.push_str("&#42;"),
-            '_' => out.push_str("&#95;"),
-            '`' => out.push_str("&#96;"),
-            '\\' => out.push_str("&#92;"),
-            c => out.push(c),
-        }
-    }
-    out
+/// Returns the HTML with character references in place of everything that Markdown or mdBook (as in `{{#include}}`)
+/// would interpret.
+fn hide_from_markdown(markup: Markup) -> String {
+    let special = ['\n', '{', '*', '_', '`', '\\'];
+    special.into_iter().fold(markup.into_string(), |html, c| html.replace(c, &format!("&#{};", u32::from(c))))
 }
 
 #[cfg(test)]
