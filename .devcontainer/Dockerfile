@@ -1,5 +1,6 @@
 # The whole lab in one container, for machines that have Docker and no Linux of their own. README.md has the two commands.
 FROM rust:1-slim-trixie AS build
+RUN apt-get update && apt-get install --yes --no-install-recommends curl
 WORKDIR /src
 COPY . .
 RUN cargo build --release --bin swarmlab

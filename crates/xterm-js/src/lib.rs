@@ -1,13 +1,16 @@
-//! The terminal that the book's page shows: xterm.js, by its authors, unchanged.
+//! [xterm.js](https://xtermjs.org), the terminal in the book's pages.
 //!
-//! `dist` holds the files `lib/xterm.js`, `css/xterm.css` and `LICENSE` of the npm package `@xterm/xterm` 6.0.0. They stand here so
-//! that neither building nor learning needs the network. A newer version takes their place as it is: `npm pack @xterm/xterm`.
+//! The build script downloads the npm package `@xterm/xterm` and verifies its checksum. It needs `curl` or `wget`, but
+//! not Node.js. To build offline, set `SWARMLAB_XTERM_JS` to the absolute path of the package's `.tgz` file. A mirror in
+//! `npm_config_registry` is honored.
+//!
+//! To upgrade, change this crate's version, which is the package's, and the checksum in `build.rs`.
 
-/// The script. Loaded by a page, it defines `Terminal`.
-pub const SCRIPT: &str = include_str!("../dist/xterm.js");
+/// The script, which defines the global `Terminal`.
+pub const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/xterm.js"));
 
-/// Its style sheet.
-pub const STYLE: &str = include_str!("../dist/xterm.css");
+/// The style sheet.
+pub const STYLE: &str = include_str!(concat!(env!("OUT_DIR"), "/xterm.css"));
 
-/// Its licence, which goes wherever it goes.
-pub const LICENCE: &str = include_str!("../dist/LICENSE");
+/// The licence, which must be distributed with the script.
+pub const LICENCE: &str = include_str!(concat!(env!("OUT_DIR"), "/LICENSE"));
