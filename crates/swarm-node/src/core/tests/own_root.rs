@@ -25,17 +25,36 @@ pub(super) async fn update_root(
     manager.handle.control(request).await.map(drop)
 }
 
+/// Creates a root as an administrator would, and returns its certificate and key. Unlike our own roots, it has an RSA
+/// key in PKCS #1 format, and a subject with two organizational units.
+fn openssl_root() -> (String, String) {
+    let directory = tempfile::tempdir().unwrap();
+    let openssl = |line: &str| {
+        let output =
+            std::process::Command::new("openssl").args(line.split(' ')).current_dir(&directory).output().unwrap();
+        assert!(output.status.success(), "openssl {line}: {}", String::from_utf8_lossy(&output.stderr));
+    };
+    openssl("genrsa -traditional -out key.pem 2048");
+    openssl("req -x509 -new -key key.pem -out root.pem -days 3650 -subj /C=DE/O=Example/OU=Machines/OU=Swarms/CN=Root");
+    let read = |name| std::fs::read_to_string(directory.path().join(name)).unwrap();
+    (read("root.pem"), read("key.pem"))
+}
+
 #[tokio::test]
 async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
+    if !test_skip::require_program("openssl") {
+        return;
+    }
+    let (own, key) = openssl_root();
+    let (own, key) = (own.as_str(), key.as_str());
+    assert!(key.starts_with("-----BEGIN RSA PRIVATE KEY-----"));
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await.root_ca;
     let worker = TestNode::start("worker1");
     worker.join(&manager, &before.join_tokens.worker).await.unwrap();
 
-    // This root has an RSA key in PKCS #1 format, and a subject with two organizational units.
-    let own = include_str!("../../ca/testdata/rsa-root.pem");
-    update_root(&manager, Some((own, include_str!("../../ca/testdata/rsa-root-key.pem"))), |_| {}).await.unwrap();
+    update_root(&manager, Some((own, key)), |_| {}).await.unwrap();
     let root = new_root(&manager, &before.certificate).await;
     assert_eq!(root, own);
     manager
@@ -49,7 +68,7 @@ async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
     manager.wait_for_nodes("all three nodes", all_ready(3)).await;
 
     // Supplying the same root again doesn't start a rotation, but going back to a generated root does.
-    update_root(&manager, Some((own, include_str!("../../ca/testdata/rsa-root-key.pem"))), |_| {}).await.unwrap();
+    update_root(&manager, Some((own, key)), |_| {}).await.unwrap();
     assert_eq!(manager.cluster().await.root_ca.rotation, None);
     update_root(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
     let root = new_root(&manager, own).await;
