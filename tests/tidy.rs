@@ -44,7 +44,8 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("swarm-manager", &["swarm-types", "go-template"]),
         ("swarm-agent", &["swarm-types"]),
         ("lab-programs", &[]),
-        ("registry-client", &[]),
+        ("http-connection", &[]),
+        ("registry-client", &["http-connection"]),
         (
             "engine-api",
             &[
@@ -82,7 +83,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("xterm-js", &[]),
         ("known-server", &[]),
         ("docker-endpoint", &["known-server"]),
-        ("docker-cli", &["docker-api", "docker-endpoint", "image-reference", "go-template"]),
+        ("docker-cli", &["docker-api", "docker-endpoint", "http-connection", "image-reference", "go-template"]),
         (
             "swarm-node",
             &[
@@ -93,6 +94,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "network-plan",
                 "overlay-network",
                 "known-server",
+                "http-connection",
             ],
         ),
         (
@@ -122,6 +124,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "container-runtime",
                 "docker-api",
                 "docker-endpoint",
+                "http-connection",
                 "lab-programs",
                 "node-daemon",
                 "overlay-network",
@@ -131,7 +134,16 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("lab-runner", &["lab-cluster", "lab-sandbox", "lab", "classroom", "docker-cli"]),
         (
             "lab-learner",
-            &["lab-runner", "lab-cluster", "lab-sandbox", "lab", "classroom", "known-server", "versioned-file"],
+            &[
+                "lab-runner",
+                "lab-cluster",
+                "lab-sandbox",
+                "lab",
+                "classroom",
+                "http-connection",
+                "known-server",
+                "versioned-file",
+            ],
         ),
         ("lab-tui", &["lab-learner", "lab-runner", "lab"]),
         ("lab-web", &["lab-learner", "lab-runner", "lab-cluster", "lab", "lab-programs", "xterm-js"]),

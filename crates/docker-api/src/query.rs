@@ -7,6 +7,8 @@ mod endpoints;
 
 pub use endpoints::*;
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
+
 use crate::filters::{FilterError, Filters};
 use crate::limits::{MAX_QUERY, MAX_QUERY_PAIRS};
 
@@ -55,34 +57,21 @@ impl Query {
 
 /// Percent-encodes everything except unreserved characters. The result is safe in a query or as a path segment.
 pub fn encode(text: &str) -> String {
-    let mut out = String::with_capacity(text.len());
-    for byte in text.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => out.push(byte as char),
-            _ => out.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    out
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~');
+    utf8_percent_encode(text, RESERVED).to_string()
+}
+
+/// Decodes a path segment, the inverse of [`encode`]. Like Go, and unlike browsers, it rejects a `%` that isn't followed
+/// by two hexadecimal digits. Also returns `None` if the result isn't UTF-8.
+pub fn decode_segment(text: &str) -> Option<String> {
+    let is_escape =
+        |rest: &str| rest.as_bytes().first_chunk::<2>().is_some_and(|two| two.iter().all(u8::is_ascii_hexdigit));
+    let decoded = percent_decode_str(text).decode_utf8().ok()?;
+    text.split('%').skip(1).all(is_escape).then(|| decoded.into_owned())
 }
 
 fn decode(text: &str) -> Result<String, QueryError> {
-    let invalid = || QueryError::Escape(text.chars().take(64).collect());
-    let mut out = Vec::with_capacity(text.len());
-    let mut bytes = text.bytes();
-    while let Some(byte) = bytes.next() {
-        match byte {
-            b'+' => out.push(b' '),
-            b'%' => {
-                let mut digit = || bytes.next().and_then(|b| (b as char).to_digit(16));
-                match (digit(), digit()) {
-                    (Some(high), Some(low)) => out.push((high * 16 + low) as u8),
-                    _ => return Err(invalid()),
-                }
-            }
-            other => out.push(other),
-        }
-    }
-    String::from_utf8(out).map_err(|_| invalid())
+    decode_segment(&text.replace('+', " ")).ok_or_else(|| QueryError::Escape(text.chars().take(64).collect()))
 }
 
 /// The query parameters of one endpoint.

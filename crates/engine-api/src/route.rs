@@ -194,18 +194,5 @@ fn segments(path: &str) -> Result<Vec<String>> {
 
 fn decode(segment: &str) -> Result<String> {
     let invalid = || ApiError::bad_request(format!("invalid URL escape in path segment {segment:?}"));
-    let mut out = Vec::with_capacity(segment.len());
-    let mut bytes = segment.bytes();
-    while let Some(byte) = bytes.next() {
-        if byte != b'%' {
-            out.push(byte);
-            continue;
-        }
-        let mut digit = || bytes.next().and_then(|b| char::from(b).to_digit(16)).and_then(|d| u8::try_from(d).ok());
-        match (digit(), digit()) {
-            (Some(high), Some(low)) => out.push(high * 16 + low),
-            _ => return Err(invalid()),
-        }
-    }
-    String::from_utf8(out).map_err(|_| invalid())
+    docker_api::query::decode_segment(segment).ok_or_else(invalid)
 }

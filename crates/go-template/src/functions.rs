@@ -3,6 +3,7 @@
 
 use super::Language;
 use super::print::{Maybe, go_json, go_type, listed, print, sprintf};
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 use std::cmp::Ordering;
 
@@ -278,12 +279,8 @@ fn print_all(args: &[Maybe], line: bool) -> String {
 
 /// Go's `url.QueryEscape`.
 fn escape_query(text: &str) -> String {
-    let escape = |byte: u8| match byte {
-        b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_' | b'.' | b'~' => char::from(byte).to_string(),
-        b' ' => "+".to_owned(),
-        _ => format!("%{byte:02X}"),
-    };
-    text.bytes().map(escape).collect()
+    const RESERVED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b' ');
+    utf8_percent_encode(text, RESERVED).to_string().replace(' ', "+")
 }
 
 fn escape_html(text: &str) -> String {

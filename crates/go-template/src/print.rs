@@ -188,8 +188,8 @@ impl Spec {
             ('s', Value::Array(_) | Value::Object(_)) => print(value),
             ('q', Value::String(s)) => format!("{s:?}"),
             ('t', Value::Bool(b)) => b.to_string(),
-            ('x', Value::String(s)) => s.bytes().map(|b| format!("{b:02x}")).collect(),
-            ('X', Value::String(s)) => s.bytes().map(|b| format!("{b:02X}")).collect(),
+            ('x', Value::String(s)) => hex::encode(s),
+            ('X', Value::String(s)) => hex::encode_upper(s),
             ('f' | 'F' | 'e' | 'g', Value::Number(n)) if n.is_f64() => {
                 let number = n.as_f64().unwrap_or(0.0);
                 self.sign(match (verb, self.precision) {

@@ -86,15 +86,14 @@ fn read_one_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
             break;
         }
     }
-    let lines = String::from_utf8_lossy(&text);
-    let mut lines = lines.lines();
-    let status = lines.next().unwrap_or_default();
-    let code = status.strip_prefix("HTTP/1.").and_then(|rest| rest.split(' ').nth(1)?.parse().ok());
-    let code = code.ok_or_else(|| invalid("Received HTTP/0.9 when not allowed"))?;
+    let mut headers = header_slots(&text);
+    let mut response = httparse::Response::new(&mut headers);
+    let parsed = lenient_parser().parse_response(&mut response, &text).is_ok_and(|status| status.is_complete());
+    let code = response.code.filter(|_| parsed).ok_or_else(|| invalid("Received HTTP/0.9 when not allowed"))?;
     let (mut length, mut chunks) = (None, false);
-    for line in lines {
-        let Some((name, value)) = line.split_once(':') else { continue };
-        match name.trim().to_ascii_lowercase().as_str() {
+    for header in response.headers.iter() {
+        let value = String::from_utf8_lossy(header.value);
+        match header.name.to_ascii_lowercase().as_str() {
             "content-length" => {
                 length = Some(value.trim().parse().map_err(|_| invalid("Invalid Content-Length: value"))?);
             }
@@ -110,6 +109,20 @@ fn read_one_head(reader: &mut impl BufRead, method: &str) -> io::Result<Head> {
         _ => Body::Close,
     };
     Ok(Head { code, text, body })
+}
+
+/// Returns a parser that tolerates what people type by hand into `nc`: extra spaces, and lines that aren't headers.
+pub(crate) fn lenient_parser() -> httparse::ParserConfig {
+    let mut parser = httparse::ParserConfig::default();
+    parser.allow_multiple_spaces_in_request_line_delimiters(true).ignore_invalid_headers_in_requests(true);
+    parser.allow_multiple_spaces_in_response_status_delimiters(true).ignore_invalid_headers_in_responses(true);
+    parser.allow_spaces_after_header_name_in_responses(true);
+    parser
+}
+
+/// Returns room for every header that `head` can contain.
+pub(crate) fn header_slots(head: &[u8]) -> Vec<httparse::Header<'_>> {
+    vec![httparse::EMPTY_HEADER; head.iter().filter(|byte| **byte == b'\n').count()]
 }
 
 fn invalid(what: &str) -> io::Error {
@@ -140,8 +153,10 @@ pub(crate) fn copy(
         },
         Body::Chunks => loop {
             let line = line(reader)?;
-            let size = line.split(';').next().unwrap_or_default().trim();
-            let size = u64::from_str_radix(size, 16).map_err(|_| BodyError::Damaged)?;
+            let size = match httparse::parse_chunk_size(format!("{line}\r\n").as_bytes()) {
+                Ok(httparse::Status::Complete((_, size))) if !line.is_empty() => size,
+                _ => return Err(BodyError::Damaged),
+            };
             if size == 0 {
                 // Skip the trailers, which end with an empty line.
                 while !self::line(reader)?.is_empty() {}

@@ -9,6 +9,8 @@ use std::io::{self, Read, Write};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, TcpStream, UdpSocket};
 use std::time::{Duration, Instant};
 
+use hickory_proto::op::{Message, MessageType, OpCode, Query, ResponseCode};
+use hickory_proto::rr::{Name, RData, RecordType};
 use nix::sys::socket::{setsockopt, sockopt};
 
 /// The timeout for each query to one server.
@@ -17,10 +19,6 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 const ROUNDS: usize = 2;
 /// The maximum number of servers, as in resolv.conf(5).
 const MAX_SERVERS: usize = 3;
-const HEADER: usize = 12;
-/// The maximum number of compression pointers in a name (RFC 1035, 4.1.4). Each must point backwards, so this is ample.
-const MAX_POINTERS: usize = 32;
-const NOERROR: u8 = 0;
 const SERVFAIL: u8 = 2;
 const REFUSED: u8 = 5;
 
@@ -33,11 +31,11 @@ pub(crate) enum Kind {
 }
 
 impl Kind {
-    fn number(self) -> u16 {
+    fn record_type(self) -> RecordType {
         match self {
-            Self::A => 1,
-            Self::Aaaa => 28,
-            Self::Ptr => 12,
+            Self::A => RecordType::A,
+            Self::Aaaa => RecordType::AAAA,
+            Self::Ptr => RecordType::PTR,
         }
     }
 }
@@ -196,16 +194,7 @@ fn hosts_lines<'a>(hosts: &'a str, host: &'a str) -> impl Iterator<Item = IpAddr
 
 /// Returns the reverse lookup name of an address (RFC 1035, 3.5 and RFC 3596, 2.5).
 pub(super) fn arpa(address: IpAddr) -> String {
-    match address {
-        IpAddr::V4(ip) => {
-            let [a, b, c, d] = ip.octets();
-            format!("{d}.{c}.{b}.{a}.in-addr.arpa")
-        }
-        IpAddr::V6(ip) => {
-            let nibbles = ip.octets().into_iter().rev().map(|byte| format!("{:x}.{:x}.", byte & 15, byte >> 4));
-            format!("{}ip6.arpa", nibbles.collect::<String>())
-        }
-    }
+    printable(&Name::from(address))
 }
 
 /// Queries one server over UDP, and retries over TCP if the response is truncated.
@@ -257,91 +246,47 @@ pub(super) fn is_name(name: &str) -> bool {
 }
 
 fn question(id: u16, name: &str, kind: Kind) -> Option<Vec<u8>> {
-    // The header has the "recursion desired" flag and one question.
-    let mut query = vec![0, 0, 1, 0, 0, 1, 0, 0, 0, 0, 0, 0];
-    query[..2].copy_from_slice(&id.to_be_bytes());
-    for label in name.split('.') {
-        query.push(u8::try_from(label.len()).ok().filter(|length| (1..=63).contains(length))?);
-        query.extend(label.as_bytes());
-    }
-    query.push(0);
-    if query.len() - HEADER > 255 {
-        return None;
-    }
-    query.extend(kind.number().to_be_bytes());
-    query.extend(1_u16.to_be_bytes());
-    Some(query)
+    // Raw labels are sent as typed. A container's name doesn't have to be a valid host name.
+    let name = Name::from_labels(name.split('.').map(str::as_bytes)).ok()?;
+    let mut message = Message::new(id, MessageType::Query, OpCode::Query);
+    message.metadata.recursion_desired = true;
+    message.add_query(Query::query(name, kind.record_type()));
+    message.to_vec().ok()
 }
 
 /// Parses the response to `query`. Returns `None` if it is malformed or belongs to another query.
 fn parse(bytes: &[u8], query: &[u8]) -> Option<Reply> {
-    let header = bytes.first_chunk::<HEADER>()?;
-    let asked = query.get(HEADER..)?;
-    if header[..2] != query[..2] || header[2] & 0x80 == 0 {
+    let (response, query) = (Message::from_vec(bytes).ok()?, Message::from_vec(query).ok()?);
+    let header = &response.metadata;
+    // An error response may leave out the question.
+    let same_question = response.queries == query.queries
+        || (response.queries.is_empty() && header.response_code != ResponseCode::NoError);
+    if header.id != query.metadata.id || header.message_type != MessageType::Response || !same_question {
         return None;
     }
-    let mut at = HEADER;
-    if header[4..6] == [0, 1] {
-        let same = bytes.get(HEADER..HEADER + asked.len())?;
-        if !same.eq_ignore_ascii_case(asked) {
-            return None;
-        }
-        at += asked.len();
-    } else if header[3] & 15 == NOERROR {
-        return None;
-    }
-    let mut records = Vec::new();
-    for _ in 0..u16::from_be_bytes([header[6], header[7]]) {
-        let (name, next) = read_name(bytes, at)?;
-        let fixed = bytes.get(next..)?.first_chunk::<10>()?;
-        let start = next + 10;
-        let end = start + usize::from(u16::from_be_bytes([fixed[8], fixed[9]]));
-        let data = bytes.get(start..end)?;
-        let data = match u16::from_be_bytes([fixed[0], fixed[1]]) {
-            1 => Some(Data::Address(IpAddr::from(<[u8; 4]>::try_from(data).ok()?))),
-            28 => Some(Data::Address(IpAddr::from(<[u8; 16]>::try_from(data).ok()?))),
-            5 => Some(Data::Alias(read_name(bytes, start)?.0)),
-            12 => Some(Data::Name(read_name(bytes, start)?.0)),
-            _ => None,
+    let records = response.answers.iter().filter_map(|record| {
+        let data = match &record.data {
+            RData::A(address) => Data::Address(address.0.into()),
+            RData::AAAA(address) => Data::Address(address.0.into()),
+            RData::CNAME(target) => Data::Alias(printable(target)),
+            RData::PTR(target) => Data::Name(printable(target)),
+            _ => return None,
         };
-        records.extend(data.map(|data| (name, data)));
-        at = end;
-    }
-    Some(Reply { code: header[3] & 15, authoritative: header[2] & 4 != 0, truncated: header[2] & 2 != 0, records })
+        Some((printable(&record.name), data))
+    });
+    Some(Reply {
+        code: header.response_code.low(),
+        authoritative: header.authoritative,
+        truncated: header.truncation,
+        records: records.collect(),
+    })
 }
 
-/// Reads the name at offset `at`, and returns it with the offset that follows it.
-fn read_name(bytes: &[u8], mut at: usize) -> Option<(String, usize)> {
-    let (mut name, mut after, mut pointers) = (Vec::new(), None, 0);
-    loop {
-        let length = *bytes.get(at)?;
-        match length {
-            0 => break,
-            1..=63 => {
-                let label = bytes.get(at + 1..at + 1 + usize::from(length))?;
-                if !name.is_empty() {
-                    name.push(b'.');
-                }
-                // Replace unprintable bytes, so that a server can't inject terminal escape sequences.
-                name.extend(label.iter().map(|byte| if byte.is_ascii_graphic() { *byte } else { b'?' }));
-                at += 1 + usize::from(length);
-            }
-            0xc0.. => {
-                pointers += 1;
-                let target = usize::from(length & 0x3f) << 8 | usize::from(*bytes.get(at + 1)?);
-                if target >= at || pointers > MAX_POINTERS {
-                    return None;
-                }
-                after.get_or_insert(at + 2);
-                at = target;
-            }
-            _ => return None,
-        }
-        if name.len() > 255 {
-            return None;
-        }
-    }
-    Some((String::from_utf8(name).ok()?, after.unwrap_or(at + 1)))
+/// Formats a name without its final dot. Unprintable bytes are replaced, so that a server can't inject terminal escape
+/// sequences.
+fn printable(name: &Name) -> String {
+    let character = |byte: &u8| if byte.is_ascii_graphic() { char::from(*byte) } else { '?' };
+    name.iter().map(|label| label.iter().map(character).collect::<String>()).collect::<Vec<_>>().join(".")
 }
 
 #[cfg(test)]

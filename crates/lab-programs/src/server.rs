@@ -147,24 +147,38 @@ pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u1
         return Ok(Err(400));
     }
     let mut reader = reader.take(MAX_HEAD + 1);
-    let mut line = String::new();
-    reader.read_line(&mut line)?;
-    let mut words = line.split_whitespace().map(str::to_owned);
-    let (Some(method), Some(target)) = (words.next(), words.next()) else { return Ok(Err(400)) };
-    let mut head = Head { method, target, headers: Vec::new() };
+    let mut text = String::new();
+    reader.read_line(&mut text)?;
+    match text.split_whitespace().count() {
+        ..2 => return Ok(Err(400)),
+        // People who type a request by hand often leave out the version.
+        2 => text = format!("{} HTTP/1.0\n", text.trim()),
+        _ => text = format!("{}\n", text.trim()),
+    }
     loop {
-        line.clear();
-        reader.read_line(&mut line)?;
+        let start = text.len();
+        reader.read_line(&mut text)?;
         if reader.limit() == 0 {
             return Ok(Err(431));
         }
-        if line.trim().is_empty() {
-            return Ok(Ok(head));
-        }
-        if let Some((name, value)) = line.split_once(':') {
-            head.headers.push((name.to_ascii_lowercase(), value.trim().to_owned()));
+        if text[start..].trim().is_empty() {
+            break;
         }
     }
+    // The end of the stream also ends the head.
+    text.push_str("\n\n");
+    Ok(parse_head(text.as_bytes()).ok_or(400))
+}
+
+fn parse_head(text: &[u8]) -> Option<Head> {
+    let mut headers = crate::http::header_slots(text);
+    let mut request = httparse::Request::new(&mut headers);
+    crate::http::lenient_parser().parse_request(&mut request, text).ok().filter(httparse::Status::is_complete)?;
+    let header = |header: &httparse::Header<'_>| {
+        (header.name.to_ascii_lowercase(), String::from_utf8_lossy(header.value).into_owned())
+    };
+    let headers = request.headers.iter().map(header).collect();
+    Some(Head { method: request.method?.to_owned(), target: request.path?.to_owned(), headers })
 }
 
 /// Reads a request with a small body. Errors are reported as in [`read_head`].
@@ -193,6 +207,7 @@ pub(crate) fn reason(status: u16) -> &'static str {
         202 => "Accepted",
         204 => "No Content",
         206 => "Partial Content",
+        301 => "Moved Permanently",
         308 => "Permanent Redirect",
         400 => "Bad Request",
         401 => "Unauthorized",
@@ -256,6 +271,15 @@ mod tests {
         assert_eq!((request.head.path(), request.head.query(), &request.body[..]), ("/q", "a=1", &b"abc"[..]));
         assert!(request.wants_json());
         assert_eq!(sent("GET / HTTP/1.1\r\n\r\n").unwrap().body, b"");
+    }
+
+    #[test]
+    fn hand_typed_requests_are_understood() {
+        for text in ["GET /ä?a={\"b\"}\nHost: x\n\n", "GET  /ä?a={\"b\"} HTTP/1.0 \nnonsense\nhost:x"] {
+            let head = read_head(&mut text.as_bytes()).unwrap().unwrap();
+            assert_eq!((head.target.as_str(), head.header("host")), ("/ä?a={\"b\"}", Some("x")), "{text}");
+        }
+        assert_eq!(read_head(&mut &b"hello\n\n"[..]).unwrap(), Err(400));
     }
 
     #[test]

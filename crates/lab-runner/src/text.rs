@@ -1,6 +1,6 @@
 //! Wraps text to the width of the terminal.
 
-use unicode_width::UnicodeWidthStr;
+use textwrap::WordSplitter::NoHyphenation;
 
 /// Returns `text` wrapped to the width of the terminal.
 pub fn wrap_to_terminal(text: &str) -> String {
@@ -15,31 +15,30 @@ pub fn columns() -> usize {
 
 /// Wraps Markdown text at word boundaries, preserving paragraphs, lists and code blocks.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
-    let mut lines: Vec<String> = Vec::new();
-    let (mut code, mut in_paragraph) = (false, false);
+    // Options and paths must stay in one piece, so that they can be copied.
+    let layout = textwrap::Options::new(columns).break_words(false).word_splitter(NoHyphenation);
+    let mut lines = Vec::new();
+    let mut words: Vec<&str> = Vec::new();
+    let end_paragraph = |words: &mut Vec<&str>, lines: &mut Vec<String>| {
+        if !words.is_empty() {
+            lines.extend(textwrap::wrap(&std::mem::take(words).join(" "), &layout).into_iter().map(String::from));
+        }
+    };
+    let mut code = false;
     for line in text.lines() {
         let fence = line.trim_start().starts_with("```");
         code ^= fence;
-        if code || fence || line.trim().is_empty() || line.starts_with('|') {
+        let verbatim = code || fence || line.trim().is_empty() || line.starts_with('|');
+        if verbatim || line.starts_with(['-', '>', ' ']) {
+            end_paragraph(&mut words, &mut lines);
+        }
+        if verbatim {
             lines.push(line.to_owned());
-            in_paragraph = false;
-            continue;
+        } else {
+            words.extend(line.split_whitespace());
         }
-        if !in_paragraph || line.starts_with(['-', '>', ' ']) {
-            lines.push(String::new());
-        }
-        for word in line.split_whitespace() {
-            match lines.last_mut() {
-                Some(last) if last.is_empty() => last.push_str(word),
-                Some(last) if last.width() + 1 + word.width() <= columns => {
-                    last.push(' ');
-                    last.push_str(word);
-                }
-                _ => lines.push(word.to_owned()),
-            }
-        }
-        in_paragraph = true;
     }
+    end_paragraph(&mut words, &mut lines);
     lines
 }
 

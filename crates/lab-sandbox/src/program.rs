@@ -143,7 +143,7 @@ fn build_id() -> io::Result<String> {
     let at = start[..length].windows(HEAD.len()).position(|window| window == HEAD);
     let id = at.and_then(|at| start.get(at + HEAD.len()..at + HEAD.len() + 20));
     let id = id.ok_or_else(|| io::Error::other("the program has no build id"))?;
-    Ok(id.iter().map(|byte| format!("{byte:02x}")).collect())
+    Ok(hex::encode(id))
 }
 
 #[cfg(test)]

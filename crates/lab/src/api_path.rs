@@ -1,5 +1,6 @@
 //! JSON pointers with `*` wildcards, and percent-encoding for API queries that are written as plain JSON.
 
+use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, utf8_percent_encode};
 use serde_json::Value;
 
 /// A path into a JSON value, such as `/Spec/Name` or `/*/Status/State`. The empty pointer selects the whole value.
@@ -84,15 +85,10 @@ fn each<'a>(rest: &[Segment], values: impl Iterator<Item = &'a Value>) -> Value 
 /// Percent-encodes the characters that are invalid in a request target, so that authors can write
 /// `filters={"name":["web"]}` unescaped.
 pub fn encode_query(path: &str) -> String {
-    let mut out = String::with_capacity(path.len());
-    for byte in path.bytes() {
-        match byte {
-            b'A'..=b'Z' | b'a'..=b'z' | b'0'..=b'9' => out.push(char::from(byte)),
-            b'-' | b'.' | b'_' | b'~' | b'/' | b'?' | b'&' | b'=' | b'%' | b'+' => out.push(char::from(byte)),
-            _ => out.push_str(&format!("%{byte:02X}")),
-        }
-    }
-    out
+    const UNRESERVED: AsciiSet = NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~');
+    const INVALID: &AsciiSet =
+        &UNRESERVED.remove(b'/').remove(b'?').remove(b'&').remove(b'=').remove(b'%').remove(b'+');
+    utf8_percent_encode(path, INVALID).to_string()
 }
 
 #[cfg(test)]

@@ -13,8 +13,6 @@ use http::{HeaderMap, HeaderValue, Method, Response, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
-use hyper::client::conn::http1;
-use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
@@ -132,11 +130,6 @@ where
         let cause = error.source().map_or(String::new(), |cause| format!(": {cause}"));
         request.failed(format_args!("{error}{cause}"))
     };
-    let (mut sender, connection) = http1::handshake(TokioIo::new(socket)).await.map_err(broken)?;
-    tokio::spawn(async move {
-        // Connection errors are reported to the code that reads the response.
-        let _ = connection.await;
-    });
     let target = request.uri.path_and_query().map_or("/", |target| target.as_str());
     let mut sent = http::Request::builder().method(&request.method).uri(target);
     sent = sent.header(HOST, request.uri.authority().map_or("", |authority| authority.as_str()));
@@ -162,7 +155,7 @@ where
     let mut sent = sent.body(body).map_err(|error| request.failed(error))?;
     sent.headers_mut().extend(request.headers.clone());
     let response_timeout = READ_TIMEOUT + Duration::from_secs(length / MIN_UPLOAD_RATE);
-    let response = timeout(response_timeout, sender.send_request(sent)).await;
+    let response = timeout(response_timeout, http_connection::send(socket, sent)).await;
     response.map_err(|_| request.failed("timeout awaiting response headers"))?.map_err(broken)
 }
 

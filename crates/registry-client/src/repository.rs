@@ -287,11 +287,7 @@ fn query(pairs: [(&str, &str); 3]) -> String {
 
 /// Formats a hash as a `sha256:` digest.
 pub(crate) fn digest(bytes: &[u8]) -> String {
-    use std::fmt::Write;
-    bytes.iter().fold("sha256:".to_owned(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+    format!("sha256:{}", hex::encode(bytes))
 }
 
 /// Converts an error response into an `Error` with the registry's code and message.

@@ -4,12 +4,13 @@ use std::fmt;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
+use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 
 /// An IP address with a prefix length: either a subnet or an interface address.
 ///
 /// Host bits are preserved, so `172.17.0.1/16` stays an interface address. Always serialized as text, including in the
-/// Raft log.
+/// Raft log. [`IpNet`] does the arithmetic; this type adds the stored format and Go's stricter parsing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Cidr {
@@ -32,33 +33,28 @@ impl Cidr {
 
     /// Creates a `Cidr`, or returns `None` if the prefix is longer than the address.
     pub fn new(address: impl Into<IpAddr>, prefix: u8) -> Option<Self> {
-        let address = address.into();
-        (prefix <= width(address)).then_some(Self { address, prefix })
+        IpNet::new(address.into(), prefix).ok().map(Self::from)
     }
 
     /// Creates a single-address network: `/32` or `/128`.
     pub fn host(address: impl Into<IpAddr>) -> Self {
-        let address = address.into();
-        Self { address, prefix: width(address) }
+        IpNet::from(address.into()).into()
     }
 
     /// Returns a copy with the host bits cleared.
     pub fn network(self) -> Self {
-        Self { address: self.range().0, ..self }
+        IpNet::from(self).trunc().into()
     }
 
     /// Returns the first and last addresses of the network.
     pub fn range(self) -> (IpAddr, IpAddr) {
-        let host = u128::MAX.checked_shr(128 - u32::from(width(self.address) - self.prefix)).unwrap_or(0);
-        let own = Self::number(self.address);
-        (self.numbered(own & !host), self.numbered(own | host))
+        let network = IpNet::from(self);
+        (network.network(), network.broadcast())
     }
 
     /// Returns whether the network contains `ip`. Always `false` if the address families differ.
     pub fn contains(self, ip: impl Into<IpAddr>) -> bool {
-        let ip = ip.into();
-        let (first, last) = self.range();
-        ip.is_ipv4() == first.is_ipv4() && first <= ip && ip <= last
+        IpNet::from(self).contains(&ip.into())
     }
 
     /// Returns whether the two networks overlap.
@@ -89,9 +85,17 @@ impl Cidr {
     }
 }
 
-/// Returns the size of the address in bits.
-fn width(address: IpAddr) -> u8 {
-    if address.is_ipv4() { 32 } else { 128 }
+impl From<IpNet> for Cidr {
+    fn from(network: IpNet) -> Self {
+        Self { address: network.addr(), prefix: network.prefix_len() }
+    }
+}
+
+/// A prefix that is longer than the address is treated as a single address.
+impl From<Cidr> for IpNet {
+    fn from(cidr: Cidr) -> Self {
+        Self::new(cidr.address, cidr.prefix).unwrap_or_else(|_| cidr.address.into())
+    }
 }
 
 impl fmt::Display for Cidr {

@@ -1,5 +1,7 @@
 //! Renders help pages in Docker's layout.
 
+use textwrap::WordSplitter::NoHyphenation;
+
 use super::Command;
 use crate::flags::Flag;
 
@@ -80,27 +82,12 @@ fn options(flags: &[Flag]) -> String {
             default if flag.word == "string" => text.push_str(&format!(" (default {default:?})")),
             default => text.push_str(&format!(" (default {default})")),
         }
-        let mut lines = wrap(&text, WIDTH.saturating_sub(width).max(24)).into_iter();
+        let layout = textwrap::Options::new(WIDTH.saturating_sub(width).max(24));
+        let mut lines = textwrap::wrap(&text, layout.break_words(false).word_splitter(NoHyphenation)).into_iter();
         out.push_str(&format!("{head:width$}{}\n", lines.next().unwrap_or_default()));
         for line in lines {
             out.push_str(&format!("{:width$}{line}\n", ""));
         }
     }
     out
-}
-
-fn wrap(text: &str, width: usize) -> Vec<String> {
-    let mut lines = vec![String::new()];
-    for word in text.split(' ') {
-        let Some(line) = lines.last_mut() else { break };
-        if !line.is_empty() && line.chars().count() + 1 + word.chars().count() > width {
-            lines.push(word.to_owned());
-        } else {
-            if !line.is_empty() {
-                line.push(' ');
-            }
-            line.push_str(word);
-        }
-    }
-    lines
 }

@@ -10,7 +10,6 @@ use futures_util::StreamExt;
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, BodyStream, Empty, Full, StreamBody};
 use hyper::body::{Frame, Incoming};
-use hyper::client::conn::http1;
 use hyper_util::rt::TokioIo;
 use std::io;
 use tokio::io::AsyncWriteExt;
@@ -75,12 +74,7 @@ async fn exchange(
         builder = builder.header("Content-Type", kind);
     }
     let request = builder.body(body).map_err(|e| ClientError::Broken(e.to_string()))?;
-    let (mut sender, connection) = http1::handshake(TokioIo::new(connect(endpoint).await?)).await.map_err(broken)?;
-    tokio::spawn(async move {
-        // A connection error also fails the request, which reports it.
-        let _ = connection.with_upgrades().await;
-    });
-    sender.send_request(request).await.map_err(broken)
+    http_connection::send(connect(endpoint).await?, request).await.map_err(broken)
 }
 
 async fn connect(endpoint: &Endpoint) -> Result<Box<dyn docker_endpoint::Stream>, ClientError> {

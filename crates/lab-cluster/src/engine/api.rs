@@ -8,7 +8,6 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
-use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
 /// The maximum response size, far above that of `GET /nodes` on the largest cluster.
@@ -86,10 +85,6 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
     let stream = tokio::net::UnixStream::connect(socket)
         .await
         .map_err(|error| ApiError::Transport(format!("{}: {error}", socket.display())))?;
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| transport(&error))?;
-    // The task exits when `sender` is dropped.
-    tokio::spawn(connection);
     let request = hyper::Request::builder()
         .method(method)
         .uri(path)
@@ -97,7 +92,7 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
         .header("Content-Type", kind)
         .body(Full::new(body))
         .map_err(|error| transport(&error))?;
-    let response = sender.send_request(request).await.map_err(|error| transport(&error))?;
+    let response = http_connection::send(stream, request).await.map_err(|error| transport(&error))?;
     let status = response.status();
     let bytes =
         Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|error| transport(&error))?.to_bytes();

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Empty};
 use hyper::body::{Bytes, Incoming};
-use hyper_util::rt::TokioIo;
 use serde_json::Value;
 use tokio::net::UnixStream;
 use tokio::sync::mpsc;
@@ -104,8 +103,6 @@ enum SubscribeError {
 async fn subscribe(socket: &Path) -> Result<Incoming, SubscribeError> {
     let open = async {
         let stream = UnixStream::connect(socket).await?;
-        let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-        tokio::spawn(connection);
         let filters = serde_json::json!({
             "type": ["container", "node", "service"],
             "event": ["create", "destroy", "die", "remove", "start", "update"],
@@ -113,7 +110,7 @@ async fn subscribe(socket: &Path) -> Result<Incoming, SubscribeError> {
         let path = lab::encode_query(&format!("/events?filters={filters}"));
         let request = hyper::Request::get(path).header("Host", "docker").body(Empty::<Bytes>::new());
 
-        let response = sender.send_request(request?).await?;
+        let response = http_connection::send(stream, request?).await?;
         if response.status().is_success() {
             Ok(response.into_body())
         } else {

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use http_body_util::{BodyExt, Empty, Limited};
 use hyper::body::Bytes;
-use hyper_util::rt::TokioIo;
 use lab::Reply;
 use overlay_network::dns::{Wanted, lookup};
 
@@ -95,15 +94,13 @@ fn peer(at: SocketAddr) -> String {
 async fn request(url: &str, at: SocketAddr) -> Result<Reply, RequestError> {
     let uri: hyper::Uri = url.parse()?;
     let stream = tokio::net::TcpStream::connect(at).await.map_err(|error| RequestError::Connect(error.kind()))?;
-    let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
-    tokio::spawn(connection);
     let path = uri.path_and_query().map_or("/", |p| p.as_str());
     let authority = uri.authority().map_or("localhost", |a| a.as_str());
     let request = hyper::Request::get(path)
         .header("Host", authority)
         .header("User-Agent", "swarmlab")
         .body(Empty::<Bytes>::new())?;
-    let response = sender.send_request(request).await.map_err(|_| RequestError::NoReply)?;
+    let response = http_connection::send(stream, request).await.map_err(|_| RequestError::NoReply)?;
     let status = response.status().as_u16();
     let body = Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(RequestError::Body)?;
     Ok(Reply::Ok { status, body: String::from_utf8_lossy(&body.to_bytes()).into_owned() })

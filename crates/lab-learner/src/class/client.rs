@@ -8,7 +8,6 @@ use classroom::room::message::{ClientMessage, Reply, VERSION, Welcome};
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use hyper::{Method, Request};
-use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::{DnsName, ServerName};
 use serde::de::DeserializeOwned;
@@ -97,15 +96,10 @@ impl Client {
             let is_tls_error = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
             if is_tls_error { ClassError::Stranger(address.clone()) } else { unreachable(&error) }
         })?;
-        let (mut sender, connection) =
-            hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(|error| unreachable(&error))?;
-        // The task exits when `sender` is dropped.
-        tokio::spawn(connection);
         let secret = digits(u128::from(self.class.code.secret), 8);
         let request = Request::builder().method(method).uri(path).header("Host", "class").header("Connection", "close");
         let request = request.header("Authorization", format!("Bearer {secret}")).body(Full::new(Bytes::from(body)));
-        let response = sender
-            .send_request(request.map_err(|error| unreachable(&error))?)
+        let response = http_connection::send(stream, request.map_err(|error| unreachable(&error))?)
             .await
             .map_err(|error| unreachable(&error))?;
         let status = response.status();

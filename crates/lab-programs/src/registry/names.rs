@@ -82,7 +82,7 @@ impl Digest {
 
     /// Finishes an incremental hash.
     pub fn from_hash(hash: Context) -> Self {
-        Self(hash.finish().as_ref().iter().fold("sha256:".to_owned(), |text, byte| text + &format!("{byte:02x}")))
+        Self(format!("sha256:{}", hex::encode(hash.finish())))
     }
 
     /// Returns the hex digits without the algorithm prefix.

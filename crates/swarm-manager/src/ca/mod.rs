@@ -78,15 +78,7 @@ pub fn token_secret(random: [u8; 16]) -> SecretString {
 
 /// Parses a digest of the form `sha256:<hex>`.
 pub(crate) fn sha256_of(digest: &str) -> Option<[u8; 32]> {
-    let hex = digest.strip_prefix("sha256:")?;
-    if hex.len() != 64 || !hex.is_ascii() {
-        return None;
-    }
-    let mut bytes = [0; 32];
-    for (byte, at) in bytes.iter_mut().zip((0..64).step_by(2)) {
-        *byte = u8::from_str_radix(&hex[at..at + 2], 16).ok()?;
-    }
-    Some(bytes)
+    hex::FromHex::from_hex(digest.strip_prefix("sha256:")?).ok()
 }
 
 /// Encodes a big-endian number in base 36, zero-padded to `digits`.

@@ -10,7 +10,6 @@ use bytes::Bytes;
 use http::header::{CONTENT_TYPE, HOST};
 use http::{Method, Request, StatusCode, Uri};
 use http_body_util::{BodyExt, Full, Limited};
-use hyper_util::rt::TokioIo;
 use rustls::ClientConfig;
 use rustls::pki_types::ServerName;
 use serde_json::{Value, json};
@@ -21,7 +20,6 @@ use tokio_rustls::TlsConnector;
 use tokio_rustls::client::TlsStream;
 use x509_parser::prelude::{FromDer, X509Certificate};
 
-use super::issue::hex;
 use super::tls::pem_certificate;
 use super::{CaError, NewKey, Peer, Root, pem, role_name};
 
@@ -67,7 +65,7 @@ pub fn cross_request(root: &Root) -> Result<Value, CaError> {
     }]);
     let constraints = certificate.extensions().iter().filter(|found| found.oid.to_id_string() == "2.5.29.19");
     let extensions: Vec<_> = constraints
-        .map(|found| json!({"id": found.oid.to_id_string(), "critical": found.critical, "value": hex(found.value)}))
+        .map(|found| json!({"id": found.oid.to_id_string(), "critical": found.critical, "value": hex::encode(found.value)}))
         .collect();
     let request = NewKey::request_for(&root.key)?;
     Ok(json!({
@@ -114,8 +112,6 @@ async fn ask(url: &str, tls: &Arc<ClientConfig>, request: &Value) -> Result<Stri
     let failed = |error: &dyn std::fmt::Display| format!("unable to perform certificate signing request: {error}");
     let uri = url.parse::<Uri>().map_err(|error| failed(&error))?;
     let connection = connect(&uri, tls).await.map_err(|error| failed(&error))?;
-    let (mut sender, work) =
-        hyper::client::conn::http1::handshake(TokioIo::new(connection)).await.map_err(|error| failed(&error))?;
     let target = uri.path_and_query().map_or("/", |target| target.as_str());
     let request = Request::builder()
         .method(Method::POST)
@@ -124,25 +120,10 @@ async fn ask(url: &str, tls: &Arc<ClientConfig>, request: &Value) -> Result<Stri
         .header(CONTENT_TYPE, "application/json")
         .body(Full::new(Bytes::from(request.to_string())))
         .map_err(|error| failed(&error))?;
-    // Drive the connection here instead of spawning it, so that it never outlives the exchange.
-    let exchange = async {
-        let answer = sender.send_request(request).await.map_err(|error| failed(&error))?;
-        let status = answer.status();
-        let body = Limited::new(answer.into_body(), MAX_RESPONSE).collect().await;
-        Ok::<_, String>((
-            status,
-            body.map_err(|error| format!("unable to read CSR response body: {error}"))?.to_bytes(),
-        ))
-    };
-    tokio::pin!(work);
-    tokio::pin!(exchange);
-    let (status, body) = tokio::select! {
-        answer = &mut exchange => answer?,
-        ended = &mut work => match ended {
-            Ok(()) => exchange.await?,
-            Err(error) => return Err(failed(&error)),
-        },
-    };
+    let answer = http_connection::send(connection, request).await.map_err(|error| failed(&error))?;
+    let status = answer.status();
+    let body = Limited::new(answer.into_body(), MAX_RESPONSE).collect().await;
+    let body = body.map_err(|error| format!("unable to read CSR response body: {error}"))?.to_bytes();
     if status != StatusCode::OK {
         let body = quote(&String::from_utf8_lossy(&body));
         return Err(format!("unexpected status code in CSR response: {} - {body}", status.as_u16()));

@@ -43,7 +43,7 @@ impl Root {
 
     /// Returns the certificate's digest as stored in the cluster object: `sha256:` followed by 64 hex digits.
     pub fn digest(&self) -> Result<String, CaError> {
-        Ok(format!("sha256:{}", hex(&root_digest(&self.certificate)?)))
+        Ok(format!("sha256:{}", hex::encode(root_digest(&self.certificate)?)))
     }
 
     /// Returns the public key, in DER format.
@@ -174,8 +174,4 @@ pub(super) fn pem(label: &str, der: &[u8]) -> String {
         rest = next;
     }
     text + &format!("-----END {label}-----\n")
-}
-
-pub(super) fn hex(bytes: &[u8]) -> String {
-    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }

@@ -6,7 +6,6 @@ use docker_endpoint::Endpoint;
 use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, Response, StatusCode};
-use hyper_util::rt::TokioIo;
 use serde_json::Value;
 
 use super::error::RemoteError;
@@ -77,11 +76,7 @@ async fn exchange(
     path: &str,
     body: Bytes,
 ) -> Result<Response<Incoming>, RemoteError> {
-    let (mut sender, connection) =
-        hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(RemoteError::Http)?;
-    // The task exits when the response is complete.
-    tokio::spawn(connection);
     let request = Request::builder().method(method).uri(path).header("Host", "docker");
     let request = request.header("Content-Type", "application/json").body(Full::new(body));
-    sender.send_request(request?).await.map_err(RemoteError::Http)
+    http_connection::send(stream, request?).await.map_err(RemoteError::Http)
 }
