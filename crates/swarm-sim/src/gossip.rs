@@ -35,6 +35,7 @@ struct Packet {
 }
 
 /// A published endpoint record and the time of its publication.
+#[derive(Clone)]
 pub(crate) struct Published {
     pub record: EndpointRecord,
     pub since: Timestamp,

@@ -30,6 +30,7 @@ mod credentials;
 mod data_plane;
 mod digest;
 mod disk;
+mod disputes;
 mod endpoints;
 mod gossip;
 mod history;

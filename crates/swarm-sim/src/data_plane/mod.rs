@@ -183,7 +183,7 @@ impl Plane {
             self.audited = now;
         }
         // Reconciling a network repairs all of its drift. A network that is only waiting for its last container to stop
-        // is not reconciled.
+        // is not reconciled, as on a real node (see "Differences" in docs/compatibility.md).
         self.drifted.retain(|network| !host.facts.networks.contains_key(network));
         Ok(())
     }

@@ -15,6 +15,7 @@ use swarm_types::*;
 
 use super::kernel::Overlay;
 use super::{Plane, Planes};
+use crate::disputes::Disputes;
 use crate::gossip::{GossipSim, address};
 use crate::host::Host;
 
@@ -193,13 +194,14 @@ impl Planes {
     /// Traces a packet from every host to every endpoint that it should reach.
     ///
     /// `in_sync` says whether one host must know all of another's endpoints. Endpoints younger than `grace` are skipped
-    /// because they may not have propagated yet.
+    /// because they may not have propagated yet, and so are those with a disputed address.
     pub fn check_paths(
         &self,
         gossip_sim: &GossipSim,
         hosts: &[Host],
         now: Timestamp,
         grace: std::time::Duration,
+        disputes: &Disputes,
         in_sync: &dyn Fn(usize, usize) -> bool,
     ) -> Result<(), String> {
         for (from, host) in hosts.iter().enumerate() {
@@ -212,6 +214,7 @@ impl Planes {
                     let published = gossip_sim.members.get(to).into_iter().flat_map(|member| member.published.values());
                     for published in published
                         .filter(|published| published.record.network == *id && now.since(published.since) >= grace)
+                        .filter(|published| !disputes.affect(*id, &published.record.addresses))
                     {
                         self.reaches(from, to, &published.record)?;
                     }

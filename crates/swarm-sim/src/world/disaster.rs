@@ -41,6 +41,11 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
+    /// Starts the period for a swarm with this many hosts.
+    pub fn begin(&mut self, hosts: usize) {
+        self.unaware = (0..hosts).collect();
+    }
+
     /// Records that a host received a session message.
     pub fn session_received(&mut self, host: usize, now: Timestamp) {
         if self.unaware.remove(&host) {
@@ -113,7 +118,7 @@ fn start_single_manager(
     world.client.lost_after(version)?;
     world.pending_reads = Default::default();
     world.checker.forget();
-    world.recovery.unaware = (0..world.hosts.len()).collect();
+    world.recovery.begin(world.hosts.len());
     world.group += 1;
     let this = &mut world.hosts[host];
     this.group = world.group;

@@ -12,6 +12,7 @@ use swarm_types::*;
 
 use crate::client::{Client, ClientRequest, RESTART_DELAY};
 use crate::data_plane::Planes;
+use crate::disputes::Disputes;
 use crate::gossip::GossipSim;
 use crate::host::Host;
 use crate::network::Network;
@@ -533,14 +534,12 @@ impl<'a> World<'a> {
         self.gossip_sim.introduce(&self.network, self.now);
         let (now, at_rest) = (self.now.max(self.gossip_sim.now), grace.is_zero());
         self.planes.reconcile_all(&self.gossip_sim, &self.hosts, now, self.faults, at_rest)?;
-        if !at_rest
-            && self.recovery.is_active(now)
-            && let Some(dispute) = views::disputed_address(&self.gossip_sim)
-        {
-            self.trace(&format!("{dispute} (tolerated until the nodes have caught up)"));
-            return Ok(());
+        let recovering = !at_rest && self.recovery.is_active(now);
+        let disputes = if recovering { Disputes::find(&self.gossip_sim) } else { Disputes::default() };
+        if !disputes.is_empty() {
+            self.trace(&format!("tolerated until the nodes have caught up: {disputes:?}"));
         }
-        views::check(&self.gossip_sim, &self.hosts, &self.network, now, grace, &self.planes)?;
+        views::check(&self.gossip_sim, &self.hosts, &self.network, now, grace, &self.planes, &disputes)?;
         if at_rest { self.planes.at_rest(&self.gossip_sim, &self.hosts) } else { Ok(()) }
     }
 

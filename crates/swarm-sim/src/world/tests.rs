@@ -447,3 +447,23 @@ fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
         assert!(successor, "seed {seed}, {order:?}: the update completed before the leader died");
     }
 }
+
+#[test]
+fn a_disputed_address_does_not_excuse_other_faults() {
+    let mut silent = |_: &str| {};
+    let mut world = swarm(0, &mut silent);
+    let node = world.hosts[0].node;
+    states(&mut world, node, Duration::from_secs(30));
+    assert_eq!(world.check_views(PROPAGATION_TIME), Ok(()));
+    // Two faults: a second host claims an address, and no other host hears of its claim.
+    let members = &mut world.gossip_sim.members;
+    let owner = members.iter().position(|member| !member.published.is_empty()).unwrap();
+    let (key, claim) = members[owner].published.iter().next().map(|(key, one)| (key.clone(), one.clone())).unwrap();
+    members[(owner + 1) % 5].published.insert(key, claim);
+    let error = world.check_views(PROPAGATION_TIME).unwrap_err();
+    assert!(error.contains("belongs to both"), "{error}");
+
+    world.recovery.begin(world.hosts.len());
+    let error = world.check_views(PROPAGATION_TIME).unwrap_err();
+    assert!(error.contains("is missing a record"), "{error}");
+}

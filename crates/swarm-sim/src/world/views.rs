@@ -18,6 +18,7 @@ use swarm_manager::store::Store;
 use swarm_types::*;
 
 use crate::data_plane::Planes;
+use crate::disputes::Disputes;
 use crate::endpoints;
 use crate::gossip::{GossipSim, HostGossip, address};
 use crate::host::Host;
@@ -29,7 +30,8 @@ const RESYNC_TIME: Duration = Duration::from_secs(15);
 /// The maximum time that a change takes to spread among connected hosts.
 pub(crate) const PROPAGATION_TIME: Duration = Duration::from_secs(2);
 
-/// Checks every host's view. Changes younger than `grace` may or may not have propagated.
+/// Checks every host's view. Changes younger than `grace` may or may not have propagated, and the addresses in
+/// `disputes` may lead to either of their owners.
 pub(crate) fn check(
     gossip_sim: &GossipSim,
     hosts: &[Host],
@@ -37,8 +39,9 @@ pub(crate) fn check(
     now: Timestamp,
     grace: Duration,
     planes: &Planes,
+    disputes: &Disputes,
 ) -> Result<(), String> {
-    check_unique_addresses(gossip_sim)?;
+    check_unique_addresses(gossip_sim, disputes)?;
     // A host that recently started or stopped may still be missing from views, or appear under its previous node ID.
     let settled = RESYNC_TIME.max(gossip_sim.max_detection_time());
     let steady = gossip_sim.members.iter().all(|member| now.since(member.since) >= settled);
@@ -55,7 +58,7 @@ pub(crate) fn check(
         let me =
             NetworkPeer { id: host.node, name: String::new(), addr: address(number), data_path: address(number).ip() };
         let peers = gossip.peers().cloned().chain([me]).map(|peer| (peer.id, peer)).collect();
-        let seen = HostView { number, near, grace, now, peers, records: gossip.records().collect() };
+        let seen = HostView { number, near, grace, now, disputes, peers, records: gossip.records().collect() };
         seen.check_peers(steady && seen.near.len() == up)?;
         for id in host.facts.networks.keys() {
             let view = network_view(host.node, *id, seen.records.iter().copied(), &seen.peers);
@@ -73,7 +76,8 @@ pub(crate) fn check(
                 .map_err(|reason| format!("the kernel of host {number} on network {id}: {reason}"))?;
         }
     }
-    planes.check_paths(gossip_sim, hosts, now, grace, &|one, other| near(gossip_sim, network, now, one, other))
+    planes
+        .check_paths(gossip_sim, hosts, now, grace, disputes, &|one, other| near(gossip_sim, network, now, one, other))
 }
 
 /// Returns whether host `one` must know all endpoints of host `other`.
@@ -81,11 +85,12 @@ fn near(gossip_sim: &GossipSim, network: &Network, now: Timestamp, one: usize, o
     one == other || gossip_sim.connected_since(one, other, network).is_some_and(|since| now.since(since) >= RESYNC_TIME)
 }
 
-fn check_unique_addresses(gossip_sim: &GossipSim) -> Result<(), String> {
+fn check_unique_addresses(gossip_sim: &GossipSim, disputes: &Disputes) -> Result<(), String> {
     let mut holders: BTreeMap<(NetworkId, IpAddr), (usize, &str)> = BTreeMap::new();
     for (number, member) in gossip_sim.members.iter().enumerate() {
         for published in member.published.values() {
-            for ip in &published.record.addresses {
+            for ip in published.record.addresses.iter().filter(|ip| !disputes.contains(published.record.network, **ip))
+            {
                 let holder = (number, published.record.id.as_str());
                 if let Some(other) = holders.insert((published.record.network, *ip), holder) {
                     let network = published.record.network;
@@ -97,27 +102,6 @@ fn check_unique_addresses(gossip_sim: &GossipSim) -> Result<(), String> {
     Ok(())
 }
 
-/// Describes an address that belongs to two endpoints, or to an endpoint and a service, if there is one. Withdrawn
-/// endpoints count as long as some host still knows them.
-///
-/// One task on two nodes counts as two endpoints. This happens when a restored manager reschedules a task that was
-/// pending in the backup.
-pub(crate) fn disputed_address(gossip_sim: &GossipSim) -> Option<String> {
-    let published = gossip_sim
-        .members
-        .iter()
-        .flat_map(|member| member.published.values().map(|published| (member.node, &published.record)));
-    let known = gossip_sim.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
-    let mut holders = BTreeMap::new();
-    published.chain(known.map(|(node, record)| (Some(node), record))).find_map(|(node, record)| {
-        let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, ("a service", None)));
-        record.addresses.iter().map(|ip| (ip, (record.id.as_str(), node))).chain(vips).find_map(|(ip, holder)| {
-            let first = *holders.entry((record.network, *ip)).or_insert(holder);
-            (first != holder).then(|| format!("{ip} belongs to both {first:?} and {holder:?}"))
-        })
-    })
-}
-
 /// What one host knows, together with what it is expected to know.
 struct HostView<'a> {
     number: usize,
@@ -125,6 +109,7 @@ struct HostView<'a> {
     near: BTreeMap<usize, &'a HostGossip>,
     grace: Duration,
     now: Timestamp,
+    disputes: &'a Disputes,
     peers: BTreeMap<NodeId, NetworkPeer>,
     records: Vec<(NodeId, &'a EndpointRecord)>,
 }
@@ -174,11 +159,13 @@ impl<'a> HostView<'a> {
             let data_path = address(*other).ip();
             let remote = |record: &EndpointRecord| RemoteEndpoint { addresses: record.addresses.clone(), data_path };
             let on_it = || self.expected_records(member).filter(|(record, _)| record.network == id);
-            if let Some((lost, _)) = on_it().find(|(record, sure)| *sure && !view.remote.contains(&remote(record))) {
+            let mut required = on_it().filter(|(record, sure)| *sure && !self.disputes.affect(id, &record.addresses));
+            if let Some((lost, _)) = required.find(|(record, _)| !view.remote.contains(&remote(record))) {
                 return Err(format!("{lost:?} of host {other} is not in the view"));
             }
             let there: BTreeSet<RemoteEndpoint> = on_it().map(|(record, _)| remote(record)).collect();
-            if let Some(ghost) = view.remote.iter().find(|one| one.data_path == data_path && !there.contains(one)) {
+            let mut listed = view.remote.iter().filter(|one| !self.disputes.affect(id, &one.addresses));
+            if let Some(ghost) = listed.find(|one| one.data_path == data_path && !there.contains(one)) {
                 return Err(format!("{ghost:?} is in the view but does not exist on host {other}"));
             }
         }

@@ -1,0 +1,53 @@
+//! Addresses that have two owners, which a restore from a backup can't avoid for a while.
+//!
+//! Traffic to such an address may reach either owner, so the checks make an exception for it, and for nothing else.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use swarm_types::NetworkId;
+
+use crate::gossip::GossipSim;
+
+/// A set of disputed addresses. The default is empty.
+#[derive(Debug, Default)]
+pub(crate) struct Disputes(BTreeSet<(NetworkId, IpAddr)>);
+
+impl Disputes {
+    /// Finds the addresses that belong to two endpoints, or to an endpoint and a service. Withdrawn endpoints count as
+    /// long as some host still knows them.
+    ///
+    /// One task on two nodes counts as two endpoints. This happens when a restored manager reschedules a task that was
+    /// pending in the backup.
+    pub fn find(gossip_sim: &GossipSim) -> Self {
+        let published = gossip_sim
+            .members
+            .iter()
+            .flat_map(|member| member.published.values().map(|published| (member.node, &published.record)));
+        let known = gossip_sim.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
+        let (mut owners, mut disputed) = (BTreeMap::new(), BTreeSet::new());
+        for (node, record) in published.chain(known.map(|(node, record)| (Some(node), record))) {
+            let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, None));
+            for (ip, owner) in record.addresses.iter().map(|ip| (ip, Some((record.id.as_str(), node)))).chain(vips) {
+                if *owners.entry((record.network, *ip)).or_insert(owner) != owner {
+                    disputed.insert((record.network, *ip));
+                }
+            }
+        }
+        Self(disputed)
+    }
+
+    pub fn is_empty(&self) -> bool {
+        self.0.is_empty()
+    }
+
+    pub fn contains(&self, network: NetworkId, ip: IpAddr) -> bool {
+        self.0.contains(&(network, ip))
+    }
+
+    /// Returns whether any of one owner's addresses is disputed. An endpoint's IPv4 and IPv6 addresses share a MAC
+    /// address, so they go to the same place.
+    pub fn affect(&self, network: NetworkId, addresses: &[IpAddr]) -> bool {
+        addresses.iter().any(|ip| self.contains(network, *ip))
+    }
+}
