@@ -17,6 +17,7 @@ use lab_learner::session::ProgressFile;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
+use lab_runner::executor::StartError;
 use lab_runner::folder;
 use lab_runner::report::{self, count};
 use lab_runner::worker_pool::Jobs;
@@ -257,7 +258,8 @@ fn verify(home: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result
                 wrong += proofs.iter().filter(|proof| proof.wrong.is_some()).count();
             }
             Err(why) => {
-                say!("  WRONG: {why}");
+                let unsupported = matches!(why, StartError::Unsupported(_));
+                say!("  WRONG: {}{why}", if unsupported { "it can't be verified on this machine: " } else { "" });
                 wrong += 1;
             }
         }

@@ -179,14 +179,17 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn election(text: &str) -> Result<Duration, String> {
-    let most = lab::limits::ELECTION;
-    let time = lab::parse_duration(text).ok_or("expected a number with a unit, such as 500ms")?;
-    if time <= most {
-        Ok(time)
-    } else {
-        Err(format!("must be at most {}, which is Docker's value", lab::show_duration(most)))
-    }
+#[derive(Debug, thiserror::Error)]
+enum InvalidElectionTimeout {
+    #[error("expected a number with a unit, such as 500ms")]
+    Malformed,
+    #[error("must be at most {}, which is Docker's value", lab::show_duration(lab::limits::ELECTION))]
+    TooLong,
+}
+
+fn election(text: &str) -> Result<Duration, InvalidElectionTimeout> {
+    let time = lab::parse_duration(text).ok_or(InvalidElectionTimeout::Malformed)?;
+    if time <= lab::limits::ELECTION { Ok(time) } else { Err(InvalidElectionTimeout::TooLong) }
 }
 
 fn up(engine: &str, spec: &ClusterSpec) -> Result<(), EngineError> {

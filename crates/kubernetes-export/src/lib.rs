@@ -1,4 +1,4 @@
-//! Converts a Compose file to Kubernetes manifests, without doing any I/O.
+//! Converts Compose files to Kubernetes manifests.
 //!
 //! Each service becomes a Deployment, DaemonSet or Job, depending on its mode. Long-running services also get a Service
 //! of the same name, so that DNS lookups keep working. Settings with no equivalent are listed in comments at the top.
@@ -13,8 +13,13 @@ use docker_cli::compose::File;
 use docker_cli::spec::json::{base64, set, strings};
 use serde_json::{Map, Value, json};
 
+mod error;
+mod files;
 #[cfg(test)]
 mod tests;
+
+pub use error::ExportError;
+pub use files::export;
 
 /// Docker's default stop grace period in seconds. The Kubernetes default is 30.
 const DEFAULT_GRACE_SECONDS: u64 = 10;
@@ -28,7 +33,7 @@ struct Export {
 }
 
 /// Returns the manifests for all services, configs and volumes as multi-document YAML. `open` reads a config's file.
-pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, String>) -> Result<String, String> {
+pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError>) -> Result<String, ExportError> {
     let mut export = Export::default();
     for (name, definition) in &file.configs {
         export.config(name, definition, open)?;
@@ -55,7 +60,7 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, String>) ->
     }
     for object in export.objects {
         let options = serde_saphyr::ser_options! { compact_list_indent: true, folded_wrap_chars: 100_000 };
-        let yaml = serde_saphyr::to_string_with_options(&object, options).map_err(|error| error.to_string())?;
+        let yaml = serde_saphyr::to_string_with_options(&object, options)?;
         text.push_str(&format!("---\n{}\n", yaml.trim_end()));
     }
     Ok(text)
@@ -72,14 +77,14 @@ fn list<'v>(of: &'v Value, key: &str) -> impl Iterator<Item = &'v Value> + use<'
     of[key].as_array().into_iter().flatten()
 }
 
-fn time(of: &Value, key: &str) -> Result<Option<Duration>, String> {
+fn time(of: &Value, key: &str) -> Result<Option<Duration>, ExportError> {
     let Some(text) = of[key].as_str() else { return Ok(None) };
-    let nanos = docker_api::time::parse_duration(text).map_err(|error| error.to_string())?;
+    let nanos = docker_api::time::parse_duration(text)?;
     Ok(Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))))
 }
 
 /// Rounds a duration up to whole seconds, the smallest unit that Kubernetes accepts.
-fn seconds(of: &Value, key: &str) -> Result<Value, String> {
+fn seconds(of: &Value, key: &str) -> Result<Value, ExportError> {
     let rounded = time(of, key)?.filter(|time| !time.is_zero()).map(|time| time.as_secs_f64().ceil() as u64);
     Ok(rounded.map_or(Value::Null, |seconds| seconds.max(1).into()))
 }
@@ -93,8 +98,8 @@ impl Export {
         &mut self,
         name: &str,
         definition: &Value,
-        open: &dyn Fn(&str) -> Result<Vec<u8>, String>,
-    ) -> Result<(), String> {
+        open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError>,
+    ) -> Result<(), ExportError> {
         let own = kubernetes_name(name);
         let Some(path) = definition["file"].as_str() else {
             self.notes.insert(format!("config {name}: it is external; create the ConfigMap {own}"));
@@ -122,7 +127,7 @@ impl Export {
         }));
     }
 
-    fn service(&mut self, name: &str, service: &Value) -> Result<(), String> {
+    fn service(&mut self, name: &str, service: &Value) -> Result<(), ExportError> {
         let own = kubernetes_name(name);
         let (deploy, label) = (&service["deploy"], json!({ "app": own }));
         let mode = deploy["mode"].as_str().unwrap_or("replicated");
@@ -160,7 +165,7 @@ impl Export {
         Ok(())
     }
 
-    fn update(&mut self, name: &str, config: &Value) -> Result<Value, String> {
+    fn update(&mut self, name: &str, config: &Value) -> Result<Value, ExportError> {
         if matches!(config["failure_action"].as_str(), Some("rollback")) {
             self.note(
                 name,
@@ -179,7 +184,7 @@ impl Export {
         Ok(json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": surge, "maxUnavailable": unavailable } }))
     }
 
-    fn pod(&mut self, name: &str, own: &str, service: &Value) -> Result<Value, String> {
+    fn pod(&mut self, name: &str, own: &str, service: &Value) -> Result<Value, ExportError> {
         let mut container = json!({ "name": own, "image": service["image"] });
         // Compose's `entrypoint` and `command` are `command` and `args` in Kubernetes.
         set(&mut container, "command", service["entrypoint"].clone());
@@ -387,7 +392,7 @@ fn resources(resources: &Value) -> Value {
     out
 }
 
-fn probe(check: &Value) -> Result<Option<Value>, String> {
+fn probe(check: &Value) -> Result<Option<Value>, ExportError> {
     let test = strings(check, "test");
     let command = match test.split_first() {
         Some((first, rest)) if first == "CMD" => rest.to_vec(),

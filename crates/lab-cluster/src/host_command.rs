@@ -6,6 +6,7 @@
 use std::fmt::Write as _;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
 
+use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand, DisplayVersion};
 use clap::{Parser, Subcommand};
 
 use crate::engine::{Cluster, Direction, EngineError, ExecResult, Fault, FaultState, Port, riddle};
@@ -227,29 +228,42 @@ fn percent(text: &str) -> Result<f64, InvalidPercent> {
     }
 }
 
-/// Parses a `lab$` command. The error is a single line that says what was expected.
-pub fn parse(line: &str) -> Result<HostCommand, String> {
-    let known = "`swarmlab fault kill|pause|start|block|partition|loss|delay|heal|ls ...`, `swarmlab backup take|restore NODE` and \
-         `curl [-sSf] localhost:PORT`";
+const SUPPORTED: &str = "`swarmlab fault kill|pause|start|block|partition|loss|delay|heal|ls ...`, \
+     `swarmlab backup take|restore NODE` and `curl [-sSf] localhost:PORT`";
+
+/// The reason why a `lab$` command is invalid. It displays as a single line that says what was expected.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub enum ParseError {
+    /// The command is incomplete.
+    #[error("expected {SUPPORTED}")]
+    Incomplete,
+    /// An argument is wrong. The text is the argument parser's explanation.
+    #[error("{0}; `lab$` supports {SUPPORTED}")]
+    Argument(String),
+    /// `curl` was given another machine's address.
+    #[error(transparent)]
+    Url(#[from] host_http::NotLocalUrl),
+}
+
+/// Parses a `lab$` command.
+pub fn parse(line: &str) -> Result<HostCommand, ParseError> {
     match Line::try_parse_from(line.split_whitespace()) {
         Ok(Line { program: Program::Swarmlab(Swarmlab::Fault { action }) }) => Ok(HostCommand::Fault(action)),
         Ok(Line { program: Program::Swarmlab(Swarmlab::Backup { action }) }) => Ok(HostCommand::Backup(action)),
-        Ok(Line { program: Program::Curl(curl) }) => match host_http::url_error(&curl.url) {
-            None => Ok(HostCommand::Curl(curl)),
-            Some(why) => Err(why),
-        },
+        Ok(Line { program: Program::Curl(curl) }) => {
+            host_http::port(&curl.url)?;
+            Ok(HostCommand::Curl(curl))
+        }
+        // For these, clap's message is a whole help page.
+        Err(error)
+            if matches!(error.kind(), DisplayHelp | DisplayHelpOnMissingArgumentOrSubcommand | DisplayVersion) =>
+        {
+            Err(ParseError::Incomplete)
+        }
         Err(error) => {
             let text = error.to_string();
             let first: Vec<&str> = text.lines().map(str::trim).take_while(|line| !line.is_empty()).collect();
-            let first = first.join(" ");
-            let first = first.trim_start_matches("error: ");
-            // clap returns a help page for some mistakes, which isn't a useful error for an author.
-            let first = if first.contains(':') || first.contains('\'') { first } else { "" };
-            Err(if first.is_empty() {
-                format!("expected {known}")
-            } else {
-                format!("{first}; `lab$` supports {known}")
-            })
+            Err(ParseError::Argument(first.join(" ").trim_start_matches("error: ").to_owned()))
         }
     }
 }
@@ -468,7 +482,7 @@ mod tests {
             ("curl -o file localhost:80", "-o"),
             ("curl http://example.org/", "only a port of this machine"),
         ] {
-            let text = parse(line).unwrap_err();
+            let text = parse(line).unwrap_err().to_string();
             assert!(text.contains(label) && !text.contains('\n'), "{line}: {text}");
         }
     }

@@ -18,17 +18,12 @@ const FORWARD_TIMEOUT: Duration = Duration::from_secs(3);
 const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The error for a URL that isn't plain HTTP on localhost.
-#[derive(Debug, thiserror::Error)]
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}`: only a port of this machine can be requested, such as http://localhost:8080/")]
-struct NotLocalUrl(String);
-
-/// Returns the reason why `url` can't refer to one of the lab's ports, if there is one.
-pub fn url_error(url: &str) -> Option<String> {
-    port(url).err().map(|error| error.to_string())
-}
+pub struct NotLocalUrl(String);
 
 /// Returns the port of an HTTP URL on localhost.
-fn port(url: &str) -> Result<u16, NotLocalUrl> {
+pub fn port(url: &str) -> Result<u16, NotLocalUrl> {
     let wrong = || NotLocalUrl(url.to_owned());
     let uri: hyper::Uri = full(url).parse().map_err(|_| wrong())?;
     let here = matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]"));
@@ -130,9 +125,6 @@ pub fn curl(cluster: &dyn Cluster, url: &str, silent: bool, fail: bool) -> Resul
             (22, String::new(), unless_silent(format!("curl: (22) The requested URL returned error: {status}\n")))
         }
         Some(Reply::Ok { body, .. }) => (0, body, String::new()),
-        Some(Reply::Err(why)) if why.contains("reset") => {
-            (56, String::new(), unless_silent("curl: (56) Recv failure: Connection reset by peer\n".to_owned()))
-        }
         _ => {
             let port = port(url).unwrap_or(80);
             let message = format!(
@@ -162,7 +154,6 @@ mod tests {
             ("", None),
         ] {
             assert_eq!(port(url).ok(), found, "{url}");
-            assert_eq!(url_error(url).is_none(), found.is_some());
         }
     }
 }

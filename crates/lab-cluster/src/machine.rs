@@ -116,12 +116,12 @@ fn system() -> Finding {
 }
 
 /// Converts the probe's result for one kernel feature to a finding.
-fn ability(name: &str, result: &Result<(), String>) -> Finding {
+fn ability(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
     let load =
         |module: &str, option: &str| format!("sudo modprobe {module}; if that fails, use a kernel built with {option}");
     let why = match result {
         Ok(()) => return Finding::ok(known(name), "works"),
-        Err(why) => why,
+        Err(probe::Refusal(why)) => why,
     };
     let seen = format!("refused: {why}");
     match name {
@@ -304,12 +304,12 @@ mod tests {
     fn every_missing_ability_carries_a_remedy() {
         for name in ["user-namespaces", "namespaces", "mount", "overlayfs", "proc", "sysfs", "devpts", "bridge", "veth"]
         {
-            let finding = ability(name, &Err("EPERM".into()));
+            let finding = ability(name, &Err(probe::Refusal("EPERM".into())));
             assert_eq!((finding.id, finding.severity), (name, Severity::Missing));
             assert!(!finding.remedy.is_empty(), "{name}");
         }
         for name in ABILITIES.into_iter().filter(|name| !["bridge", "veth"].contains(name)) {
-            let finding = ability(name, &Err("EPERM".into()));
+            let finding = ability(name, &Err(probe::Refusal("EPERM".into())));
             assert_eq!((finding.id, finding.severity), (name, Severity::Note), "single-node labs don't need it");
             assert!(finding.remedy.contains("sudo modprobe") && finding.remedy.contains("CONFIG_"), "{name}");
         }

@@ -18,9 +18,6 @@ pub struct Consent {
 /// The environment variable with which a parent process signals that the learner has already confirmed.
 pub const AGREED: &str = "SWARMLAB_AGREED";
 
-/// The last sentence of the error that is returned when confirmation is needed and there is no terminal.
-pub const DISCARD_HINT: &str = "Pass `--yes` to discard them.";
-
 impl Consent {
     /// Asks for confirmation before the objects in `own` are lost. Without a terminal, fails unless `--yes` was passed.
     pub fn confirm_loss(self, own: &[String]) -> Result<(), CliError> {
@@ -33,7 +30,7 @@ impl Consent {
         let what =
             format!("This needs a fresh cluster. You would lose what you created outside the steps:{shown}{more}");
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-            return Err(CliError::usage(format!("{what}\nThe lab wasn't changed. {DISCARD_HINT}")));
+            return Err(CliError::NeedsConsent(what));
         }
         Self::ask(&what)
     }

@@ -69,7 +69,7 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
                 wrong.push(Diagnostic::new(file, command.source_line, found, expected));
             };
             match lab_cluster::host_command::parse(&command.line) {
-                Err(expected) => say(format!("`lab$ {}`", command.line), expected),
+                Err(expected) => say(format!("`lab$ {}`", command.line), expected.to_string()),
                 Ok(action) => {
                     for node in action.nodes().into_iter().filter(|node| !nodes.iter().any(|n| n == node)) {
                         say(
@@ -88,7 +88,7 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
         .filter(|check| check.node == lab::LAB_NODE)
     {
         if let lab::CheckKind::Http { url, .. } = &check.kind
-            && let Some(why) = lab_cluster::host_http::url_error(url)
+            && let Some(why) = lab_cluster::host_http::port(url).err().map(|error| error.to_string())
         {
             wrong.push(Diagnostic::new(lab_path, check.line, format!("`url = \"{url}\"` on your own machine"), why));
         }

@@ -6,6 +6,12 @@ use std::process::ExitCode;
 use crate::content::ContentError;
 use lab_cluster::engine::EngineError;
 
+/// The environment variable with which a parent process offers to ask the learner itself. [`CliError::NeedsConsent`]
+/// then prints only its list, and results in [`NEEDS_CONSENT`].
+pub const PARENT_ASKS: &str = "SWARMLAB_PARENT_ASKS";
+/// The exit code that tells such a parent to ask.
+pub const NEEDS_CONSENT: u8 = 3;
+
 /// An error that prevents a command from doing its work. It results in exit code 2.
 #[derive(Debug, thiserror::Error)]
 pub enum CliError {
@@ -18,6 +24,9 @@ pub enum CliError {
     /// An error from a crate that depends on this one.
     #[error(transparent)]
     Other(Box<dyn std::error::Error + Send + Sync>),
+    /// Continuing would discard the objects that the text lists, and there is no terminal to ask on.
+    #[error("{0}\nThe lab wasn't changed. Pass `--yes` to discard them.")]
+    NeedsConsent(String),
     /// An invalid command line, an unknown name, or another error that is only a message.
     #[error("{0}")]
     Usage(String),
@@ -29,13 +38,27 @@ impl CliError {
         Self::Usage(text.into())
     }
 
+    /// Wraps an error of another type.
+    pub fn other(error: impl std::error::Error + Send + Sync + 'static) -> Self {
+        Self::Other(Box::new(error))
+    }
+
+    /// Creates an error from the problems in a file, one per line.
+    pub fn diagnostics(found: &[lab::Diagnostic]) -> Self {
+        Self::Usage(found.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))
+    }
+
     /// Returns a function that wraps an I/O error, prefixing it with `what`.
     pub fn io<E: Display>(what: &'static str) -> impl Fn(E) -> Self {
         move |error| Self::Usage(format!("{what}: {error}"))
     }
 
-    /// Prints the error to standard error and returns exit code 2.
+    /// Prints the error to standard error and returns the exit code.
     pub fn report(self) -> ExitCode {
+        if let (Self::NeedsConsent(what), Some(_)) = (&self, std::env::var_os(PARENT_ASKS)) {
+            eprintln!("swarmlab: {what}");
+            return ExitCode::from(NEEDS_CONSENT);
+        }
         eprintln!("swarmlab: {self}");
         ExitCode::from(2)
     }

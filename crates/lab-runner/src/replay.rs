@@ -196,11 +196,11 @@ impl<'a> Replayer<'a> {
                         return last;
                     }
                 }
-                Err(StartError::Lacks(reason)) => {
+                Err(StartError::Unsupported(reason)) => {
                     let skipped = |check| CheckReport::new(check, CheckResult::skipped(check, &reason));
                     return Replay { checks: step.checks.iter().map(skipped).collect(), ..blank };
                 }
-                Err(StartError::Infrastructure(why)) => last = Replay { trouble: Some(why), ..blank.clone() },
+                Err(error) => last = Replay { trouble: Some(error.to_string()), ..blank.clone() },
             }
         }
         for check in last.checks.iter_mut().filter(|check| check.status == Status::Error) {
@@ -260,8 +260,7 @@ impl<'a> Replayer<'a> {
 
     /// Returns the specification of a uniquely named cluster for this exercise.
     fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, StartError> {
-        let trouble =
-            |error: io::Error| StartError::Infrastructure(format!("cannot write the lab's fixtures: {error}"));
+        let trouble = StartError::Fixtures;
         let shown = self.fixtures(&exercise.lab.id, fixtures).map_err(trouble)?;
         let name = format!("grade-{}-{}", std::process::id(), self.clusters.fetch_add(1, Ordering::SeqCst));
         Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, shown) })

@@ -29,8 +29,14 @@ pub struct Forward {
     /// The node that publishes the port, or `None` if every node in the swarm does.
     pub node: Option<String>,
     /// The local address, or the reason why the port isn't reachable.
-    pub at: Result<Local, String>,
+    pub at: Result<Local, NotForwarded>,
 }
+
+/// The error that the forwarder's process reported for a port.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+#[serde(transparent)]
+#[error("{0}")]
+pub struct NotForwarded(pub String);
 
 /// An address on the learner's machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -67,7 +73,9 @@ impl fmt::Display for Forward {
         };
         match (&self.at, self.url()) {
             (Ok(_), Some(url)) => write!(f, "{names}  {url}  ({port})"),
-            (at, _) => write!(f, "{names}  not reachable: {}  ({port})", at.as_ref().err().map_or("", String::as_str)),
+            (at, _) => {
+                write!(f, "{names}  not reachable: {}  ({port})", at.as_ref().err().map_or("", |error| &error.0))
+            }
         }
     }
 }
@@ -92,7 +100,7 @@ mod tests {
         assert_eq!(forward.to_string(), "web  http://[fd00::7]:8080  (port 80 of worker1)");
         forward.protocol = Protocol::Udp;
         assert_eq!(forward.url().unwrap(), "[fd00::7]:8080/udp");
-        forward.at = Err("no port is free".into());
+        forward.at = Err(NotForwarded("no port is free".into()));
         assert_eq!(forward.to_string(), "web  not reachable: no port is free  (port 80 of worker1)");
         let text = serde_json::to_string(&forward).unwrap();
         assert_eq!(serde_json::from_str::<Forward>(&text).unwrap(), forward);

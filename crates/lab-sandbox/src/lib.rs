@@ -66,7 +66,7 @@ pub use budget::Budget;
 pub use connection::InitConnection;
 pub use exec::{Running, SpawnSpec, pipe};
 pub use fault::{Direction, Fault, ParsePortError, Port, Protocol, riddle};
-pub use forwarded::{Forward, Forwards, Local};
+pub use forwarded::{Forward, Forwards, Local, NotForwarded};
 pub use program::{build_identity, cache as cache_dir};
 pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};

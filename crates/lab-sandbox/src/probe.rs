@@ -17,7 +17,12 @@ use nix::sys::wait::waitpid;
 use crate::{SandboxError, io_error, process, state};
 
 /// A kernel feature's name and, if it is unavailable, the reason.
-pub type Ability = (String, Result<(), String>);
+pub type Ability = (String, Result<(), Refusal>);
+
+/// The error that the probe's process reported for a kernel feature.
+#[derive(Debug, Clone, thiserror::Error)]
+#[error("{0}")]
+pub struct Refusal(pub String);
 
 /// Tests all features in dependency order. Features that depend on a missing one may be omitted.
 pub fn run() -> Result<Vec<Ability>, SandboxError> {
@@ -42,7 +47,7 @@ pub fn run() -> Result<Vec<Ability>, SandboxError> {
         .lines()
         .filter_map(|line| line.split_once('\t'))
         .map(|(name, result)| {
-            let result = if result == "ok" { Ok(()) } else { Err(result.to_owned()) };
+            let result = if result == "ok" { Ok(()) } else { Err(Refusal(result.to_owned())) };
             (name.to_owned(), result)
         })
         .collect())

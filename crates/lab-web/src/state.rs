@@ -21,13 +21,13 @@ use crate::run_command::{self, Output};
 use crate::terminals::Terminals;
 use lab_cluster::engine::{EngineError, Running};
 use lab_learner::active_lab::ActiveLab;
-use lab_learner::consent::{AGREED, DISCARD_HINT};
+use lab_learner::consent::AGREED;
 use lab_learner::session::{self, ProgressFile, StepState};
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
 use lab_learner::terminal::{OpenError, Opened};
 use lab_runner::content::Content;
-use lab_runner::error::CliError;
+use lab_runner::error::{CliError, NEEDS_CONSENT, PARENT_ASKS};
 use lab_runner::executor::LEARNER_WAIT;
 use lab_runner::steps::find_step;
 
@@ -87,6 +87,9 @@ enum SubcommandError {
     /// The process can't be started.
     #[error("swarmlab {args}: {source}")]
     Spawn { args: String, source: std::io::Error },
+    /// The subcommand would discard the objects that the text lists, so it changed nothing.
+    #[error("{0}")]
+    NeedsConsent(String),
     /// The subcommand failed with this message.
     #[error("{0}")]
     Failed(String),
@@ -304,7 +307,7 @@ impl AppState {
     /// Runs a swarmlab subcommand. If it fails, returns its error message.
     fn swarmlab(&self, words: &[&str], agreed: bool) -> Result<(), SubcommandError> {
         let mut command = Command::new("/proc/self/exe");
-        command.arg0("swarmlab").args(words).stdin(Stdio::null());
+        command.arg0("swarmlab").args(words).stdin(Stdio::null()).env(PARENT_ASKS, "1");
         if agreed {
             command.env(AGREED, "1");
         }
@@ -312,7 +315,13 @@ impl AppState {
         let stderr = String::from_utf8_lossy(&ended.stderr);
         // Skip the progress messages that precede the error.
         let reason = stderr.rfind("swarmlab: ").map_or(&*stderr, |at| &stderr[at + "swarmlab: ".len()..]);
-        if ended.status.success() { Ok(()) } else { Err(SubcommandError::Failed(reason.trim().to_owned())) }
+        match ended.status.code() {
+            Some(0) => Ok(()),
+            Some(code) if code == i32::from(NEEDS_CONSENT) => {
+                Err(SubcommandError::NeedsConsent(reason.trim().to_owned()))
+            }
+            _ => Err(SubcommandError::Failed(reason.trim().to_owned())),
+        }
     }
 
     /// Starts a lab unless it is already running, and returns whether it is running. If that needs confirmation,
@@ -364,8 +373,8 @@ impl AppState {
                 self.show(Notice::Trouble.name(), Value::Null);
                 true
             }
-            Err(SubcommandError::Failed(why)) if why.ends_with(DISCARD_HINT) => {
-                ask(why.trim_end_matches(DISCARD_HINT).trim_end(), "Discard them", "yes");
+            Err(SubcommandError::NeedsConsent(what)) => {
+                ask(&what, "Discard them", "yes");
                 false
             }
             Err(why) => {
@@ -424,7 +433,7 @@ impl AppState {
         // Substitute this cluster's join tokens and ports.
         let line = lesson.with_tokens(&*cluster, step).into_iter().nth(at).unwrap_or_else(|| command.line.clone());
         if command.node == LAB_NODE {
-            let done = lab_cluster::host_command::parse(&line).map_err(CliError::usage)?.run(&*cluster)?;
+            let done = lab_cluster::host_command::parse(&line).map_err(CliError::other)?.run(&*cluster)?;
             return Ok(Ended { code: done.exit_code, stopped: false, output: Output::of(&done.output) });
         }
         let (running, output) = run_command::begin(&*cluster, &command.node, &line)?;

@@ -3,6 +3,26 @@
 use crate::model::{Check, CheckKind, LAB_NODE, Location};
 use crate::{CheckResult, Object, Status};
 
+const ADVICE: &str = "\n  why     ";
+const COMMAND: &str = "\n  look at it yourself: ";
+
+/// The optional parts of a hint from [`state_hint`]. Reports store the hint as one text, so this is how they get them back.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct HintParts<'a> {
+    /// The author's explanation of what was seen.
+    pub advice: Option<&'a str>,
+    /// A command that shows the state, with its prompt.
+    pub command: Option<&'a str>,
+}
+
+impl<'a> HintParts<'a> {
+    /// Finds the parts in `hint`. If a part is absent, observed output can imitate it, so treat both as untrusted text.
+    pub fn of(hint: &'a str) -> Self {
+        let (rest, command) = hint.rsplit_once(COMMAND).map_or((hint, None), |(rest, command)| (rest, Some(command)));
+        Self { advice: rest.rsplit_once(ADVICE).and_then(|(_, advice)| advice.lines().next()), command }
+    }
+}
+
 /// Describes the expected and actual state, with a command to inspect it. Returns `None` if the check passed or was
 /// skipped.
 pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
@@ -18,10 +38,10 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
     let error_prefix = if result.status == Status::Error { "could not be checked: " } else { "" };
     let mut hint = format!("{}\n  wanted  {}\n  now     {error_prefix}{}", check.words, result.expected, result.seen);
     if let Some(advice) = check.expect.as_ref().and_then(|predicate| predicate.feedback.advice(&result.seen)) {
-        hint.push_str(&format!("\n  why     {advice}"));
+        hint.push_str(&format!("{ADVICE}{advice}"));
     }
     if let Some(look) = look {
-        hint.push_str(&format!("\n  look at it yourself: {look}"));
+        hint.push_str(&format!("{COMMAND}{look}"));
     }
     Some(hint)
 }

@@ -55,7 +55,7 @@ pub use diagnostic::{Diagnostic, nearest, suggestion};
 pub use duration::{parse_duration, show_duration};
 pub use eventually::{Held, Verdict, Watch};
 pub use example::{Example, ExampleKind, Examples};
-pub use hint::state_hint;
+pub use hint::{HintParts, state_hint};
 pub use judge::{CheckResult, Status, judge, judge_exit, judge_recording};
 pub use model::{
     Check, CheckKind, ClusterNeeds, Command, Eventually, HttpPart, LAB_NODE, Lab, Location, METRICS_PORT, NodeNeeds,

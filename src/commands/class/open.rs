@@ -45,12 +45,16 @@ pub struct Args {
     format: Format,
 }
 
-fn socket_address(text: &str) -> Result<SocketAddr, String> {
+#[derive(Debug, thiserror::Error)]
+#[error("expected a local IP address, a port, or both, such as `192.168.1.5:7788`")]
+struct InvalidAddress;
+
+fn socket_address(text: &str) -> Result<SocketAddr, InvalidAddress> {
     let all = IpAddr::from(Ipv4Addr::UNSPECIFIED);
     let port = || text.parse().map(|port: u16| SocketAddr::new(all, port));
     let address = || text.parse().map(|address: IpAddr| SocketAddr::new(address, PORT));
     let whole = text.parse::<SocketAddr>().ok().or_else(|| port().ok()).or_else(|| address().ok());
-    whole.ok_or_else(|| "expected a local IP address, a port, or both, such as `192.168.1.5:7788`".to_owned())
+    whole.ok_or(InvalidAddress)
 }
 
 fn plan(what: &[String], content: &Content) -> Result<Plan, CliError> {

@@ -149,12 +149,11 @@ fn one_check(check: &CheckGrade) -> String {
                 value(&report.seen)
             );
             // Observed output can imitate this line, so it's shown as code like the output itself.
-            let mut lines = report.hint.iter().flat_map(|hint| hint.lines());
-            if let Some(why) = lines.find_map(|line| line.trim().strip_prefix("why  ")) {
+            let hint = lab::HintParts::of(report.hint.as_deref().unwrap_or_default());
+            if let Some(why) = hint.advice {
                 out.push_str(&format!("  - why: {}\n", code(why.trim())));
             }
-            let command = report.hint.as_ref().and_then(|hint| hint.split_once("look at it yourself: "));
-            if let Some((_, command)) = command {
+            if let Some(command) = hint.command {
                 out.push_str(&format!("  - look at it yourself: {}\n", code(command)));
             }
             out

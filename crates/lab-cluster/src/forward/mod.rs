@@ -23,7 +23,7 @@ use std::sync::{Arc, PoisonError};
 use tokio::sync::{Semaphore, mpsc};
 
 use dial::Dialer;
-use lab_sandbox::{Forward, Forwards, InitConnection, Local, SandboxError, SandboxSpec};
+use lab_sandbox::{Forward, Forwards, InitConnection, Local, NotForwarded, SandboxError, SandboxSpec};
 use published::{Key, NodeView, Ports, merge};
 use relay::{MAX_CONNECTIONS, Relay, RelayContext, SharedTargets};
 use watch::{Report, Swarm};
@@ -170,7 +170,10 @@ impl Listeners {
             protocol: key.protocol,
             published: key.port,
             node: key.node.clone(),
-            at: relay.as_ref().map(|relay| Local { address, port: relay.port }).map_err(ToString::to_string),
+            at: relay
+                .as_ref()
+                .map(|relay| Local { address, port: relay.port })
+                .map_err(|error| NotForwarded(error.to_string())),
         };
         self.open.iter().map(forward).collect()
     }

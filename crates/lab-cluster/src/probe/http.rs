@@ -42,8 +42,6 @@ enum RequestError {
     #[error("{0}")]
     Connect(std::io::ErrorKind),
     #[error(transparent)]
-    Handshake(#[from] hyper::Error),
-    #[error(transparent)]
     InvalidRequest(#[from] hyper::http::Error),
     #[error("the connection ended without an HTTP reply")]
     NoReply,

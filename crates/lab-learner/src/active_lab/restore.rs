@@ -121,7 +121,7 @@ fn restore(
         boot_cluster(lesson, &ClusterSpec { snapshot: Some(snapshot.disks()), ..spec.clone() })?;
         let cluster = lesson.cluster()?;
         let lacks = |feature: &str| lesson.lacks(feature);
-        Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next).map_err(CliError::usage)
+        Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next).map_err(CliError::other)
     };
     match attempt() {
         Ok(()) => eprintln!("Restored the state that was prepared earlier."),
@@ -156,7 +156,11 @@ fn replay(lesson: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
             bar.next(step);
         })
     };
-    let Err(StartError::Lacks(why) | StartError::Infrastructure(why)) = prepared else { return Ok(()) };
+    let why = match prepared {
+        Ok(()) => return Ok(()),
+        Err(StartError::EarlierStep { cause, .. }) => cause.to_string(),
+        Err(error) => error.to_string(),
+    };
     let (worked, rest) = steps.split_at(started.saturating_sub(1));
     finish(lesson, worked)?;
     Err(CliError::usage(format!(

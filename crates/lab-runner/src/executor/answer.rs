@@ -10,6 +10,7 @@ use serde_json::Value;
 
 use super::answer_shell;
 use super::{Executor, convergence};
+use crate::error::CliError;
 use lab_cluster::engine::{self, EngineError, ExecOptions, ExecResult, api};
 use lab_cluster::host_command;
 
@@ -162,7 +163,8 @@ impl Executor<'_> {
     fn once(&self, command: &Command, line: &str, timeout: Duration) -> Result<Ran, EngineError> {
         if command.node == LAB_NODE {
             // An invalid `lab$` command is the student's mistake, so it's a failed command and not an error.
-            let result = host_command::parse(line).and_then(|known| known.run(self.cluster).map_err(|e| e.to_string()));
+            let result =
+                host_command::parse(line).map_err(CliError::other).and_then(|known| Ok(known.run(self.cluster)?));
             let (code, output) = match result {
                 Ok(result) => (result.exit_code, String::from_utf8_lossy(&result.output).into_owned()),
                 Err(why) => (2, format!("lab: {why}\n")),

@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use lab::{LAB_NODE, Step};
 use serde_json::Value;
 
-use super::Executor;
 use super::convergence::{View, in_progress, list, text};
+use super::{Executor, StepFailure};
 use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, api};
 use lab_sandbox::{SandboxError, state};
 
@@ -32,6 +32,20 @@ const DISKS: &str = "disks";
 const NODE: &str = "node ";
 /// The suffix of the fact that names the leader. If another manager is elected, waiting can't make it true.
 const LEADS: &str = " is the leader";
+
+/// The reason why a cluster that booted from a snapshot can't be used.
+#[derive(Debug, thiserror::Error)]
+pub enum RestoreError {
+    /// The snapshot's summary can't be read.
+    #[error(transparent)]
+    Summary(#[from] std::io::Error),
+    /// This line of the summary didn't become true again.
+    #[error("it's no longer true that {0}")]
+    Changed(String),
+    /// The last step no longer passes, or the next one can't start.
+    #[error(transparent)]
+    Step(#[from] StepFailure),
+}
 
 /// A snapshot stored in a directory.
 pub struct Snapshot(PathBuf);
@@ -78,10 +92,14 @@ impl Snapshot {
 }
 
 impl Executor<'_> {
-    /// Waits until a cluster that booted from a snapshot taken after the step `last` is ready for the step `next`. The error says
-    /// what is missing.
-    pub fn await_restored(&self, snapshot: &Snapshot, last: Option<&Step>, next: Option<&Step>) -> Result<(), String> {
-        let saved = fs::read_to_string(snapshot.0.join(SUMMARY)).map_err(|error| error.to_string())?;
+    /// Waits until a cluster that booted from a snapshot taken after the step `last` is ready for the step `next`.
+    pub fn await_restored(
+        &self,
+        snapshot: &Snapshot,
+        last: Option<&Step>,
+        next: Option<&Step>,
+    ) -> Result<(), RestoreError> {
+        let saved = fs::read_to_string(snapshot.0.join(SUMMARY))?;
         // Managers without a quorum take seconds to refuse a request.
         let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
         let began = Instant::now();
@@ -91,14 +109,14 @@ impl Executor<'_> {
             if began.elapsed() > RESTORE_TIMEOUT
                 || (missing.ends_with(LEADS) && now.iter().any(|fact| fact.ends_with(LEADS)))
             {
-                return Err(format!("it's no longer true that {missing}"));
+                return Err(RestoreError::Changed(missing.to_owned()));
             }
             std::thread::sleep(POLL);
         }
         // The state may have been saved before the managers noticed a power cut. A new leader would take 30 s to notice.
         self.report_lost_nodes();
         std::thread::sleep(GOSSIP.saturating_sub(began.elapsed()));
-        self.await_between(last, next)
+        Ok(self.await_between(last, next)?)
     }
 }
 

@@ -24,10 +24,10 @@ use lab::report::{CheckReport, CommandReport, StepReport};
 use lab::{Check, CheckResult, LAB_NODE, RecordingMode, Status, Step, Verdict, WaitPolicy, Watch, recording};
 
 pub use chapter::{Options, boot, cluster_spec, run_chapter};
-pub use cluster_snapshot::Snapshot;
+pub use cluster_snapshot::{RestoreError, Snapshot};
 pub use judge::{Judged, LEARNER_WAIT};
 pub use observe::Observer;
-pub use prepare::StartError;
+pub use prepare::{StartError, StepFailure};
 pub use verify::{Proof, verify_chapter, verify_step};
 
 use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, Progress};

@@ -3,6 +3,7 @@
 
 use std::time::{Duration, Instant};
 
+use lab::report::{CheckReport, CommandReport};
 use lab::{LAB_NODE, Status, Step, StepKind, WaitPolicy};
 
 use super::{Executor, answer, convergence};
@@ -19,17 +20,47 @@ const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The reason why a step can't start.
-#[derive(Debug)]
+#[derive(Debug, thiserror::Error)]
 pub enum StartError {
-    /// The engine or machine lacks a feature that the step needs.
-    Lacks(String),
-    /// An infrastructure error, or an earlier step that failed.
-    Infrastructure(String),
+    /// The engine or machine lacks a feature that the step needs. The text is the reason for skipping the step.
+    #[error("{0}")]
+    Unsupported(String),
+    /// The engine failed.
+    #[error(transparent)]
+    Engine(#[from] EngineError),
+    /// The files that nodes see in `/lab` can't be written.
+    #[error("cannot write the lab's fixtures: {0}")]
+    Fixtures(std::io::Error),
+    /// An earlier step failed.
+    #[error("the earlier step `{step}` failed: {cause}")]
+    EarlierStep {
+        /// The step's id.
+        step: String,
+        /// How it failed.
+        cause: StepFailure,
+    },
+    /// The earlier steps passed, but this part of the starting state didn't appear in time.
+    #[error("the starting state wasn't reached: {0}")]
+    NotReached(String),
 }
 
-impl From<EngineError> for StartError {
-    fn from(error: EngineError) -> Self {
-        Self::Infrastructure(error.to_string())
+/// How a step that should have passed failed.
+#[derive(Debug, thiserror::Error)]
+pub enum StepFailure {
+    /// A command exited with an error.
+    #[error("{}$ {}: {}", .0.node, .0.command, .0.output.trim())]
+    Command(Box<CommandReport>),
+    /// A check didn't pass.
+    #[error("{} Wanted: {}; now: {}", .0.words, .0.expected, .0.seen)]
+    Check(Box<CheckReport>),
+    /// The step stopped early, for the reason in its report.
+    #[error("{0}")]
+    Aborted(String),
+}
+
+impl From<&CheckReport> for StepFailure {
+    fn from(check: &CheckReport) -> Self {
+        Self::Check(Box::new(check.clone()))
     }
 }
 
@@ -46,7 +77,7 @@ impl Executor<'_> {
     ) -> Result<(), StartError> {
         let mut steps = before.iter().copied().chain(step);
         if let Some(reason) = steps.find_map(|one| self.skips(&one.skip, &one.requires)).filter(|_| self.grades) {
-            return Err(StartError::Lacks(reason));
+            return Err(StartError::Unsupported(reason));
         }
         self.saved.extend(answer::monitor_env());
         // A shorter heartbeat would show in a learner's `docker info`.
@@ -56,30 +87,22 @@ impl Executor<'_> {
             started(one);
             loses_nodes = loses_nodes && !self.shorten_heartbeat();
             if self.skips(&one.skip, &one.requires).is_none() {
-                let result = self.redo(one)?;
-                let failed = |why| {
-                    StartError::Infrastructure(if self.grades {
-                        format!("the earlier step `{}` failed: {why}", one.id)
-                    } else {
-                        why
-                    })
-                };
-                result.map_err(failed)?;
+                self.redo(one)?.map_err(|cause| StartError::EarlierStep { step: one.id.clone(), cause })?;
             }
         }
         step.map_or(Ok(()), |step| self.await_start(step))
     }
 
     /// Waits until a cluster that was restored after the step `last` passes that step again, and `next` can start.
-    pub(super) fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), String> {
+    pub(super) fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), StepFailure> {
         if let Some(last) = last.filter(|last| self.skips(&last.skip, &last.requires).is_none()) {
             self.await_checks(&brief(last))?;
         }
-        next.and_then(|step| self.await_given(step, START_WAIT)).map_or(Ok(()), |missing| Err(why(&missing)))
+        next.and_then(|step| self.await_given(step, START_WAIT)).map_or(Ok(()), |missing| Err((&missing).into()))
     }
 
     /// Runs an earlier step and waits for its checks. The inner error says why it failed.
-    fn redo(&mut self, step: &Step) -> Result<Result<(), String>, EngineError> {
+    fn redo(&mut self, step: &Step) -> Result<Result<(), StepFailure>, EngineError> {
         let brief = brief(step);
         // Output is compared only where nothing else shows that the step has had its effect.
         if step.checks.is_empty() || step.settle.is_some() || step.continue_on_error {
@@ -88,17 +111,20 @@ impl Executor<'_> {
             return Ok(if report.holds() {
                 Ok(())
             } else {
-                Err(report.reason.clone().or(failed.map(why)).unwrap_or_default())
+                Err(match (&report.reason, failed) {
+                    (None, Some(check)) => check.into(),
+                    (reason, _) => StepFailure::Aborted(reason.clone().unwrap_or_default()),
+                })
             });
         }
         if let Err(done) = self.commands(step.commands_to_run(), step.timeout)? {
-            return Ok(Err(format!("{}$ {}: {}", done.node, done.command, done.output.trim())));
+            return Ok(Err(StepFailure::Command(done.into())));
         }
         Ok(self.await_checks(&brief))
     }
 
-    fn await_checks(&self, step: &Step) -> Result<(), String> {
-        self.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure().map(why).map_or(Ok(()), Err)
+    fn await_checks(&self, step: &Step) -> Result<(), StepFailure> {
+        self.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure().map_or(Ok(()), |check| Err(check.into()))
     }
 
     fn await_start(&self, step: &Step) -> Result<(), StartError> {
@@ -110,9 +136,7 @@ impl Executor<'_> {
             missing = (Instant::now() > end).then_some(activity);
             std::thread::sleep(POLL_INTERVAL);
         }
-        missing.map_or(Ok(()), |missing| {
-            Err(StartError::Infrastructure(format!("the starting state wasn't reached: {missing}")))
-        })
+        missing.map_or(Ok(()), |missing| Err(StartError::NotReached(missing)))
     }
 }
 
@@ -123,8 +147,4 @@ fn brief(step: &Step) -> Step {
         rule.stable_for = rule.stable_for.min(MAX_STABLE_FOR);
     }
     brief
-}
-
-fn why(check: &lab::report::CheckReport) -> String {
-    format!("{} Wanted: {}; now: {}", check.words, check.expected, check.seen)
 }

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use lab::report::{CheckReport, CommandReport};
 use lab::{Check, Lab, Status, Step, StepKind, WaitPolicy};
 
 use super::chapter::{boot, cluster_spec, unique_name};
@@ -137,7 +138,7 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
         && report.status == Status::Pass
         && let Err(why) = undo_and_redo(executor, step, &mut proofs)
     {
-        proofs.push(problem_row(step, "reset", report.status, why));
+        proofs.push(problem_row(step, "reset", report.status, why.to_string()));
     }
     let retried = report
         .checks
@@ -181,20 +182,22 @@ fn problem_row(step: &Step, what: &str, status: Status, why: String) -> Proof {
     }
 }
 
+/// The reason why a step couldn't be reset and done again. The first field says which commands were running.
+#[derive(Debug, thiserror::Error)]
+enum ResetError {
+    #[error("the {} failed: {}$ {}: exit code {}: {}", .0, .1.node, .1.command, .1.exit, .1.output.trim())]
+    Command(&'static str, Box<CommandReport>),
+    #[error("the {0} failed: {1}")]
+    Engine(&'static str, EngineError),
+    #[error("a check fails after resetting and solving again: expected {}, seen {}", .0.expected, .0.seen)]
+    Check(Box<CheckReport>),
+}
+
 /// Resets the step, waits until every check fails, and runs the step again for the steps that follow.
-fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof]) -> Result<(), String> {
-    let run = |executor: &mut Executor<'_>, commands: &[lab::Command], what: &str| match executor
-        .commands(commands, step.timeout)
-    {
-        Ok(Ok(())) => Ok(()),
-        Ok(Err(done)) => Err(format!(
-            "the {what} failed: {}$ {}: exit code {}: {}",
-            done.node,
-            done.command,
-            done.exit,
-            done.output.trim()
-        )),
-        Err(error) => Err(format!("the {what} failed: {error}")),
+fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof]) -> Result<(), ResetError> {
+    let run = |executor: &mut Executor<'_>, commands: &[lab::Command], what| {
+        let ran = executor.commands(commands, step.timeout).map_err(|error| ResetError::Engine(what, error))?;
+        ran.map_err(|done| ResetError::Command(what, done.into()))
     };
     run(executor, &step.reset, "reset")?;
     for (check, proof) in step.checks.iter().zip(proofs.iter_mut()) {
@@ -210,10 +213,7 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
     run(executor, step.commands_to_run(), what)?;
     match executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure() {
         None => Ok(()),
-        Some(result) => Err(format!(
-            "a check fails after resetting and solving again: expected {}, seen {}",
-            result.expected, result.seen
-        )),
+        Some(check) => Err(ResetError::Check(Box::new(check.clone()))),
     }
 }
 

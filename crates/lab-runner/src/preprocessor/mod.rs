@@ -28,7 +28,7 @@ impl Preprocessor for Swarmlab {
             if lab::has_steps(&chapter.content) {
                 match lab_of(&context.root, &context.config.book.src, chapter) {
                     Ok(lab) => chapter.content = render::chapter(&chapter.content, &lab),
-                    Err(message) => wrong.push(message),
+                    Err(error) => wrong.push(error.to_string()),
                 }
             }
         });
@@ -41,16 +41,28 @@ impl Preprocessor for Swarmlab {
     }
 }
 
+/// The reason why a chapter's steps can't be rendered.
+#[derive(Debug, thiserror::Error)]
+enum LabError {
+    #[error("{chapter}: it has steps, but {lab} cannot be read: {source}")]
+    Unreadable { chapter: String, lab: String, source: io::Error },
+    #[error("{}", .0.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))]
+    Malformed(Vec<lab::Diagnostic>),
+}
+
 /// Parses a chapter's lab, which is `labs/<chapter file stem>/lab.toml` under the book's root.
-fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab, String> {
+fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab, LabError> {
     let file = chapter.path.as_deref().unwrap_or(Path::new("chapter.md"));
     let stem = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
     let lab_path = format!("labs/{stem}/lab.toml");
     let chapter_path = src.join(file).display().to_string();
-    let lab = std::fs::read_to_string(root.join(&lab_path))
-        .map_err(|error| format!("{chapter_path}: it has steps, but {lab_path} cannot be read: {error}"))?;
+    let lab = std::fs::read_to_string(root.join(&lab_path)).map_err(|source| LabError::Unreadable {
+        chapter: chapter_path.clone(),
+        lab: lab_path.clone(),
+        source,
+    })?;
     crate::content::parse(&Source { id: stem, chapter_path, chapter: chapter.content.clone(), lab_path, lab })
-        .map_err(|all| all.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))
+        .map_err(LabError::Malformed)
 }
 
 /// Implements mdBook's preprocessor protocol: either `supports RENDERER`, or the book on standard input.

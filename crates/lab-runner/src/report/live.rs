@@ -186,9 +186,9 @@ impl Live {
                 let (wanted, now) = if self.brief { ("wanted  ", "now     ") } else { ("expected", "seen    ") };
                 self.line(&format!("          {wanted}  {}", check.expected));
                 self.line(&format!("          {now}  {}", check.seen.replace('\n', "\n            ")));
-                let hint = check.hint.as_deref().unwrap_or_default();
-                for (label, prefix) in [("why ", "why     "), ("look", "look at it yourself: ")] {
-                    if let Some(text) = hint.lines().find_map(|line| line.trim().strip_prefix(prefix)) {
+                let hint = lab::HintParts::of(check.hint.as_deref().unwrap_or_default());
+                for (label, text) in [("why ", hint.advice), ("look", hint.command)] {
+                    if let Some(text) = text {
                         self.line(&format!("          {label}      {text}"));
                     }
                 }

@@ -25,7 +25,7 @@ pub struct Proved {
     /// The exercise's id.
     pub exercise: String,
     /// The results for its checks, or the reason why it couldn't start.
-    pub proofs: Result<Vec<Proof>, String>,
+    pub proofs: Result<Vec<Proof>, StartError>,
     /// The outcomes of its wrong answers and alternatives.
     pub answers: Vec<Outcome>,
 }
@@ -70,10 +70,6 @@ pub fn prove(
             (proofs, listed.answers.into_iter().map(trial).collect())
         },
         |(edition, exercise, _), (proofs, answers)| {
-            let proofs = proofs.map_err(|why| match why {
-                StartError::Lacks(reason) => format!("it can't be verified on this machine: {reason}"),
-                StartError::Infrastructure(why) => why,
-            });
             let proved = Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs, answers };
             done(&proved);
             all.push(proved);

@@ -124,6 +124,7 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
     };
     docker.create_network(network).await.map_err(|error| {
         let why = error.to_string();
+        // Docker has no error code for this, only the message.
         if why.contains("overlaps") {
             return SandboxError::Refused(format!(
                 "{why}: is another lab running on this Docker Engine? Only one can run at a time; `docker network ls` shows its name"

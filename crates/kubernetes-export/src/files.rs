@@ -1,0 +1,39 @@
+//! Reads Compose files, and the files that they name, for a conversion.
+
+use std::path::{Path, PathBuf};
+
+use docker_cli::compose::{LoadError, Surroundings, read};
+
+use crate::{ExportError, manifests};
+
+/// The maximum size of an input file, in bytes.
+const MAX_FILE_BYTES: u64 = 4 << 20;
+
+/// Converts the stack that `files` describe; later files override earlier ones. Variables come from the environment,
+/// and warnings go to standard error, as in `docker stack deploy`.
+pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
+    let texts: Vec<String> = files.iter().map(|path| text(path)).collect::<Result<_, _>>()?;
+    let first = files.first().map_or(Path::new("."), PathBuf::as_path);
+    let first = std::path::absolute(first).map_err(|error| ExportError::Unreadable(first.into(), error))?;
+    let folder = first.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned();
+    let variable = |name: &str| std::env::var(name).ok();
+    let around =
+        Surroundings { variable: &variable, folder: &folder, raw: false, warn: &|text| eprintln!("swarmlab: {text}") };
+    let open = |path: &str| text(Path::new(path)).map_err(|error| error.to_string());
+    let file = read(&texts, &around, &open)
+        .map_err(|(LoadError::Said(text) | LoadError::Forbidden(text))| ExportError::Compose(text))?;
+    file.notes.iter().for_each(|note| eprintln!("{}", note.trim_end()));
+    manifests(&file, &|path| bytes(Path::new(path)))
+}
+
+fn bytes(path: &Path) -> Result<Vec<u8>, ExportError> {
+    let failed = |error| ExportError::Unreadable(path.into(), error);
+    match std::fs::metadata(path).map_err(failed)?.len() {
+        0..=MAX_FILE_BYTES => std::fs::read(path).map_err(failed),
+        _ => Err(ExportError::TooLarge(path.into())),
+    }
+}
+
+fn text(path: &Path) -> Result<String, ExportError> {
+    String::from_utf8(bytes(path)?).map_err(|_| ExportError::NotText(path.into()))
+}
