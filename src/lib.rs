@@ -5,7 +5,7 @@
 //! exists, because `shim` and `sandbox-init` fork and enter namespaces, which requires a single-threaded process.
 
 #[macro_use]
-mod say;
+extern crate lab_runner;
 
 mod commands;
 

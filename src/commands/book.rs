@@ -1,17 +1,12 @@
 //! `swarmlab book`: builds the book without an mdBook installation, and checks its links.
 
-mod links;
-
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 
-use mdbook_driver::MDBook;
-use mdbook_driver::config::Config;
-
 use crate::commands::args::LabsDir;
+use lab_runner::book::{build, links};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::preprocessor::Swarmlab;
 use lab_web::online;
 
 /// Arguments of `swarmlab book`.
@@ -79,30 +74,4 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             Ok(if found.broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
         }
     }
-}
-
-/// Builds the book as HTML and returns the output directory. Programs that `book.toml` names, such as mdBook plugins,
-/// run only if the book is `trusted`.
-pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<PathBuf, CliError> {
-    let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-    let root = content.tree(scratch.path())?;
-    let chain = |error: mdbook_driver::errors::Error| CliError::usage(format!("{error:#}"));
-    let file = root.join("book.toml");
-    let mut config = if file.exists() { Config::from_disk(file).map_err(chain)? } else { Config::default() };
-    if !trusted {
-        let html: Option<toml::Table> = config.get("output.html").map_err(chain)?;
-        config
-            .set("output", toml::Table::from_iter([("html".to_owned(), html.unwrap_or_default().into())]))
-            .map_err(chain)?;
-        config.set("preprocessor", toml::Table::new()).map_err(chain)?;
-    }
-    let mut book = MDBook::load_with_config(&root, config).map_err(chain)?;
-    if let Some(dest) = dest {
-        let here = std::env::current_dir().map_err(CliError::io("cannot get the current directory"))?;
-        book.config.build.build_dir = here.join(dest);
-    }
-    // This replaces the external preprocessor command that `book.toml` configures for mdBook.
-    book.with_preprocessor(Swarmlab);
-    book.build().map_err(chain)?;
-    Ok(book.build_dir_for("html"))
 }

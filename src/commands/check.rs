@@ -52,7 +52,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     }
     if args.of.step.is_none()
         && homework.is_none()
-        && let Some(done) = just_done(&mut lesson, &*cluster, &step)?
+        && let Some(done) = lesson.just_done(&*cluster, &step)?
     {
         if done.is_observable() {
             print_done(&lesson, &done);
@@ -119,23 +119,6 @@ fn print_next_exercise(lesson: &ActiveLab, homework: &Homework, step: &Step) {
             say!("\nAll visible checks pass. That was the last exercise; run `swarmlab submit` to pack your answers.")
         }
     }
-}
-
-/// Returns the step that was just completed, if there is one.
-///
-/// A learner who runs `check` after a command wants to know about that command. Its step may already be marked as done,
-/// and `check` would then report on the next step, which the learner hasn't started.
-fn just_done(lesson: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, CliError> {
-    if lesson.progress().prepared_step(&lesson.lab).is_some() {
-        return Ok(None);
-    }
-    let unannounced = lesson.progress().unannounced.and_then(|id| lesson.lab.step(&id).cloned());
-    lesson.report(ProgressEvent::Announced)?;
-    // A step that only displays something passes before the learner has run it, so it doesn't count here.
-    let done_too = || step.is_observable() && lesson.holds(cluster, step);
-    // The step may have stopped passing since then, in which case there is nothing to announce.
-    let still = |done: &Step| !done.is_observable() || lesson.holds(cluster, done);
-    Ok(unannounced.filter(|done| !done_too() && still(done)))
 }
 
 /// Prints a step that was marked as done in the background.

@@ -44,7 +44,7 @@ fn execute(args: Args) -> Result<(), CliError> {
     let refused = |error| CliError::usage(format!("cannot listen on this machine: {wanted}{error}"));
     let listener = listener::bind_local(args.port, PORT).map_err(refused)?;
     let port = listener.local_addr().map_err(refused)?.port();
-    let key = super::serve::key()?;
+    let key = lab_learner::access_key::load_or_create()?;
     say!("The console for {name} is running at:\n\n  http://127.0.0.1:{port}/{key}/\n");
     let may = if args.allow_changes { "view and change the swarm" } else { "view the swarm" };
     say!("Anyone who has this address can {may}, so keep it private. Press Ctrl-C to stop the console.");

@@ -18,6 +18,7 @@ use lab_runner::error::CliError;
 use lab_runner::folder;
 use lab_runner::report::{Paint, count};
 use lab_runner::worker_pool::Jobs;
+use lab_teach::assignment::roster_suggestion;
 use lab_teach::grader::{self, GradeOptions, Graded, reports};
 
 /// Arguments of `swarmlab grade`.
@@ -204,14 +205,6 @@ fn single<'g>(grades: &'g ClassGrades, is_single: bool, args: &Args) -> Result<O
             .ok_or_else(|| CliError::usage(format!("no student `{id}`{}", roster_suggestion(id, &known))));
     }
     Ok(None)
-}
-
-/// Like [`suggestion`], but doesn't list the candidates if the class is large.
-pub fn roster_suggestion(name: &str, known: &[&str]) -> String {
-    if known.len() > 12 && lab::nearest(name, known.iter().copied()).is_empty() {
-        return format!(" among the {} students in the roster and the submissions", known.len());
-    }
-    suggestion(name, known)
 }
 
 fn infrastructure_error(grade: &Grade) -> String {

@@ -3,9 +3,10 @@
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
-use super::join::Join;
-use super::start;
 use crate::commands::args::{LabsDir, Listen};
+use lab_learner::class::join::Join;
+use lab_learner::consent::Consent;
+use lab_learner::lifecycle::{self, OpenRequest};
 use lab_runner::error::CliError;
 use lab_tui::{self, plain, workbook};
 
@@ -37,7 +38,16 @@ fn execute(args: Args) -> Result<(), CliError> {
     if std::env::var_os(lab_learner::terminal::host_shell::INSIDE).is_some() {
         return Err(CliError::usage("this shell is already running inside `swarmlab learn`"));
     }
-    let (lesson, _) = start::open(&start::Args::of(args.chapter, args.fresh, args.join, args.listen, args.labs))?;
+    let (lesson, _) = lifecycle::open(&OpenRequest {
+        chapter: args.chapter.as_deref(),
+        at: None,
+        fresh: args.fresh,
+        engine: "embedded",
+        consent: Consent::default(),
+        join: &args.join,
+        listen: args.listen.address()?,
+        labs: args.labs.path(),
+    })?;
     let text = lesson.content.source(&lesson.lab.id)?.chapter;
     let at = lesson.current().or(lesson.lab.steps.last()).map_or(0, |step| step.number - 1);
     let id = lesson.lab.id.clone();

@@ -23,7 +23,6 @@ pub mod fault;
 pub mod grade;
 pub mod hand;
 pub mod hint;
-mod join;
 pub mod learn;
 pub mod list;
 pub mod net;

@@ -1,23 +1,17 @@
 //! `swarmlab serve`: serves the book to a browser, with labs that run from the page.
 
-use std::fs;
 use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use classroom::room::code::digits;
-
 use crate::commands::args::LabsDir;
+use lab_learner::access_key;
 use lab_learner::session::ProgressFile;
-use lab_learner::session::student::random;
+use lab_runner::book;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::listener::ShutdownSignal;
-use lab_web::{self, Files, Source};
-
-/// The length of the access key in characters (125 bits).
-const KEY_LENGTH: usize = 25;
+use lab_web::{Files, Source};
 
 /// Arguments of `swarmlab serve`.
 #[derive(Debug, clap::Args)]
@@ -58,10 +52,10 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let named = args.labs.path().map(ToOwned::to_owned);
     let files = {
         let folder = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
-        let built = super::book::build(&content, Some(folder.path()), named.is_none())?;
+        let built = book::build(&content, Some(folder.path()), named.is_none())?;
         Files::read(&built).map_err(CliError::io("cannot read the built book"))?
     };
-    let key = key()?;
+    let key = access_key::load_or_create()?;
     runtime.block_on(async {
         let wanted = args.port.map_or_else(String::new, |port| format!("port {port}: "));
         let refused = |error| CliError::usage(format!("cannot listen on this machine: {wanted}{error}"));
@@ -85,22 +79,4 @@ fn execute(args: &Args) -> Result<(), CliError> {
         None => eprintln!("\nThe server has stopped."),
     }
     Ok(())
-}
-
-/// Returns the access key that is part of every page's URL. It's persistent, so that an open page can reconnect after a
-/// restart.
-pub fn key() -> Result<String, CliError> {
-    let path = ProgressFile::page_key()?;
-    let saved = fs::read_to_string(&path).unwrap_or_default();
-    if saved.len() == KEY_LENGTH && saved.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-        return Ok(saved);
-    }
-    let io = CliError::io("cannot save the access key");
-    let key = digits(u128::from_be_bytes(random().map_err(CliError::io("cannot generate an access key"))?), KEY_LENGTH);
-    fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(&io)?;
-    // Recreate the file, so that only its owner can read it.
-    let _ = fs::remove_file(&path);
-    let file = fs::File::options().write(true).create_new(true).mode(0o600).open(&path);
-    file.and_then(|mut file| file.write_all(key.as_bytes())).map_err(&io)?;
-    Ok(key)
 }

@@ -4,7 +4,7 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use classroom::assignment::{Exercise, Weighed};
+use classroom::assignment::Exercise;
 use lab::{Lab, Source, Step, StepKind};
 
 use crate::commands::args::ChapterArgs;
@@ -16,7 +16,8 @@ use lab_runner::replay::Replayer;
 use lab_runner::report;
 use lab_runner::steps::find_step;
 use lab_runner::worker_pool::Jobs;
-use lab_teach::grader::examples::{self, Trial};
+use lab_teach::grader::book_answers::{Selection, exercise, trials};
+use lab_teach::grader::examples;
 
 /// Arguments of `swarmlab verify`.
 #[derive(Debug, clap::Args)]
@@ -107,21 +108,8 @@ fn grade_answers(
     };
     let exercises: Vec<Exercise> =
         steps.into_iter().filter(|step| step.kind == StepKind::Exercise).map(|step| exercise(lab, step)).collect();
-    let listed = source.examples();
-    let mut trials = Vec::new();
-    for exercise in &exercises {
-        let Some(listed) = listed.get(&exercise.step) else { continue };
-        // If there are no other answers to compare it with, verifying the checks has already covered the solution.
-        let mut answers =
-            if listed.answers.is_empty() && !args.answers { Vec::new() } else { listed.with_solution(exercise.step()) };
-        if args.mutate {
-            answers.extend(listed.mutants(exercise.step(), &lab.cluster.nodes()));
-        }
-        answers.retain(|one| {
-            args.only.as_deref().is_none_or(|text| one.kind.name().contains(text) || one.name.contains(text))
-        });
-        trials.extend(answers.into_iter().map(|example| Trial { exercise, fixtures: None, example }));
-    }
+    let selection = Selection { lone_solutions: args.answers, mutants: args.mutate, only: args.only.as_deref() };
+    let trials = trials(source, lab, &exercises, &selection);
     if trials.is_empty() {
         return match args.only.is_some() || !args.step.is_empty() {
             true if args.of.chapter != "all" => {
@@ -144,18 +132,4 @@ fn grade_answers(
     }
     say!("{}", examples::summary(&outcomes));
     Ok(outcomes.iter().filter(|outcome| outcome.objection.is_some()).count())
-}
-
-/// Converts a step of the book to an exercise of an assignment.
-fn exercise(lab: &Arc<Lab>, step: &Step) -> Exercise {
-    Exercise {
-        id: step.id.clone(),
-        title: step.title.clone(),
-        points: classroom::Points::hundredths(step.points.saturating_mul(100)),
-        lab: Arc::clone(lab),
-        of_book: true,
-        step: step.id.clone(),
-        checks: step.checks.iter().map(|check| Weighed { check: check.clone(), weight: 1, hidden: false }).collect(),
-        read_on: None,
-    }
 }

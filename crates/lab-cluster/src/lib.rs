@@ -8,6 +8,7 @@ pub mod forward;
 pub mod host_command;
 pub mod host_http;
 pub mod interrupt;
+pub mod local_node;
 pub mod machine;
 pub mod netview;
 pub mod probe;

@@ -1,11 +1,16 @@
 //! Everything that belongs to one learner: their progress, the active lab and its watcher, their terminals, and the student's side
 //! of a class. The front ends `lab-tui` and `lab-web` are built on it.
 
+pub mod access_key;
 pub mod active_lab;
 pub mod class;
 pub mod consent;
 pub mod daemon;
+pub mod hand;
 pub mod journal;
+pub mod lifecycle;
 pub mod session;
+pub mod solve;
+pub mod submit;
 pub mod terminal;
 pub mod watcher;

@@ -4,6 +4,7 @@
 //! This crate knows nothing about a learner's progress.
 
 pub mod assignment;
+pub mod book;
 pub mod content;
 pub mod digest;
 pub mod error;
@@ -11,8 +12,10 @@ pub mod executor;
 pub mod folder;
 pub mod listener;
 pub mod preprocessor;
+pub mod recordings;
 pub mod replay;
 pub mod report;
+mod say;
 pub mod steps;
 pub mod text;
 pub mod worker_pool;

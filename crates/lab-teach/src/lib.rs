@@ -1,4 +1,5 @@
 //! The teacher's tools: the grader, and the server for a live class. The rules for both are in the `classroom` crate.
 
+pub mod assignment;
 pub mod grader;
 pub mod live_class;

@@ -19,6 +19,23 @@ pub enum Credit {
 }
 
 impl ActiveLab {
+    /// Returns the step that was just completed, if there is one.
+    ///
+    /// A learner who runs `check` after a command wants to know about that command. Its step may already be marked as done,
+    /// and `check` would then report on the next step, which the learner hasn't started.
+    pub fn just_done(&mut self, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, CliError> {
+        if self.progress().prepared_step(&self.lab).is_some() {
+            return Ok(None);
+        }
+        let unannounced = self.progress().unannounced.and_then(|id| self.lab.step(&id).cloned());
+        self.report(ProgressEvent::Announced)?;
+        // A step that only displays something passes before the learner has run it, so it doesn't count here.
+        let done_too = || step.is_observable() && self.holds(cluster, step);
+        // The step may have stopped passing since then, in which case there is nothing to announce.
+        let still = |done: &Step| !done.is_observable() || self.holds(cluster, done);
+        Ok(unannounced.filter(|done| !done_too() && still(done)))
+    }
+
     /// Decides whether a step that has just passed counts. Takes the caller's `evidence` and returns it with the rest
     /// filled in.
     pub fn weigh(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {

@@ -6,6 +6,7 @@
 //! --class`, `hand` and `class leave` contact the server directly, and `stop` notifies it as its last action.
 
 pub mod client;
+pub mod join;
 pub mod tls;
 
 use std::time::{Duration, Instant};

@@ -8,6 +8,7 @@
 //! Identical answers to an exercise are replayed once, so they always get the same result. The `classroom` crate
 //! defines the exercises, points and reports, and the executor prepares the starting state.
 
+pub mod book_answers;
 pub mod ci;
 pub mod examples;
 pub mod progress;

@@ -1,4 +1,4 @@
-//! `swarmlab submit`: updates the answer sheet from the work done in the lab, replays it, shows the result, and packs it.
+//! Updates the answer sheet from the work done in the lab, replays it, shows the result, and packs it.
 
 mod summary;
 
@@ -6,58 +6,45 @@ use std::collections::BTreeMap;
 use std::fs::File;
 use std::io::{ErrorKind, IsTerminal, Read, Write};
 use std::path::{Path, PathBuf};
-use std::process::ExitCode;
 
 use classroom::sheet::{self, Sheet, Typed};
 use classroom::{Student, archive, limits};
 
+use crate::active_lab::homework::candidates::{Origin, Work};
+use crate::active_lab::homework::preview::{self, Choice};
+use crate::active_lab::homework::{Homework, Notes, record_or_warn};
+use crate::session::{ProgressFile, StepState};
 use lab_cluster::interrupt;
-use lab_learner::active_lab::homework::candidates::{Origin, Work};
-use lab_learner::active_lab::homework::preview::{self, Choice};
-use lab_learner::active_lab::homework::{Homework, Notes, record_or_warn};
-use lab_learner::session::{ProgressFile, StepState};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::folder;
 use lab_runner::report::count;
+use lab_runner::say;
 use versioned_file::replace;
 
 /// A copy of the sheet from before `submit` last changed it. Files whose names start with a dot aren't packed.
 const BACKUP: &str = ".sheet.previous.md";
 
-/// Arguments of `swarmlab submit`.
-#[derive(Debug, clap::Args)]
-#[command(after_help = "\
-Run it in your handout folder. It writes the commands that you typed in the lab, and the files that you edited there,
-into sheet.md. Answers that you edited by hand are kept. It then replays the sheet as your teacher will, shows the result, and
-packs the .zip that you hand in.")]
-pub struct Args {
-    /// Handout folder [default: the current folder]
-    folder: Option<PathBuf>,
-    /// Your student id, if the sheet doesn't contain it
-    #[arg(long, value_name = "ID")]
-    student: Option<String>,
-    /// Replace answers that you edited by hand with what you typed in the lab
-    #[arg(long)]
-    anew: bool,
-    /// Hand in this attempt at an exercise that you started more than once
-    #[arg(long, value_name = "EXERCISE=N")]
-    attempt: Vec<String>,
-    /// Don't replay the answers before packing them
-    #[arg(long)]
-    no_replay: bool,
-    /// Pack the answers without asking for confirmation
-    #[arg(long, short)]
-    yes: bool,
+/// What to submit, and how.
+#[derive(Debug)]
+pub struct Options {
+    /// The handout's directory.
+    pub handout: PathBuf,
+    /// The student's id. The default is the one in the handout or the sheet.
+    pub student: Option<String>,
+    /// Whether recorded commands replace answers that were edited by hand.
+    pub overwrite: bool,
+    /// The attempts to hand in, each as `EXERCISE=N`.
+    pub attempts: Vec<String>,
+    /// Whether to replay the answers before packing them.
+    pub replay: bool,
+    /// Whether to ask before packing, if there is a terminal.
+    pub confirm: bool,
 }
 
-/// Runs the command.
-pub fn run(args: Args) -> ExitCode {
-    execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
-}
-
-fn execute(args: &Args) -> Result<(), CliError> {
-    let home = args.folder.clone().unwrap_or_else(|| PathBuf::from("."));
+/// Updates the sheet, prints a summary of each answer, and writes the `.zip` file to hand in.
+pub fn submit(options: &Options) -> Result<(), CliError> {
+    let home = options.handout.clone();
     let none = || {
         CliError::usage(format!(
             "{} is not an assignment handout; run this command in your handout folder",
@@ -71,7 +58,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let text = read_sheet(&path)?;
     sheet::check_format(&path.to_string_lossy(), &text).map_err(|newer| CliError::usage(newer.to_string()))?;
     let (own, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
-    let student = args.student.clone().or_else(|| assignment.student.clone()).or(own.student.clone());
+    let student = options.student.clone().or_else(|| assignment.student.clone()).or(own.student.clone());
     let student = student
         .or_else(|| ask("Your student id in your course system: "))
         .ok_or_else(|| CliError::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
@@ -86,8 +73,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
             submitted: notes.submitted.get(id),
         })
         .collect();
-    let picked = picked_attempts(args, &homework)?;
-    let choices = choose(args, &homework, &session, &work, &picked)?;
+    let picked = picked_attempts(options, &homework)?;
+    let choices = choose(options, &homework, &session, &work, &picked)?;
 
     let changed = choices.iter().filter(|choice| choice.candidates[0].origin != Origin::Sheet);
     let changed = changed.map(|choice| (choice.exercise.id.clone(), choice.candidates[0].commands.clone())).collect();
@@ -125,7 +112,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     if empty > 0 {
         say!("\n{} without an answer.", count(empty, "exercise"));
     }
-    if !args.yes && std::io::stdin().is_terminal() {
+    if options.confirm && std::io::stdin().is_terminal() {
         let answer = ask(&format!("\nPack {} as it is now? [Y/n] ", path.display())).unwrap_or_default();
         if answer.to_lowercase().starts_with('n') {
             say!("Nothing was packed. Edit {} and run `swarmlab submit` again.", path.display());
@@ -145,7 +132,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
 
 /// Returns the candidate answers for each exercise. The first candidate is the one to submit.
 fn choose<'h>(
-    args: &Args,
+    options: &Options,
     homework: &'h Homework,
     session: &ProgressFile,
     work: &[Work<'_>],
@@ -158,11 +145,11 @@ fn choose<'h>(
                 let id = &exercise.id;
                 CliError::usage(format!("`{id}` has no attempt {number}; `swarmlab submit` shows how many there are"))
             })?],
-            None => work.candidates(args.anew),
+            None => work.candidates(options.overwrite),
         };
         choices.push(Choice { exercise, candidates, replay: None });
     }
-    if homework.class.assignment.show_checks && !args.no_replay {
+    if homework.class.assignment.show_checks && options.replay {
         interrupt::watch();
         interrupt::set_exit_message("nothing was packed; run `swarmlab submit --no-replay` to skip the replay");
         let mut files = classroom::Files::new();
@@ -178,14 +165,14 @@ fn choose<'h>(
 }
 
 /// Parses the `--attempt` options into attempt numbers by exercise id.
-fn picked_attempts(args: &Args, homework: &Homework) -> Result<BTreeMap<String, usize>, CliError> {
+fn picked_attempts(options: &Options, homework: &Homework) -> Result<BTreeMap<String, usize>, CliError> {
     let pick = |text: &String| {
         let wrong =
             || CliError::usage(format!("--attempt {text}: expected an exercise and a number, such as `scale=1`"));
         let (name, number) = text.split_once('=').ok_or_else(wrong)?;
         Ok((homework.named(name)?.id.clone(), number.parse().map_err(|_| wrong())?))
     };
-    args.attempt.iter().map(pick).collect()
+    options.attempts.iter().map(pick).collect()
 }
 
 fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {

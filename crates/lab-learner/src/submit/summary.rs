@@ -4,10 +4,11 @@ use classroom::grade::{End, Replay};
 use classroom::sheet::annotation::Annotation;
 use lab::Status;
 
-use lab_learner::active_lab::homework::candidates::{Origin, Work};
-use lab_learner::active_lab::homework::preview::{self, Choice};
-use lab_learner::active_lab::homework::transcript;
+use crate::active_lab::homework::candidates::{Origin, Work};
+use crate::active_lab::homework::preview::{self, Choice};
+use crate::active_lab::homework::transcript;
 use lab_runner::report::Paint;
+use lab_runner::say;
 
 /// Prints an exercise. `solved` is the lab's verdict: whether `swarmlab check` has passed.
 pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) {

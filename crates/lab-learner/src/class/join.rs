@@ -9,11 +9,12 @@ use classroom::room::message::{ClientMessage, Welcome, notice};
 use classroom::room::{clean, limits};
 use lab::Lab;
 
-use lab_learner::class::client::{ClassError, Client};
-use lab_learner::session::ProgressFile;
-use lab_learner::session::student::Student;
-use lab_learner::session::student::now;
+use super::client::{ClassError, Client};
+use crate::session::ProgressFile;
+use crate::session::student::Student;
+use crate::session::student::now;
 use lab_runner::error::CliError;
+use lab_runner::say;
 use lab_runner::text::wrap_to_terminal;
 
 /// How long to wait for the class server to respond.

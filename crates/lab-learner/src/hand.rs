@@ -1,0 +1,35 @@
+//! Raises or lowers a student's hand in a live class.
+
+use std::time::Duration;
+
+use classroom::room::message::ClientMessage;
+
+use crate::active_lab::ActiveLab;
+use crate::class::client::{ClassError, Client};
+use crate::class::report;
+use crate::session::ProgressFile;
+use crate::session::student::{Student, now};
+use lab_runner::error::CliError;
+
+/// How long to wait for the class server to respond. After that, the lab daemon keeps retrying.
+const TIMEOUT: Duration = Duration::from_secs(3);
+
+/// Raises or lowers the hand and notifies the class server. The inner error is a failure to notify it.
+pub fn set(up: bool) -> Result<Result<(), ClassError>, CliError> {
+    let sent = send(up)?;
+    let is_up = ProgressFile::load()?.student(now()).is_some_and(|student| student.hand() > 0);
+    // If the teacher had answered an earlier request, learning that just now lowered the hand. Raise it again.
+    if up && sent.is_ok() && !is_up { send(up) } else { Ok(sent) }
+}
+
+fn send(up: bool) -> Result<Result<(), ClassError>, CliError> {
+    let none = "you haven't joined a class; ask your teacher for the address and run `swarmlab start --class ADDRESS`";
+    let changed = ProgressFile::edit(|session| {
+        session.student_mut().map(if up { Student::raise } else { Student::lower })?;
+        session.student(now()).cloned()
+    })?;
+    let student = changed.ok_or_else(|| CliError::usage(none))?;
+    let lesson = ActiveLab::open(None)?;
+    let word = ClientMessage::Here(student.state(&lesson.session, &lesson.lab));
+    Ok(Client::new(&student.class).and_then(|client| report(&client, &word, TIMEOUT)))
+}

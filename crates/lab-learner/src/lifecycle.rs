@@ -1,0 +1,241 @@
+//! Opens and closes a learner's lab: which chapter or exercise is meant, and whether its cluster is kept, resumed or
+//! rebuilt.
+
+use std::net::IpAddr;
+use std::path::Path;
+
+use lab::{ProgressEvent, Step};
+
+use crate::active_lab::homework::{Homework, Notes, Recorder, record_or_warn};
+use crate::active_lab::{ActiveLab, restore, user_objects};
+use crate::class::join::{Join, PendingJoin};
+use crate::consent::Consent;
+use crate::session::student::now;
+use crate::session::{Open, ProgressFile, StepState, cluster_name};
+use lab_cluster::engine::{self, EngineError};
+use lab_runner::content::Content;
+use lab_runner::error::CliError;
+use lab_runner::report::count;
+use lab_runner::say;
+use lab_runner::steps::find_step;
+
+/// Which lab to open, and how.
+#[derive(Debug)]
+pub struct OpenRequest<'a> {
+    /// The chapter, or the exercise of an assignment. The default is the most recent one.
+    pub chapter: Option<&'a str>,
+    /// The step to start over at. The default is to resume.
+    pub at: Option<&'a str>,
+    /// Whether to discard the learner's progress in the chapter.
+    pub fresh: bool,
+    /// The engine for a new cluster.
+    pub engine: &'a str,
+    /// Whether the learner has already agreed to lose work.
+    pub consent: Consent,
+    /// The live class to join, if any.
+    pub join: &'a Join,
+    /// An address to expose published ports on, in addition to loopback.
+    pub listen: Option<IpAddr>,
+    /// The directory given by `--labs`.
+    pub labs: Option<&'a Path>,
+}
+
+/// Opens the lab and brings its cluster to the learner's position. Also returns the requested step, if any.
+pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
+    let opened = prepare(request)?;
+    // This enables the journals before the student can type anything.
+    record_or_warn(Recorder::collect);
+    Ok(opened)
+}
+
+fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
+    let class = request.join.find()?;
+    let Target { content, lab, at, exercise } = resolve_target(request, class.as_ref())?;
+    // Serialize concurrent starts, so that the second one sees the first one's lab as open.
+    let _lock = restore::alone()?;
+    let before = ProgressFile::load()?;
+    // The open lab may be about to close, with commands that the lab daemon hasn't collected yet.
+    record_or_warn(Recorder::collect);
+    let is_done = |step: &&Step| before.step(&lab.id, &step.id).state == StepState::Done;
+    let points: u32 = lab.steps.iter().filter(is_done).map(|step| step.points).sum();
+    if request.fresh && points > 0 {
+        let points = count(points as usize, "point");
+        request.consent.confirm(&format!("`--fresh` discards your progress in {}, including {points}.", lab.id))?;
+    }
+    let mut leaves_other_lab = false;
+    if let Ok(open) = before.open() {
+        let runs = || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == format!("lab-{}", open.chapter)));
+        leaves_other_lab = open.chapter != lab.id && runs();
+        // The exercises of one assignment can come from several labs.
+        let same_assignment = exercise.is_some() && open.labs == Open::of(&content, &lab, &open.engine).labs;
+        if leaves_other_lab && !same_assignment {
+            return Err(CliError::usage(format!(
+                "{} is already open; run `swarmlab stop` to close it first",
+                open.chapter
+            )));
+        }
+    }
+    match (&class, before.student(now())) {
+        (Some(class), _) => class.enter(&lab)?,
+        (None, Some(student)) => {
+            say!("{}, you are in the class `{}`. Run `swarmlab class leave` to leave it.", student.name, student.title);
+        }
+        (None, None) => {}
+    }
+    let running = match engine::attach(&cluster_name(&lab)) {
+        Ok(cluster) => Some(cluster),
+        Err(EngineError::NoSuchCluster { .. }) => None,
+        Err(error) => return Err(error.into()),
+    };
+    // An interrupted rebuild starts over, because ids and tokens are only valid within one run.
+    let unfinished = before.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
+    let wants_old_disks = running.is_none() && !request.fresh && request.at.is_none() && !unfinished;
+    if wants_old_disks && before.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab))? {
+        eprintln!(
+            "The disks of {} are gone, and with them the files, volumes and services that you created. \
+             Your progress is kept, and the lab is rebuilt on new nodes.",
+            lab.id
+        );
+    }
+    let keeps = running.as_ref().filter(|_| !request.fresh && at.is_none() && !unfinished);
+    let engine_name = keeps.map_or_else(|| request.engine.to_owned(), |cluster| cluster.engine().to_owned());
+    engine::by_name(&engine_name)?;
+    if at.is_some() && !request.fresh && !unfinished {
+        request.consent.confirm_loss(&user_objects::of_lab(&lab, &before))?;
+    }
+    if leaves_other_lab {
+        close(false)?;
+    }
+    if keeps.is_none()
+        && let Some(cluster) = &running
+    {
+        cluster.shutdown()?;
+    }
+    let id = lab.id.clone();
+    let open = Open::of(&content, &lab, &engine_name);
+    let session = ProgressFile::edit(|session| {
+        if request.fresh {
+            session.forget(&id);
+        }
+        session.enter(open);
+        session.clone()
+    })?;
+    let mut lesson = ActiveLab { lab: lab.into(), content, session, engine: engine_name };
+    if let (Some(exercise), Some(folder), true) = (&exercise, lesson.content.folder(), at.is_some()) {
+        Notes::edit(folder, |notes| notes.begin(exercise))?;
+    }
+    if keeps.is_some() {
+        say!("The cluster of {id} is still running; nothing in it was changed.");
+    } else {
+        let resume = !request.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&lesson.lab))?;
+        if resume {
+            restore::resume(&lesson, request.listen)?;
+            say!("Resumed {id} where you left off.");
+            return Ok((lesson, None));
+        }
+        let steps: Vec<Step> = match &at {
+            Some(step) => lesson.lab.prerequisites(&step.id).into_iter().cloned().collect(),
+            None => {
+                let through = |step: &Step| matches!(lesson.state(&step.id), StepState::Done | StepState::Skipped);
+                restore::done_before(&lesson.lab, &through).into_iter().cloned().collect()
+            }
+        };
+        restore::build(&mut lesson, request.listen, &steps, at.as_ref())?;
+        lesson.report(ProgressEvent::Prepared(at.as_ref()))?;
+    }
+    Ok((lesson, at))
+}
+
+/// The lab and step to open.
+struct Target {
+    content: Content,
+    lab: lab::Lab,
+    /// The step to start over at, or `None` to resume.
+    at: Option<Step>,
+    /// The id of the exercise, if this is an assignment.
+    exercise: Option<String>,
+}
+
+fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) -> Result<Target, CliError> {
+    let session = ProgressFile::load()?;
+    let mut content = Content::find(request.labs)?;
+    let in_assignment = matches!(content, Content::Assignment(_));
+    // A student who joins a class without naming a chapter gets the class's chapter.
+    let of_class = class.filter(|_| request.chapter.is_none() && !in_assignment).map(|class| &class.welcome);
+    if let Some(welcome) = of_class.filter(|welcome| welcome.chapter.is_none()) {
+        let title = &welcome.title;
+        return Err(CliError::usage(format!(
+            "this class is working on the assignment `{title}`; run this command in your handout folder"
+        )));
+    }
+    let chapter = request.chapter.or(of_class.and_then(|welcome| welcome.chapter.as_deref()));
+    let last = session.last().filter(|_| chapter.is_none() && !in_assignment);
+    if let Some(labs) = last.and_then(|last| last.labs.as_deref()).filter(|_| request.labs.is_none()) {
+        content = Content::find(Some(labs))?;
+    }
+    let Some(homework) = Homework::of(&content)? else {
+        let none = "you haven't opened a lab yet; run `swarmlab start 1` for the first chapter, or `swarmlab list` to \
+         see all chapters";
+        let chapter = chapter.or(last.map(|last| last.chapter.as_str())).ok_or_else(|| CliError::usage(none))?;
+        let (_, lab) = content.lab(chapter)?;
+        let at = request.at.map(|step| find_step(&lab, step).cloned()).transpose()?;
+        return Ok(Target { content, lab, at, exercise: None });
+    };
+    let now = Notes::read(&homework.folder)?.now;
+    let exercise = match (request.chapter, &now) {
+        (Some(name), _) => homework.named(name)?,
+        (None, Some(now)) => homework.named(now)?,
+        (None, None) => {
+            homework.exercises().first().ok_or_else(|| CliError::usage("this assignment has no exercises"))?
+        }
+    };
+    let (_, lab) = content.lab(&exercise.lab.id)?;
+    let step = find_step(&lab, &exercise.step)?.clone();
+    // Resume the exercise only if the cluster that it was started on still exists.
+    let own = session.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
+    let there = || engine::attach(&cluster_name(&lab)).is_ok() || engine::halted(&cluster_name(&lab)).unwrap_or(false);
+    let resumes = now.as_deref() == Some(&exercise.id) && own && !request.fresh && there();
+    let exercise = Some(exercise.id.clone());
+    Ok(Target { content, lab, at: (!resumes).then_some(step), exercise })
+}
+
+/// Closes the open lab, and returns the new progress and a message for the learner. The caller must hold
+/// [`restore::alone`].
+pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
+    record_or_warn(Recorder::collect);
+    let session = ProgressFile::load()?;
+    let name = |chapter: &str| format!("lab-{chapter}");
+    // The disks of a lab that is already closed can still be discarded.
+    let stopped = session.last().filter(|last| discard && engine::halted(&name(&last.chapter)).unwrap_or(false));
+    let chapter = stopped.map_or_else(|| session.open(), Ok)?.chapter.clone();
+    let message = match engine::attach(&name(&chapter)) {
+        Ok(cluster) if discard => {
+            cluster.shutdown()?;
+            format!("Deleted the cluster of {chapter}; your progress is kept.")
+        }
+        Ok(cluster) => {
+            // Record the learner's own objects now. A later rebuild asks before discarding them, and a stopped lab
+            // can't list them.
+            if let Ok(lesson) = ActiveLab::open(None) {
+                let own = user_objects::of_lab(&lesson.lab, &lesson.session);
+                ProgressFile::edit(|session| session.record_user_objects(&chapter, own))?;
+            }
+            cluster.halt()?;
+            format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
+        }
+        Err(EngineError::NoSuchCluster { .. }) if stopped.is_some() => {
+            engine::discard(&name(&chapter))?;
+            format!("Deleted the cluster of {chapter}; your progress is kept.")
+        }
+        Err(EngineError::NoSuchCluster { .. }) => format!("The cluster of {chapter} was not running."),
+        Err(error) => return Err(error.into()),
+    };
+    let session = ProgressFile::edit(|session| {
+        if discard {
+            session.forget_disks(&chapter);
+        }
+        session.leave();
+        session.clone()
+    })?;
+    Ok((session, message))
+}

@@ -1,0 +1,87 @@
+//! Runs a step's solution for the learner, after bringing the lab to that step if necessary.
+
+use std::time::Duration;
+
+use lab::report::{CheckReport, StepReport};
+use lab::{ProgressEvent, Status, Step, WaitPolicy};
+
+use crate::active_lab::{ActiveLab, heading, restore};
+use crate::consent::Consent;
+use lab_runner::error::CliError;
+use lab_runner::executor::{Event, Executor};
+use lab_runner::report::{Format, Live};
+use lab_runner::say;
+
+/// How long to wait for a converging swarm to reach an exercise's starting state.
+const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// Solves `step`, printing its commands and checks, and marks it as skipped if that works. The caller must hold
+/// [`restore::alone`].
+pub fn solve(lesson: &mut ActiveLab, step: &Step, consent: Consent) -> Result<StepReport, CliError> {
+    if lesson.homework(step)?.is_some() {
+        return Err(CliError::usage(
+            "`swarmlab solve` isn't available for the exercises of an assignment; try `swarmlab hint`",
+        ));
+    }
+    restore::wake(lesson, step)?;
+    if let Some(missing) = missing_after_convergence(lesson, step)? {
+        say!("{} isn't set up. It requires:\n  {}", heading(step), missing.words);
+        say!("The lab has to be reset to just before this step.");
+        restore::rebuild_before(lesson, step, consent)?;
+    } else if let Some(before) = lesson.not_done_before(step) {
+        say!("{} depends on {}, which isn't done yet.", heading(step), heading(before));
+        say!("The lab has to be rebuilt up to just before this step.");
+        restore::rebuild_before(lesson, step, consent)?;
+    }
+    say!("{}", heading(step));
+    let mut report = attempt(lesson, step)?;
+    if report.status == Status::Fail {
+        // A half-finished attempt may be in the way, so retry from the step's starting state.
+        say!("\nThe solution didn't work from the lab's current state.");
+        restore::reset_step(lesson, step, consent)?;
+        report = attempt(lesson, step)?;
+    }
+    if matches!(report.status, Status::Pass | Status::Skip) {
+        lesson.report(ProgressEvent::Solved(step))?;
+        lesson.report_typed(&*lesson.cluster()?)?;
+    }
+    Ok(report)
+}
+
+/// Returns the first unmet condition of an exercise's starting state, after the swarm has converged. The previous step
+/// may have finished only seconds ago, and waiting for it is faster than rebuilding the lab.
+fn missing_after_convergence(lesson: &ActiveLab, step: &Step) -> Result<Option<CheckReport>, CliError> {
+    let cluster = lesson.cluster()?;
+    if lesson.missing(&*cluster, step).is_none() {
+        return Ok(None);
+    }
+    let busy = lesson.in_progress(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));
+    let limit = if busy.is_some() { CONVERGENCE_TIMEOUT } else { Duration::ZERO };
+    let lacks = |feature: &str| lesson.lacks(feature);
+    Ok(Executor::new(&*cluster, &lacks)
+        .await_given(step, WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit }))
+}
+
+/// Runs the step's commands and checks.
+fn attempt(lesson: &ActiveLab, step: &Step) -> Result<StepReport, CliError> {
+    let cluster = lesson.cluster()?;
+    let mut live = Live::new(Format::Pretty).brief();
+    let mut report = {
+        let lacks = |feature: &str| lesson.lacks(feature);
+        let mut listen = |event: Event<'_>| {
+            // A learner's output may differ from the recording, so only the cluster's state counts.
+            if !matches!(event, Event::CheckDone(check) if check.kind == "recording") {
+                live.event(&event);
+            }
+        };
+        let mut executor = Executor::new(&*cluster, &lacks).fail_fast();
+        executor.bind_join_tokens(&lesson.lab, step);
+        executor.step(step, &mut listen)
+    };
+    live.end();
+    report.checks.retain(|c| c.kind != "recording");
+    if report.reason.is_none() {
+        report.status = Status::of_all(report.checks.iter().map(|c| c.status));
+    }
+    Ok(report)
+}

@@ -1,0 +1,144 @@
+//! Opens a live class: binds its listeners, resumes or creates its state, and saves that state until the class closes.
+
+use std::net::{Ipv4Addr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use classroom::room::Room;
+use classroom::room::code::{Invitation, PORT};
+use classroom::room::plan::Plan;
+use tokio::net::TcpListener;
+use tokio_rustls::TlsAcceptor;
+
+use super::addresses;
+use super::server::{self, serve};
+use super::store::{ClassStore, SavedClass};
+use lab_learner::session::student::now;
+use lab_runner::assignment::Class;
+use lab_runner::content::Content;
+use lab_runner::error::CliError;
+use lab_runner::folder;
+use lab_runner::listener::ShutdownSignal;
+
+/// How often the class is saved to disk if it has changed.
+const SAVE_INTERVAL: Duration = Duration::from_secs(5);
+
+/// How to reach a class that has just opened.
+pub struct Opened {
+    /// The title of its chapter or assignment.
+    pub title: String,
+    /// The address and code that students pass to `--class`.
+    pub class: Invitation,
+    /// The command that students run.
+    pub join: String,
+    /// The URL of the teacher's page on this machine.
+    pub page: String,
+    /// The URL of the teacher's page from other devices.
+    pub remote_page: String,
+    /// Every address that students may be able to reach. The first is the one in `class`.
+    pub reached: Vec<SocketAddr>,
+    /// Whether this continues an earlier class.
+    pub resumed: bool,
+}
+
+/// Returns the steps that a class works on. `what` names chapters, or one assignment's directory.
+pub fn plan(what: &[String], content: &Content) -> Result<Plan, CliError> {
+    let named = match what {
+        [one] if Path::new(one).is_dir() => Some(PathBuf::from(one)),
+        _ => None,
+    };
+    if named.is_none() && !what.is_empty() {
+        let labs = what.iter().map(|name| content.lab(name).map(|(_, lab)| lab)).collect::<Result<Vec<_>, _>>()?;
+        return Ok(Plan::of_chapters(&labs));
+    }
+    let home = folder::assignment(named.as_deref(), &[Path::new(".")]).map_err(|error| match named {
+        Some(_) => error,
+        None => CliError::usage(
+            "no chapter or assignment given; pass a chapter, as in `swarmlab class open 2`, or an assignment folder",
+        ),
+    })?;
+    let class = Class::read(&home, content)?;
+    Ok(Plan::of_assignment(&class.assignment.title, &class.any.exercises))
+}
+
+/// Serves the class until Ctrl-C. Unless `fresh` is set, a recent class with the same plan is resumed. `announce` is called
+/// once students can join.
+pub fn run(plan: Plan, listen: Option<SocketAddr>, fresh: bool, announce: &dyn Fn(&Opened)) -> Result<(), CliError> {
+    let store = ClassStore::open()?;
+    let last = store.last()?.filter(|last| !fresh && last.room.plan == plan);
+    let resumed = last.is_some();
+    let everywhere = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), PORT);
+    let mut saved = match last {
+        Some(last) => last,
+        None => SavedClass::new(Room::new(plan), everywhere)?,
+    };
+    saved.listen = listen.unwrap_or(saved.listen);
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(CliError::io("cannot start the server"))?.block_on(run_server(store, saved, resumed, announce))
+}
+
+async fn run_server(
+    mut store: ClassStore,
+    mut saved: SavedClass,
+    resumed: bool,
+    announce: &dyn Fn(&Opened),
+) -> Result<(), CliError> {
+    let wanted = saved.listen;
+    let refused = |error| {
+        CliError::usage(format!(
+            "cannot listen on {wanted}: {error}; choose another port or local address with `--listen`"
+        ))
+    };
+    let listener = TcpListener::bind(wanted).await.map_err(refused)?;
+    saved.listen = listener.local_addr().map_err(refused)?;
+    let (at, port) = (saved.listen.ip(), saved.listen.port());
+    // The teacher's page is served without TLS only on the loopback address, so listen there too.
+    let own = match at.is_unspecified() || at.is_loopback() {
+        true => None,
+        false => Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refused)?),
+    };
+    let mut reached = if at.is_unspecified() { addresses::local_addresses() } else { vec![at] };
+    if reached.is_empty() {
+        eprintln!("This machine isn't connected to a network, so only labs on this machine can join.");
+        reached.push(Ipv4Addr::LOCALHOST.into());
+    }
+    let code = saved.code()?;
+    let reached: Vec<SocketAddr> = reached.into_iter().map(|address| SocketAddr::new(address, port)).collect();
+    let first = reached.first().copied().unwrap_or(saved.listen);
+    let class = Invitation { address: first.to_string(), code };
+    let join = format!("swarmlab start --class {class}");
+    let tls = TlsAcceptor::from(saved.identity.server().map_err(CliError::io("cannot load the class certificate"))?);
+    let open = Arc::new(server::Class::new(saved.room.clone(), code, saved.page.clone(), join.clone()));
+    for listener in [Some(listener), own].into_iter().flatten() {
+        tokio::spawn(serve(listener, tls.clone(), open.clone()));
+    }
+    store.save(&saved)?;
+    let page = format!("http://127.0.0.1:{port}/{}", saved.page);
+    let remote_page = format!("https://{first}/{}", saved.page);
+    announce(&Opened { title: saved.room.plan.title.clone(), class, join, page, remote_page, reached, resumed });
+    let mut end = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
+    loop {
+        let over = tokio::select! {
+            () = end.recv() => true,
+            () = tokio::time::sleep(SAVE_INTERVAL) => false,
+        };
+        let room = open.room().clone();
+        if over || room.version() != saved.room.version() {
+            (saved.room, saved.at) = (room, now());
+            // Write on another thread, so that a slow disk doesn't delay responses to students.
+            let saving = tokio::task::spawn_blocking(move || {
+                // A full disk shouldn't end the class.
+                if let Err(failure) = store.save(&saved) {
+                    eprintln!("swarmlab: {failure}");
+                }
+                (store, saved)
+            });
+            (store, saved) = saving.await.map_err(CliError::io("cannot save the class"))?;
+        }
+        if over {
+            eprintln!("\nThe class is closed. Run the same command within 12 hours to reopen it with the same code.");
+            return Ok(());
+        }
+    }
+}

@@ -1,0 +1,46 @@
+//! `swarmlab submit`: updates the answer sheet from the work done in the lab, and packs it.
+
+use std::path::PathBuf;
+use std::process::ExitCode;
+
+use lab_learner::submit::{Options, submit};
+use lab_runner::error::CliError;
+
+/// Arguments of `swarmlab submit`.
+#[derive(Debug, clap::Args)]
+#[command(after_help = "\
+Run it in your handout folder. It writes the commands that you typed in the lab, and the files that you edited there,
+into sheet.md. Answers that you edited by hand are kept. It then replays the sheet as your teacher will, shows the result, and
+packs the .zip that you hand in.")]
+pub struct Args {
+    /// Handout folder [default: the current folder]
+    folder: Option<PathBuf>,
+    /// Your student id, if the sheet doesn't contain it
+    #[arg(long, value_name = "ID")]
+    student: Option<String>,
+    /// Replace answers that you edited by hand with what you typed in the lab
+    #[arg(long)]
+    anew: bool,
+    /// Hand in this attempt at an exercise that you started more than once
+    #[arg(long, value_name = "EXERCISE=N")]
+    attempt: Vec<String>,
+    /// Don't replay the answers before packing them
+    #[arg(long)]
+    no_replay: bool,
+    /// Pack the answers without asking for confirmation
+    #[arg(long, short)]
+    yes: bool,
+}
+
+/// Runs the command.
+pub fn run(args: Args) -> ExitCode {
+    let options = Options {
+        handout: args.folder.unwrap_or_else(|| ".".into()),
+        student: args.student,
+        overwrite: args.anew,
+        attempts: args.attempt,
+        replay: !args.no_replay,
+        confirm: !args.yes,
+    };
+    submit(&options).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
+}
