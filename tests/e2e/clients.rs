@@ -120,7 +120,7 @@ fn both_clients_print_the_same_output() {
 
 #[test]
 fn docker_client_waits_for_an_update_and_reports_a_rollback() {
-    if !test_skip::require_program("docker") {
+    if !test_skip::require_docker_cli() {
         return;
     }
     let c = Cluster::one(1, 1);

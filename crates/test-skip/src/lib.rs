@@ -9,8 +9,9 @@ use std::process::Command;
 /// may be.
 pub const ALLOWED: &str = "SWARMLAB_ALLOWED_SKIPS";
 
-/// The version of Docker's CLI that our output is compared with. Messages differ between versions.
-const DOCKER_CLI: &str = "Docker version 28.2.";
+/// The builds of Docker's CLI that our output is compared with, by version and API version. Messages differ in other
+/// versions. conda-forge's 28.3.1, which CI installs, doesn't know its own version.
+const DOCKER_CLIS: [&str; 3] = ["28.2.", "28.3.", "unknown-version 1.51"];
 
 /// Reports that the calling test, or a part of it, is skipped because `capability` is missing.
 ///
@@ -32,7 +33,7 @@ fn may_skip(capability: &str, allowed: Option<&str>) -> bool {
 
 /// Returns `present`, after [skipping](skip) if it is `false`.
 #[track_caller]
-pub fn require(capability: &str, present: bool) -> bool {
+fn require(capability: &str, present: bool) -> bool {
     if !present {
         skip(capability);
     }
@@ -60,11 +61,14 @@ pub fn require_program(name: &str) -> bool {
     require(name, std::env::split_paths(&path).any(|directory| directory.join(name).is_file()))
 }
 
-/// Requires the capability `docker-28.2`: that version of Docker's CLI on the `PATH`.
+/// Requires the capability `docker-28`: version 28.2 or 28.3 of Docker's CLI on the `PATH`.
 #[track_caller]
 pub fn require_docker_cli() -> bool {
-    let version = Command::new("docker").arg("--version").output();
-    require("docker-28.2", version.is_ok_and(|output| output.stdout.starts_with(DOCKER_CLI.as_bytes())))
+    // The client describes itself even though no engine answers.
+    let format = "{{.Client.Version}} {{.Client.DefaultAPIVersion}}";
+    let version = Command::new("docker").args(["--host", "unix:///dev/null", "version", "--format", format]).output();
+    let version = version.map(|output| output.stdout).unwrap_or_default();
+    require("docker-28", DOCKER_CLIS.iter().any(|known| version.starts_with(known.as_bytes())))
 }
 
 #[cfg(test)]

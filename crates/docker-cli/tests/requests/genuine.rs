@@ -14,7 +14,7 @@ const CONCURRENCY: usize = 2;
 pub struct Docker(PathBuf);
 
 impl Docker {
-    /// Finds the installed Docker CLI. It must be version 28.2, whose messages this crate reproduces.
+    /// Finds the installed Docker CLI. It must be version 28.2 or 28.3, whose messages this crate reproduces.
     pub fn find() -> Option<Self> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let program =

@@ -2,7 +2,7 @@
 //! lines come from `lines.txt` and from a generator for ports, networks and addresses.
 //!
 //! Docker's results for `lines.txt` are recorded in `genuine.jsonl`, so the test also runs on machines without Docker.
-//! If Docker 28.2 is installed, the test also verifies the recording and compares the generated lines. To update the
+//! If Docker 28.2 or 28.3 is installed, the test also verifies the recording and compares the generated lines. To update the
 //! recording, run `RECORD=1 cargo test -p docker-cli --test requests`.
 
 mod fake;
@@ -48,7 +48,7 @@ fn compare() -> Result<String, String> {
     let lines: Vec<&str> = include_str!("lines.txt").lines().filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
     let docker = genuine::Docker::find();
     if std::env::var_os("RECORD").is_some() {
-        let docker = docker.ok_or("recording needs the CLI of Docker 28.2")?;
+        let docker = docker.ok_or("recording needs the CLI of Docker 28.2 or 28.3")?;
         let recorded = docker.run_all(&engine, &lines)?;
         return write_record(&lines, &recorded).map(|()| format!("{} lines recorded", lines.len()));
     }
