@@ -167,9 +167,9 @@ fn main() -> BenchResult<()> {
     let alike = ["throughput", "memory"].iter().any(|part| wants(&wanted, part));
     let docker_engine = if alike { runtime.block_on(measure("dockerd", &bare, &wanted)) } else { Ok(Vec::new()) };
     match &docker_engine {
-        Err(error) => println!("genuine Docker was not measured: {error}"),
+        Err(error) => println!("Docker Engine was not measured: {error}"),
         Ok(_) => println!(
-            "genuine Docker: no virtual addresses and no mesh, which need ip_vs of this machine's kernel; and its \
+            "Docker Engine: no virtual addresses and no mesh, which need ip_vs of this machine's kernel; and its \
              gossip takes no members beside its nodes"
         ),
     }

@@ -87,7 +87,7 @@ pub fn run_parallel(file: &str, measure: impl Fn(&'static str) -> BenchResult<Ve
     let ours = measure("embedded")?;
     let docker_engine = measure("dockerd");
     if let Err(error) = &docker_engine {
-        println!("genuine Docker was not measured: {error}");
+        println!("Docker Engine was not measured: {error}");
     }
     report(&format!("median of {RUNS} runs"), file, &ours, &docker_engine.unwrap_or_default())
 }

@@ -34,28 +34,28 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
-    let mut lesson = ActiveLab::open(args.of.labs.path())?;
-    let mut step = lesson.select_step(args.of.step.as_deref())?;
-    let homework = lesson.homework(&step)?;
+    let mut active = ActiveLab::open(args.of.labs.path())?;
+    let mut step = active.select_step(args.of.step.as_deref())?;
+    let homework = active.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.show_checks) {
         return Err(CliError::usage(
             "this assignment doesn't show whether an exercise is solved; run `swarmlab submit` when you're done",
         ));
     }
-    let cluster = lesson.cluster()?;
+    let cluster = active.cluster()?;
     if args.of.step.is_none()
         && homework.is_none()
-        && let Some(next) = lesson.overtaken_by(&*cluster, &step)
+        && let Some(next) = active.overtaken_by(&*cluster, &step)
     {
         say!("You've already moved past {}.\n", heading(&step));
         step = next.clone();
     }
     if args.of.step.is_none()
         && homework.is_none()
-        && let Some(done) = lesson.just_done(&*cluster, &step)?
+        && let Some(done) = active.just_done(&*cluster, &step)?
     {
         if done.is_observable() {
-            print_done(&lesson, &done);
+            print_done(&active, &done);
             return Ok(ExitCode::SUCCESS);
         }
         step = done;
@@ -63,38 +63,38 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     say!("{}", heading(&step));
     let mut live = Live::new(if args.plain { Format::Plain } else { Format::Pretty }).brief();
     let policy = if args.wait { WaitPolicy::Timeouts } else { LEARNER_WAIT };
-    let judged = lesson.judge(&*cluster, &step, policy, &mut |event| live.event(&event));
+    let judged = active.judge(&*cluster, &step, policy, &mut |event| live.event(&event));
     live.end();
     let status = judged.status();
-    let forgotten = if status == Status::Pass { Vec::new() } else { lesson.forgotten(&*cluster, &step) };
+    let forgotten = if status == Status::Pass { Vec::new() } else { active.forgotten(&*cluster, &step) };
     if step.checks.is_empty() {
         say!("    This step is only a demonstration, so there is nothing to check.");
     }
     match (status, &judged.in_progress) {
         (Status::Pass | Status::Skip, _) => {
-            if !credit_step(&mut lesson, &*cluster, &step)? {
+            if !credit_step(&mut active, &*cluster, &step)? {
                 return Ok(ExitCode::from(1));
             }
             match &homework {
-                Some(homework) => print_next_exercise(&lesson, homework, &step),
-                None => step::print_next(&lesson),
+                Some(homework) => print_next_exercise(&active, homework, &step),
+                None => step::print_next(&active),
             }
         }
         (Status::Fail, Some(what)) => {
             say!("\nNot yet, but the swarm is still converging: {what}. Run `swarmlab check` again in a moment.");
         }
         (Status::Fail, None) => {
-            if let Some(missing) = lesson.unmet_precondition(&*cluster, &step) {
+            if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
                 say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
                 say!("The earlier steps set it up. Run `swarmlab reset {}` to have them done for you.", step.number);
                 return Ok(report::exit_code(status));
             }
-            if lesson.swarm_is_gone(&*cluster, &step) {
+            if active.swarm_is_gone(&*cluster, &step) {
                 say!("\n{}", step::no_swarm_message(&step));
                 return Ok(report::exit_code(status));
             }
             say!("\nNot yet. Run `swarmlab hint {}` for help.", step.number);
-            lesson.report(ProgressEvent::CheckFailed(&step))?;
+            active.report(ProgressEvent::CheckFailed(&step))?;
             if step.kind == StepKind::Demo {
                 say!("If you've already moved on, run `swarmlab check {}` to check the next step.", step.number + 1);
             }
@@ -111,8 +111,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 }
 
 /// Prints what to do after solving an exercise of an assignment.
-fn print_next_exercise(lesson: &ActiveLab, homework: &Homework, step: &Step) {
-    let position = homework.exercises().iter().position(|one| one.lab.id == lesson.lab.id && one.step == step.id);
+fn print_next_exercise(active: &ActiveLab, homework: &Homework, step: &Step) {
+    let position = homework.exercises().iter().position(|one| one.lab.id == active.lab.id && one.step == step.id);
     match homework.exercises().get(position.map_or(0, |at| at + 1)) {
         Some(next) => say!("\nAll visible checks pass. Run `swarmlab start {}` for the next exercise.", next.id),
         None => {
@@ -122,24 +122,24 @@ fn print_next_exercise(lesson: &ActiveLab, homework: &Homework, step: &Step) {
 }
 
 /// Prints a step that was marked as done in the background.
-fn print_done(lesson: &ActiveLab, done: &Step) {
+fn print_done(active: &ActiveLab, done: &Step) {
     say!("{}", heading(done));
     for check in &done.checks {
         say!("    {}  {}", Paint::stdout().with("pass", "32"), check.words);
     }
-    step::print_next(lesson);
+    step::print_next(active);
 }
 
 /// Marks a step that passed as done, or explains why it doesn't count.
-fn credit_step(lesson: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Result<bool, CliError> {
+fn credit_step(active: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Result<bool, CliError> {
     let mut evidence = Evidence::default();
     evidence.claimed = true;
-    let missing = match lesson.credit(cluster, step, evidence)? {
+    let missing = match active.credit(cluster, step, evidence)? {
         Credit::NotStarted(missing) => missing,
-        Credit::NotRun if lesson.state(&step.id) != StepState::Done => {
+        Credit::NotRun if active.state(&step.id) != StepState::Done => {
             say!("\nThe checks pass, but you haven't run this step's commands, so it isn't marked as done:");
-            lesson.lines(step).iter().for_each(|line| say!("  {line}"));
-            lesson.report(ProgressEvent::MovedPast(step))?;
+            active.lines(step).iter().for_each(|line| say!("  {line}"));
+            active.report(ProgressEvent::MovedPast(step))?;
             return Ok(true);
         }
         Credit::Given | Credit::NotRun => return Ok(true),

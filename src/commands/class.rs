@@ -9,7 +9,7 @@ use clap::ValueEnum;
 use crate::commands::args::LabsDir;
 use lab_cluster::{engine, interrupt};
 use lab_learner::class;
-use lab_learner::session::ProgressFile;
+use lab_learner::progress_file::ProgressFile;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;

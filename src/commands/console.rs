@@ -71,7 +71,7 @@ fn swarm(args: &Args) -> Result<(String, Vec<Docker>), CliError> {
         _ => None,
     };
     let (name, cluster) = match (&args.cluster, ActiveLab::open(None)) {
-        (None, Ok(lesson)) => (lesson.lab.title.clone(), lesson.cluster()?),
+        (None, Ok(active)) => (active.lab.title.clone(), active.cluster()?),
         (named, _) => match named.clone().or_else(only) {
             Some(name) => (name.clone(), engine::attach(&name)?),
             None if endpoint(&[])?.to_string() != DEFAULT_HOST => return Ok((yours, vec![remote_manager(&[])?])),

@@ -22,10 +22,10 @@ pub struct Args {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    let lesson = || ActiveLab::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
+    let active = || ActiveLab::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
     args.target.act("fault", |cluster| match args.action {
         FaultAction::Ls { format } => {
-            Ok(host_command::list(&cluster.broken()?, format, lesson().is_some_and(|lesson| lesson.hides_down_node())))
+            Ok(host_command::list(&cluster.broken()?, format, active().is_some_and(|active| active.hides_down_node())))
         }
         _ => args.action.run(cluster),
     })

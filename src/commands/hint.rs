@@ -15,27 +15,27 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), CliError> {
-    let mut lesson = ActiveLab::open(args.labs.path())?;
-    let step = lesson.select_step(args.step.as_deref())?;
-    let homework = lesson.homework(&step)?;
+    let mut active = ActiveLab::open(args.labs.path())?;
+    let step = active.select_step(args.step.as_deref())?;
+    let homework = active.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.hints) {
         return Err(CliError::usage("this assignment has no hints; see the chapter that the exercise comes from"));
     }
-    let cluster = lesson.cluster()?;
+    let cluster = active.cluster()?;
     say!("{}", heading(&step));
-    for down in lesson.forgotten(&*cluster, &step) {
+    for down in active.forgotten(&*cluster, &step) {
         say!("\n{}.", describe_down_node(&down));
     }
-    if let Some(missing) = lesson.unmet_precondition(&*cluster, &step) {
+    if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
         say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
         say!("Run `swarmlab reset {}` to have the earlier steps done for you.", step.number);
         return Ok(());
     }
-    if lesson.swarm_is_gone(&*cluster, &step) {
+    if active.swarm_is_gone(&*cluster, &step) {
         say!("\n{}", super::step::no_swarm_message(&step));
         return Ok(());
     }
-    let wrong = step.checks.iter().find_map(|check| lesson.observe_once(&*cluster, check).hint);
+    let wrong = step.checks.iter().find_map(|check| active.observe_once(&*cluster, check).hint);
     match wrong {
         Some(wrong) => say!("\n{wrong}"),
         None => say!("\nAll checks pass right now. Run `swarmlab check {}`.", step.number),
@@ -43,13 +43,13 @@ fn execute(args: &Args) -> Result<(), CliError> {
     if step.hints.is_empty() {
         if step.kind == lab::StepKind::Demo {
             say!("\nRun the commands from the chapter:");
-            for line in lesson.lines(&step) {
+            for line in active.lines(&step) {
                 say!("  {line}");
             }
         }
         return Ok(());
     }
-    let shown = lesson.next_hint(&step)?;
+    let shown = active.next_hint(&step)?;
     for (at, hint) in step.hints.iter().take(shown).enumerate() {
         say!("\n{}", wrap_to_terminal(&format!("Hint {} of {}: {hint}", at + 1, step.hints.len())));
     }

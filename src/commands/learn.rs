@@ -38,7 +38,7 @@ fn execute(args: Args) -> Result<(), CliError> {
     if std::env::var_os(lab_learner::terminal::host_shell::INSIDE).is_some() {
         return Err(CliError::usage("this shell is already running inside `swarmlab learn`"));
     }
-    let (lesson, _) = lifecycle::open(&OpenRequest {
+    let (active, _) = lifecycle::open(&OpenRequest {
         chapter: args.chapter.as_deref(),
         at: None,
         fresh: args.fresh,
@@ -48,15 +48,15 @@ fn execute(args: Args) -> Result<(), CliError> {
         listen: args.listen.address()?,
         labs: args.labs.path(),
     })?;
-    let text = lesson.content.source(&lesson.lab.id)?.chapter;
-    let at = lesson.current().or(lesson.lab.steps.last()).map_or(0, |step| step.number - 1);
-    let id = lesson.lab.id.clone();
+    let text = active.content.source(&active.lab.id)?.chapter;
+    let at = active.current().or(active.lab.steps.last()).map_or(0, |step| step.number - 1);
+    let id = active.lab.id.clone();
     let drawn = std::io::stdin().is_terminal()
         && std::io::stdout().is_terminal()
         && std::env::var_os("TERM").is_some_and(|term| !term.is_empty() && term != "dumb");
     match drawn && !args.plain {
-        true => workbook::run(lesson, &text, at)?,
-        false => plain::run(lesson, &text, at)?,
+        true => workbook::run(active, &text, at)?,
+        false => plain::run(active, &text, at)?,
     }
     say!("{id} is still running. Run `swarmlab learn` to return to it, or `swarmlab stop` to shut it down.");
     Ok(())

@@ -3,7 +3,7 @@
 use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
-use lab_learner::session::{ProgressFile, StepState};
+use lab_learner::progress_file::{ProgressFile, StepState};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 
@@ -31,10 +31,10 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<(), CliError> {
     let labs = Content::find(args.labs.path())?.all()?;
     // Progress can't be loaded without a home directory, but the chapters can still be listed.
-    let session = ProgressFile::load().ok();
+    let progress_file = ProgressFile::load().ok();
     let mut rows = Vec::new();
     for (_, lab) in &labs {
-        let state = |id: &str| session.as_ref().map_or(StepState::Open, |s| s.step(&lab.id, id).state);
+        let state = |id: &str| progress_file.as_ref().map_or(StepState::Open, |s| s.step(&lab.id, id).state);
         let done = lab.steps.iter().filter(|s| state(&s.id) == StepState::Done);
         rows.push((lab, done.clone().count(), done.map(|step| step.points).sum::<u32>()));
     }

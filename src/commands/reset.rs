@@ -18,14 +18,14 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), CliError> {
     let _lock = restore::alone()?;
-    let mut lesson = ActiveLab::open(args.labs.path())?;
-    let named = args.step.clone().or_else(|| lesson.last().map(|step| step.id.clone()));
-    let step = lesson.select_step(named.as_deref())?;
+    let mut active = ActiveLab::open(args.labs.path())?;
+    let named = args.step.clone().or_else(|| active.last().map(|step| step.id.clone()));
+    let step = active.select_step(named.as_deref())?;
     record_or_warn(Recorder::collect);
-    restore::reset_step(&mut lesson, &step, args.consent)?;
+    restore::reset_step(&mut active, &step, args.consent)?;
     record_or_warn(|recorder| recorder.reset(&step.reset));
-    lesson.report(ProgressEvent::Reset(&step))?;
+    active.report(ProgressEvent::Reset(&step))?;
     say!("You can try this step again: {}.", heading(&step));
-    step::print(&lesson, &step);
+    step::print(&active, &step);
     Ok(())
 }

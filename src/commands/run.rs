@@ -8,7 +8,7 @@ use lab::{Lab, Source, Status};
 
 use crate::commands::args::{LabsDir, Listen};
 use lab_cluster::engine;
-use lab_learner::session::{Open, ProgressFile, cluster_name};
+use lab_learner::progress_file::{Open, ProgressFile, cluster_name};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::executor::{Options, run_chapter};
@@ -91,7 +91,7 @@ fn fixtures(
 }
 
 fn open_kept_lab(content: &Content, lab: &Lab, engine: &str) -> Result<(), CliError> {
-    ProgressFile::edit(|session| session.enter(Open::of(content, lab, engine)))?;
+    ProgressFile::edit(|progress_file| progress_file.enter(Open::of(content, lab, engine)))?;
     let name = cluster_name(lab);
     lab_learner::active_lab::restore::start_daemon(&name)?;
     eprintln!(

@@ -6,7 +6,7 @@ use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
 use lab_learner::access_key;
-use lab_learner::session::ProgressFile;
+use lab_learner::progress_file::ProgressFile;
 use lab_runner::book;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -71,7 +71,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
         }
         Ok::<_, CliError>(())
     })?;
-    let open = ProgressFile::load().ok().and_then(|session| session.open().ok().map(|open| open.chapter.clone()));
+    let open =
+        ProgressFile::load().ok().and_then(|progress_file| progress_file.open().ok().map(|open| open.chapter.clone()));
     match open {
         Some(lab) => {
             eprintln!("\nThe server has stopped, but {lab} is still running. Run `swarmlab stop` to shut it down.")

@@ -33,14 +33,14 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
-    let lesson = ActiveLab::open(args.labs.path())?;
-    let nodes = lesson.lab.cluster.nodes();
+    let active = ActiveLab::open(args.labs.path())?;
+    let nodes = active.lab.cluster.nodes();
     if !nodes.contains(&args.node) {
         let known: Vec<&str> = nodes.iter().map(String::as_str).collect();
         return Err(CliError::usage(format!("no node `{}`{}", args.node, suggestion(&args.node, &known))));
     }
-    let cluster = lesson.cluster()?;
-    let is_homework = matches!(lesson.content, Content::Assignment(_));
+    let cluster = active.cluster()?;
+    let is_homework = matches!(active.content, Content::Assignment(_));
     // This enables the node's journal if the lab daemon hasn't done so yet.
     record_or_warn(Recorder::collect);
     let code = match args.command.is_empty() {

@@ -19,14 +19,14 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let _lock = restore::alone()?;
-    let mut lesson = ActiveLab::open(args.labs.path())?;
-    let step = lesson.select_step(args.step.as_deref())?;
-    let report = solve(&mut lesson, &step, args.consent)?;
+    let mut active = ActiveLab::open(args.labs.path())?;
+    let step = active.select_step(args.step.as_deref())?;
+    let report = solve(&mut active, &step, args.consent)?;
     if let Some(reason) = &report.reason {
         say!("    {reason}");
     }
     if matches!(report.status, Status::Pass | Status::Skip) {
-        step::print_next(&lesson);
+        step::print_next(&active);
     }
     Ok(report::exit_code(report.status))
 }

@@ -11,7 +11,7 @@ use lab_learner::active_lab::homework::{Homework, Notes};
 use lab_learner::class::join::Join;
 use lab_learner::consent::Consent;
 use lab_learner::lifecycle::{self, OpenRequest};
-use lab_learner::session::student::now;
+use lab_learner::progress_file::student::now;
 use lab_runner::error::CliError;
 
 /// Arguments of `swarmlab start`.
@@ -45,7 +45,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), CliError> {
-    let (lesson, at) = lifecycle::open(&OpenRequest {
+    let (active, at) = lifecycle::open(&OpenRequest {
         chapter: args.chapter.as_deref(),
         at: args.at.as_deref(),
         fresh: args.fresh,
@@ -55,37 +55,37 @@ fn execute(args: &Args) -> Result<(), CliError> {
         listen: args.listen.address()?,
         labs: args.labs.path(),
     })?;
-    print_overview(&lesson, at.as_ref())
+    print_overview(&active, at.as_ref())
 }
 
-fn print_overview(lesson: &ActiveLab, at: Option<&Step>) -> Result<(), CliError> {
-    let lab = &lesson.lab;
-    if let Some(homework) = Homework::of(&lesson.content)? {
-        return print_assignment(lesson, &homework, at);
+fn print_overview(active: &ActiveLab, at: Option<&Step>) -> Result<(), CliError> {
+    let lab = &active.lab;
+    if let Some(homework) = Homework::of(&active.content)? {
+        return print_assignment(active, &homework, at);
     }
     say!("\n{}: {}", lab.id, lab.title);
     say!("  nodes           {}", lab.cluster.nodes().join(", "));
     say!("  open a shell    swarmlab shell {}", lab.cluster.nodes().first().map_or("manager1", String::as_str));
     say!("  check a step    swarmlab check");
     say!("  get help        swarmlab hint, or as a last resort: swarmlab solve");
-    print_class_hint(lesson);
+    print_class_hint(active);
     say!("  see progress    swarmlab status");
     say!("  stop for now    swarmlab stop");
-    print_forwards(&*lesson.cluster()?)?;
+    print_forwards(&*active.cluster()?)?;
     match at {
-        Some(step) => super::step::print(lesson, step),
-        None => super::step::print_next(lesson),
+        Some(step) => super::step::print(active, step),
+        None => super::step::print_next(active),
     }
     Ok(())
 }
 
-fn print_class_hint(lesson: &ActiveLab) {
-    if lesson.session.student(now()).is_some() {
+fn print_class_hint(active: &ActiveLab) {
+    if active.progress_file.student(now()).is_some() {
         say!("  raise a hand    swarmlab hand");
     }
 }
 
-fn print_assignment(lesson: &ActiveLab, homework: &Homework, at: Option<&Step>) -> Result<(), CliError> {
+fn print_assignment(active: &ActiveLab, homework: &Homework, at: Option<&Step>) -> Result<(), CliError> {
     let assignment = &homework.class.assignment;
     let notes = Notes::read(&homework.folder)?;
     say!("\n{}", assignment.title);
@@ -97,8 +97,8 @@ fn print_assignment(lesson: &ActiveLab, homework: &Homework, at: Option<&Step>) 
     if at.is_some() && attempts > 1 {
         say!("\nThis is a new cluster. Your earlier work on this exercise is kept for `swarmlab submit`.");
     }
-    say!("\n  nodes           {}", lesson.lab.cluster.nodes().join(", "));
-    say!("  open a shell    swarmlab shell {}", lesson.lab.cluster.nodes().first().map_or("manager1", String::as_str));
+    say!("\n  nodes           {}", active.lab.cluster.nodes().join(", "));
+    say!("  open a shell    swarmlab shell {}", active.lab.cluster.nodes().first().map_or("manager1", String::as_str));
     if assignment.show_checks {
         say!("  check a step    swarmlab check");
     }
@@ -108,14 +108,14 @@ fn print_assignment(lesson: &ActiveLab, homework: &Homework, at: Option<&Step>) 
             if costs > 0 { format!(" (each hint costs {costs}% of the exercise's points)") } else { String::new() };
         say!("  get help        swarmlab hint{costs}");
     }
-    print_class_hint(lesson);
+    print_class_hint(active);
     say!("  next exercise   swarmlab start EXERCISE");
     say!("  hand it in      swarmlab submit, which writes what you typed into sheet.md");
-    print_forwards(&*lesson.cluster()?)?;
+    print_forwards(&*active.cluster()?)?;
     let now = notes.now.as_deref().and_then(|id| homework.named(id).ok());
-    let step = at.or_else(|| lesson.lab.step(&now?.step));
+    let step = at.or_else(|| active.lab.step(&now?.step));
     if let Some(step) = step {
-        super::step::print(lesson, step);
+        super::step::print(active, step);
     }
     Ok(())
 }

@@ -10,8 +10,8 @@ use crate::commands::ports::{forward_json, forwards};
 use lab_cluster::engine::{FaultState, Forwards};
 use lab_cluster::host_command::{Format, HIDDEN_NODE, describe_down_node};
 use lab_learner::active_lab::ActiveLab;
-use lab_learner::session::StepState;
-use lab_learner::session::student::now;
+use lab_learner::progress_file::StepState;
+use lab_learner::progress_file::student::now;
 use lab_runner::error::CliError;
 use lab_runner::report::{Paint, count};
 
@@ -31,29 +31,29 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), CliError> {
-    let lesson = ActiveLab::open(args.labs.path())?;
-    let state = match lesson.cluster() {
+    let active = ActiveLab::open(args.labs.path())?;
+    let state = match active.cluster() {
         Ok(cluster) => Some((forwards(&*cluster)?, cluster.broken()?)),
         Err(_) => None,
     };
     match args.format {
-        Format::Table => table(&lesson, state.as_ref()),
-        Format::Json => say!("{:#}", document(&lesson, state.as_ref())),
+        Format::Table => table(&active, state.as_ref()),
+        Format::Json => say!("{:#}", document(&active, state.as_ref())),
     }
     Ok(())
 }
 
-fn table(lesson: &ActiveLab, state: Option<&(Forwards, FaultState)>) {
-    let (lab, paint) = (&lesson.lab, Paint::stdout());
-    let finished = lab.steps.iter().filter(|s| !mark(lesson, s).is_empty()).count();
-    let (earned, possible) = lesson.points();
+fn table(active: &ActiveLab, state: Option<&(Forwards, FaultState)>) {
+    let (lab, paint) = (&active.lab, Paint::stdout());
+    let finished = lab.steps.iter().filter(|s| !mark(active, s).is_empty()).count();
+    let (earned, possible) = active.points();
     let points = if possible > 0 { format!(", {earned} of {possible} points") } else { String::new() };
     say!("{}: {}", lab.id, paint.bold(&lab.title));
     say!("  {finished} of {} finished{points}", count(lab.steps.len(), "step"));
     match state {
         None => say!("  The cluster isn't running. Run `swarmlab start {}` to resume where you left off.", lab.id),
         Some((forwards, broken)) => {
-            let on = if lesson.engine == "embedded" { String::new() } else { format!(", on {}", lesson.engine) };
+            let on = if active.engine == "embedded" { String::new() } else { format!(", on {}", active.engine) };
             say!("  {}{on}", lab.cluster.nodes().join(", "));
             for forward in &forwards.ports {
                 say!("  {forward}");
@@ -62,18 +62,18 @@ fn table(lesson: &ActiveLab, state: Option<&(Forwards, FaultState)>) {
                 say!("  fault: {fault}");
             }
             for down in &broken.nodes {
-                match lesson.hides_down_node() {
+                match active.hides_down_node() {
                     true => say!("  fault: {HIDDEN_NODE}"),
                     false => say!("  fault: {}", describe_down_node(down)),
                 }
             }
         }
     }
-    if let Some(student) = lesson.session.student(now()) {
+    if let Some(student) = active.progress_file.student(now()) {
         let hand = if student.hand() > 0 { "; your hand is up" } else { "" };
         say!("  in the class `{}`, as {}{hand}", student.title, student.name);
     }
-    let current = lesson.current().map(|s| s.number);
+    let current = active.current().map(|s| s.number);
     let width = lab.steps.iter().map(|s| s.title.chars().count()).max().unwrap_or(0);
     let mut section = None;
     for step in &lab.steps {
@@ -84,9 +84,9 @@ fn table(lesson: &ActiveLab, state: Option<&(Forwards, FaultState)>) {
             section = Some(&step.section);
         }
         let here = if current == Some(step.number) { ">" } else { " " };
-        let line = format!("{here} {:7} {:>3}  {:width$}  {}", mark(lesson, step), step.number, step.title, note(step));
+        let line = format!("{here} {:7} {:>3}  {:width$}  {}", mark(active, step), step.number, step.title, note(step));
         let line = line.trim_end();
-        match (lesson.state(&step.id), current == Some(step.number)) {
+        match (active.state(&step.id), current == Some(step.number)) {
             (_, true) => say!("{}", paint.bold(line)),
             (StepState::Open, _) => say!("{line}"),
             _ => say!("{}", paint.dim(line)),
@@ -95,8 +95,8 @@ fn table(lesson: &ActiveLab, state: Option<&(Forwards, FaultState)>) {
 }
 
 /// Returns the label for a step's state, which is empty if the step wasn't done or skipped.
-fn mark(lesson: &ActiveLab, step: &Step) -> &'static str {
-    match lesson.state(&step.id) {
+fn mark(active: &ActiveLab, step: &Step) -> &'static str {
+    match active.state(&step.id) {
         StepState::Open | StepState::PassedBy => "",
         state => state.name(),
     }
@@ -110,30 +110,30 @@ fn note(step: &Step) -> String {
     }
 }
 
-fn document(lesson: &ActiveLab, state: Option<&(Forwards, FaultState)>) -> Value {
+fn document(active: &ActiveLab, state: Option<&(Forwards, FaultState)>) -> Value {
     let step = |step: &Step| {
         json!({
             "id": step.id, "number": step.number, "title": step.title, "section": step.section,
-            "kind": step.kind.name(), "points": step.points, "state": lesson.state(&step.id).name(),
+            "kind": step.kind.name(), "points": step.points, "state": active.state(&step.id).name(),
         })
     };
     let ports: Vec<Value> = state.iter().flat_map(|(forwards, _)| &forwards.ports).map(forward_json).collect();
-    let class = lesson.session.student(now());
+    let class = active.progress_file.student(now());
     let class =
         class.map(|student| json!({ "title": student.title, "name": student.name, "hand": student.hand() > 0 }));
     let broken = state.map(|(_, broken)| broken);
     json!({
         "format_version": 1,
-        "chapter": lesson.lab.id,
-        "title": lesson.lab.title,
-        "engine": lesson.engine,
+        "chapter": active.lab.id,
+        "title": active.lab.title,
+        "engine": active.engine,
         "running": state.is_some(),
-        "nodes": lesson.lab.cluster.nodes(),
-        "current": lesson.current().map(|step| &step.id),
+        "nodes": active.lab.cluster.nodes(),
+        "current": active.current().map(|step| &step.id),
         "class": class,
         "ports": ports,
         "faults": broken.map_or_else(Vec::new, |broken| broken.faults.clone()),
-        "down": broken.filter(|_| !lesson.hides_down_node()).map_or_else(Vec::new, |broken| broken.nodes.clone()),
-        "steps": lesson.lab.steps.iter().map(step).collect::<Vec<_>>(),
+        "down": broken.filter(|_| !active.hides_down_node()).map_or_else(Vec::new, |broken| broken.nodes.clone()),
+        "steps": active.lab.steps.iter().map(step).collect::<Vec<_>>(),
     })
 }

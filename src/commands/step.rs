@@ -3,16 +3,16 @@
 use lab::{Lab, Step, StepKind};
 
 use lab_learner::active_lab::{ActiveLab, heading};
-use lab_learner::session::StepState;
+use lab_learner::progress_file::StepState;
 use lab_runner::report::Paint;
 use lab_runner::text::{columns, wrap};
 
 /// Prints a demo's commands or an exercise's task.
-pub fn print(lesson: &ActiveLab, step: &Step) {
+pub fn print(active: &ActiveLab, step: &Step) {
     say!("\n{}", heading(step));
     match step.kind {
         StepKind::Demo => {
-            for line in lesson.lines(step) {
+            for line in active.lines(step) {
                 say!("  {line}");
             }
         }
@@ -52,26 +52,26 @@ fn format_ranges(all: &[usize]) -> String {
     words.rsplit_once(", ").map_or(words.clone(), |(before, last)| format!("{before} and {last}"))
 }
 
-fn next_chapter(lesson: &ActiveLab) -> Option<Lab> {
-    let next = lesson.content.ids().ok()?.into_iter().skip_while(|id| *id != lesson.lab.id).nth(1)?;
-    Some(lesson.content.lab(&next).ok()?.1)
+fn next_chapter(active: &ActiveLab) -> Option<Lab> {
+    let next = active.content.ids().ok()?.into_iter().skip_while(|id| *id != active.lab.id).nth(1)?;
+    Some(active.content.lab(&next).ok()?.1)
 }
 
 /// Prints the next unfinished step, or a summary if the chapter is finished.
-pub fn print_next(lesson: &ActiveLab) {
-    let last = lesson.progress().last_step(&lesson.lab).map_or(0, |step| step.number);
-    if let Some(step) = lesson.current().filter(|step| step.number >= last) {
-        return print(lesson, step);
+pub fn print_next(active: &ActiveLab) {
+    let last = active.progress().last_step(&active.lab).map_or(0, |step| step.number);
+    if let Some(step) = active.current().filter(|step| step.number >= last) {
+        return print(active, step);
     }
-    let of = |state: StepState| lesson.lab.steps.iter().filter(move |s| lesson.state(&s.id) == state);
+    let of = |state: StepState| active.lab.steps.iter().filter(move |s| active.state(&s.id) == state);
     let skipped = of(StepState::Skipped).count();
     let note = if skipped > 0 { format!(", and `solve` did {skipped}") } else { String::new() };
-    let (earned, possible) = lesson.points();
+    let (earned, possible) = active.points();
     say!(
         "\nThat was the last step of {}. You did {} of its {} steps{note}. You earned {earned} of {possible} points.",
-        lesson.lab.id,
+        active.lab.id,
         of(StepState::Done).count(),
-        lesson.lab.steps.len()
+        active.lab.steps.len()
     );
     let open: Vec<usize> = of(StepState::Open).map(|step| step.number).collect();
     if let Some(first) = open.first() {
@@ -80,7 +80,7 @@ pub fn print_next(lesson: &ActiveLab) {
             format_ranges(&open)
         );
     }
-    if let Some(next) = next_chapter(lesson) {
+    if let Some(next) = next_chapter(active) {
         say!("The next chapter is {}. Run `swarmlab stop`, then `swarmlab start {}`.", next.title, next.id);
     }
 }

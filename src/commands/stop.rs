@@ -21,8 +21,8 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), CliError> {
     let _lock = restore::alone()?;
-    let (session, message) = close(args.discard)?;
+    let (progress_file, message) = close(args.discard)?;
     say!("{message}");
-    lab_learner::class::goodbye(&session);
+    lab_learner::class::goodbye(&progress_file);
     Ok(())
 }

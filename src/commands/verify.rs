@@ -118,11 +118,11 @@ fn grade_answers(
             _ => Ok(0),
         };
     }
-    let mut site = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
+    let mut replayer = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
     let replays = (0..args.repeat).flat_map(|_| &trials);
-    site.prepare_snapshots(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
+    replayer.prepare_snapshots(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
     let (mut done, all) = (0, trials.len() * usize::from(args.repeat));
-    let outcomes = examples::run(&site, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
+    let outcomes = examples::run(&replayer, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
         done += 1;
         let note = if outcome.objection.is_some() { ": WRONG" } else { "" };
         eprintln!("{}: {done} of {all}: {}: {}{note}", lab.id, outcome.exercise, outcome.example.name);

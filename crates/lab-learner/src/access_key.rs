@@ -6,8 +6,8 @@ use std::os::unix::fs::OpenOptionsExt;
 
 use classroom::room::code::digits;
 
-use crate::session::ProgressFile;
-use crate::session::student::random;
+use crate::progress_file::ProgressFile;
+use crate::progress_file::student::random;
 use lab_runner::error::CliError;
 
 /// The length of the access key in characters (125 bits).

@@ -7,8 +7,8 @@ use classroom::room::message::ClientMessage;
 use crate::active_lab::ActiveLab;
 use crate::class::client::{ClassError, Client};
 use crate::class::report;
-use crate::session::ProgressFile;
-use crate::session::student::{Student, now};
+use crate::progress_file::ProgressFile;
+use crate::progress_file::student::{Student, now};
 use lab_runner::error::CliError;
 
 /// How long to wait for the class server to respond. After that, the lab daemon keeps retrying.
@@ -24,12 +24,12 @@ pub fn set(up: bool) -> Result<Result<(), ClassError>, CliError> {
 
 fn send(up: bool) -> Result<Result<(), ClassError>, CliError> {
     let none = "you haven't joined a class; ask your teacher for the address and run `swarmlab start --class ADDRESS`";
-    let changed = ProgressFile::edit(|session| {
-        session.student_mut().map(if up { Student::raise } else { Student::lower })?;
-        session.student(now()).cloned()
+    let changed = ProgressFile::edit(|progress_file| {
+        progress_file.student_mut().map(if up { Student::raise } else { Student::lower })?;
+        progress_file.student(now()).cloned()
     })?;
     let student = changed.ok_or_else(|| CliError::usage(none))?;
-    let lesson = ActiveLab::open(None)?;
-    let word = ClientMessage::Here(student.state(&lesson.session, &lesson.lab));
+    let active = ActiveLab::open(None)?;
+    let word = ClientMessage::Here(student.state(&active.progress_file, &active.lab));
     Ok(Client::new(&student.class).and_then(|client| report(&client, &word, TIMEOUT)))
 }

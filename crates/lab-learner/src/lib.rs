@@ -9,7 +9,7 @@ pub mod daemon;
 pub mod hand;
 pub mod journal;
 pub mod lifecycle;
-pub mod session;
+pub mod progress_file;
 pub mod solve;
 pub mod submit;
 pub mod terminal;

@@ -10,8 +10,8 @@ use crate::active_lab::homework::{Homework, Notes, Recorder, record_or_warn};
 use crate::active_lab::{ActiveLab, restore, user_objects};
 use crate::class::join::{Join, PendingJoin};
 use crate::consent::Consent;
-use crate::session::student::now;
-use crate::session::{Open, ProgressFile, StepState, cluster_name};
+use crate::progress_file::student::now;
+use crate::progress_file::{Open, ProgressFile, StepState, cluster_name};
 use lab_cluster::engine::{self, EngineError};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -113,37 +113,37 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     }
     let id = lab.id.clone();
     let open = Open::of(&content, &lab, &engine_name);
-    let session = ProgressFile::edit(|session| {
+    let progress_file = ProgressFile::edit(|progress_file| {
         if request.fresh {
-            session.forget(&id);
+            progress_file.forget(&id);
         }
-        session.enter(open);
-        session.clone()
+        progress_file.enter(open);
+        progress_file.clone()
     })?;
-    let mut lesson = ActiveLab { lab: lab.into(), content, session, engine: engine_name };
-    if let (Some(exercise), Some(folder), true) = (&exercise, lesson.content.folder(), at.is_some()) {
+    let mut active = ActiveLab { lab: lab.into(), content, progress_file, engine: engine_name };
+    if let (Some(exercise), Some(folder), true) = (&exercise, active.content.folder(), at.is_some()) {
         Notes::edit(folder, |notes| notes.begin(exercise))?;
     }
     if keeps.is_some() {
         say!("The cluster of {id} is still running; nothing in it was changed.");
     } else {
-        let resume = !request.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&lesson.lab))?;
+        let resume = !request.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&active.lab))?;
         if resume {
-            restore::resume(&lesson, request.listen)?;
+            restore::resume(&active, request.listen)?;
             say!("Resumed {id} where you left off.");
-            return Ok((lesson, None));
+            return Ok((active, None));
         }
         let steps: Vec<Step> = match &at {
-            Some(step) => lesson.lab.prerequisites(&step.id).into_iter().cloned().collect(),
+            Some(step) => active.lab.prerequisites(&step.id).into_iter().cloned().collect(),
             None => {
-                let through = |step: &Step| matches!(lesson.state(&step.id), StepState::Done | StepState::Skipped);
-                restore::done_before(&lesson.lab, &through).into_iter().cloned().collect()
+                let through = |step: &Step| matches!(active.state(&step.id), StepState::Done | StepState::Skipped);
+                restore::done_before(&active.lab, &through).into_iter().cloned().collect()
             }
         };
-        restore::build(&mut lesson, request.listen, &steps, at.as_ref())?;
-        lesson.report(ProgressEvent::Prepared(at.as_ref()))?;
+        restore::build(&mut active, request.listen, &steps, at.as_ref())?;
+        active.report(ProgressEvent::Prepared(at.as_ref()))?;
     }
-    Ok((lesson, at))
+    Ok((active, at))
 }
 
 /// The lab and step to open.
@@ -157,7 +157,7 @@ struct Target {
 }
 
 fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) -> Result<Target, CliError> {
-    let session = ProgressFile::load()?;
+    let progress_file = ProgressFile::load()?;
     let mut content = Content::find(request.labs)?;
     let in_assignment = matches!(content, Content::Assignment(_));
     // A student who joins a class without naming a chapter gets the class's chapter.
@@ -169,7 +169,7 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
         )));
     }
     let chapter = request.chapter.or(of_class.and_then(|welcome| welcome.chapter.as_deref()));
-    let last = session.last().filter(|_| chapter.is_none() && !in_assignment);
+    let last = progress_file.last().filter(|_| chapter.is_none() && !in_assignment);
     if let Some(labs) = last.and_then(|last| last.labs.as_deref()).filter(|_| request.labs.is_none()) {
         content = Content::find(Some(labs))?;
     }
@@ -192,7 +192,7 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
     let (_, lab) = content.lab(&exercise.lab.id)?;
     let step = find_step(&lab, &exercise.step)?.clone();
     // Resume the exercise only if the cluster that it was started on still exists.
-    let own = session.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
+    let own = progress_file.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
     let there = || engine::attach(&cluster_name(&lab)).is_ok() || engine::halted(&cluster_name(&lab)).unwrap_or(false);
     let resumes = now.as_deref() == Some(&exercise.id) && own && !request.fresh && there();
     let exercise = Some(exercise.id.clone());
@@ -203,11 +203,11 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
 /// [`restore::alone`].
 pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
     record_or_warn(Recorder::collect);
-    let session = ProgressFile::load()?;
+    let progress_file = ProgressFile::load()?;
     let name = |chapter: &str| format!("lab-{chapter}");
     // The disks of a lab that is already closed can still be discarded.
-    let stopped = session.last().filter(|last| discard && engine::halted(&name(&last.chapter)).unwrap_or(false));
-    let chapter = stopped.map_or_else(|| session.open(), Ok)?.chapter.clone();
+    let stopped = progress_file.last().filter(|last| discard && engine::halted(&name(&last.chapter)).unwrap_or(false));
+    let chapter = stopped.map_or_else(|| progress_file.open(), Ok)?.chapter.clone();
     let message = match engine::attach(&name(&chapter)) {
         Ok(cluster) if discard => {
             cluster.shutdown()?;
@@ -216,9 +216,9 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
         Ok(cluster) => {
             // Record the learner's own objects now. A later rebuild asks before discarding them, and a stopped lab
             // can't list them.
-            if let Ok(lesson) = ActiveLab::open(None) {
-                let own = user_objects::of_lab(&lesson.lab, &lesson.session);
-                ProgressFile::edit(|session| session.record_user_objects(&chapter, own))?;
+            if let Ok(active) = ActiveLab::open(None) {
+                let own = user_objects::of_lab(&active.lab, &active.progress_file);
+                ProgressFile::edit(|progress_file| progress_file.record_user_objects(&chapter, own))?;
             }
             cluster.halt()?;
             format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
@@ -230,12 +230,12 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
         Err(EngineError::NoSuchCluster { .. }) => format!("The cluster of {chapter} was not running."),
         Err(error) => return Err(error.into()),
     };
-    let session = ProgressFile::edit(|session| {
+    let progress_file = ProgressFile::edit(|progress_file| {
         if discard {
-            session.forget_disks(&chapter);
+            progress_file.forget_disks(&chapter);
         }
-        session.leave();
-        session.clone()
+        progress_file.leave();
+        progress_file.clone()
     })?;
-    Ok((session, message))
+    Ok((progress_file, message))
 }

@@ -17,57 +17,57 @@ const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Solves `step`, printing its commands and checks, and marks it as skipped if that works. The caller must hold
 /// [`restore::alone`].
-pub fn solve(lesson: &mut ActiveLab, step: &Step, consent: Consent) -> Result<StepReport, CliError> {
-    if lesson.homework(step)?.is_some() {
+pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<StepReport, CliError> {
+    if active.homework(step)?.is_some() {
         return Err(CliError::usage(
             "`swarmlab solve` isn't available for the exercises of an assignment; try `swarmlab hint`",
         ));
     }
-    restore::wake(lesson, step)?;
-    if let Some(missing) = missing_after_convergence(lesson, step)? {
+    restore::wake(active, step)?;
+    if let Some(missing) = missing_after_convergence(active, step)? {
         say!("{} isn't set up. It requires:\n  {}", heading(step), missing.words);
         say!("The lab has to be reset to just before this step.");
-        restore::rebuild_before(lesson, step, consent)?;
-    } else if let Some(before) = lesson.not_done_before(step) {
+        restore::rebuild_before(active, step, consent)?;
+    } else if let Some(before) = active.not_done_before(step) {
         say!("{} depends on {}, which isn't done yet.", heading(step), heading(before));
         say!("The lab has to be rebuilt up to just before this step.");
-        restore::rebuild_before(lesson, step, consent)?;
+        restore::rebuild_before(active, step, consent)?;
     }
     say!("{}", heading(step));
-    let mut report = attempt(lesson, step)?;
+    let mut report = attempt(active, step)?;
     if report.status == Status::Fail {
         // A half-finished attempt may be in the way, so retry from the step's starting state.
         say!("\nThe solution didn't work from the lab's current state.");
-        restore::reset_step(lesson, step, consent)?;
-        report = attempt(lesson, step)?;
+        restore::reset_step(active, step, consent)?;
+        report = attempt(active, step)?;
     }
     if matches!(report.status, Status::Pass | Status::Skip) {
-        lesson.report(ProgressEvent::Solved(step))?;
-        lesson.report_typed(&*lesson.cluster()?)?;
+        active.report(ProgressEvent::Solved(step))?;
+        active.report_typed(&*active.cluster()?)?;
     }
     Ok(report)
 }
 
 /// Returns the first unmet condition of an exercise's starting state, after the swarm has converged. The previous step
 /// may have finished only seconds ago, and waiting for it is faster than rebuilding the lab.
-fn missing_after_convergence(lesson: &ActiveLab, step: &Step) -> Result<Option<CheckReport>, CliError> {
-    let cluster = lesson.cluster()?;
-    if lesson.missing(&*cluster, step).is_none() {
+fn missing_after_convergence(active: &ActiveLab, step: &Step) -> Result<Option<CheckReport>, CliError> {
+    let cluster = active.cluster()?;
+    if active.missing(&*cluster, step).is_none() {
         return Ok(None);
     }
-    let busy = lesson.in_progress(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));
+    let busy = active.in_progress(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));
     let limit = if busy.is_some() { CONVERGENCE_TIMEOUT } else { Duration::ZERO };
-    let lacks = |feature: &str| lesson.lacks(feature);
+    let lacks = |feature: &str| active.lacks(feature);
     Ok(Executor::new(&*cluster, &lacks)
         .await_given(step, WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit }))
 }
 
 /// Runs the step's commands and checks.
-fn attempt(lesson: &ActiveLab, step: &Step) -> Result<StepReport, CliError> {
-    let cluster = lesson.cluster()?;
+fn attempt(active: &ActiveLab, step: &Step) -> Result<StepReport, CliError> {
+    let cluster = active.cluster()?;
     let mut live = Live::new(Format::Pretty).brief();
     let mut report = {
-        let lacks = |feature: &str| lesson.lacks(feature);
+        let lacks = |feature: &str| active.lacks(feature);
         let mut listen = |event: Event<'_>| {
             // A learner's output may differ from the recording, so only the cluster's state counts.
             if !matches!(event, Event::CheckDone(check) if check.kind == "recording") {
@@ -75,7 +75,7 @@ fn attempt(lesson: &ActiveLab, step: &Step) -> Result<StepReport, CliError> {
             }
         };
         let mut executor = Executor::new(&*cluster, &lacks).fail_fast();
-        executor.bind_join_tokens(&lesson.lab, step);
+        executor.bind_join_tokens(&active.lab, step);
         executor.step(step, &mut listen)
     };
     live.end();

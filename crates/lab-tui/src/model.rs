@@ -9,7 +9,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent};
 
 use crate::keys::{self, Action};
 use crate::prose::StepLines;
-use lab_learner::session::{StepProgress, StepState};
+use lab_learner::progress_file::{StepProgress, StepState};
 use lab_learner::terminal::tab::{Ended, Kind, Tab, Work};
 use lab_learner::watcher::event::{WatchEvent, holds, not_set_up_message};
 

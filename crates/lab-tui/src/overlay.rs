@@ -9,7 +9,7 @@ use crate::keys;
 use crate::model::{Dialog, Model};
 use crate::theme::{self, Symbols};
 use crate::wrap::{columns, cut, wrap};
-use lab_learner::session::StepState;
+use lab_learner::progress_file::StepState;
 use lab_learner::terminal::tab::Work;
 
 /// Draws the open dialog. Returns whether there was one.

@@ -9,7 +9,7 @@ use crate::page::{self, Block};
 use crate::prose;
 use crate::theme::{self, Symbols};
 use crate::wrap::{Pieces, wrap};
-use lab_learner::session::StepState;
+use lab_learner::progress_file::StepState;
 use lab_learner::watcher::event::{holds, is_unseen};
 
 /// The note for a completed step whose checks no longer pass.

@@ -11,7 +11,7 @@ use crate::page::{self, Block, Item};
 use crate::prose::{self, LayoutOptions};
 use crate::theme::ASCII;
 use lab_learner::active_lab::{ActiveLab, heading};
-use lab_learner::session::StepState;
+use lab_learner::progress_file::StepState;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
@@ -30,7 +30,7 @@ enum Event {
 }
 
 struct Reader {
-    lesson: ActiveLab,
+    active: ActiveLab,
     chapter: Vec<Item>,
     at: usize,
     checks: Vec<CheckReport>,
@@ -41,13 +41,13 @@ struct Reader {
 }
 
 /// Runs the workbook from the step at index `at` until the learner quits.
-pub fn run(lesson: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> {
+pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> {
     let (events, receiver) = channel();
     let sender = events.clone();
-    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
-    let chapter = page::chapter(chapter, &lesson.lab);
-    let mut reader = Reader { lesson, chapter, at, checks: Vec::new(), busy: None, asked: false, watcher };
-    print_line(&format!("{}. Type one of: {COMMANDS}.", reader.lesson.lab.title));
+    let watcher = Watcher::subscribe(active.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
+    let chapter = page::chapter(chapter, &active.lab);
+    let mut reader = Reader { active, chapter, at, checks: Vec::new(), busy: None, asked: false, watcher };
+    print_line(&format!("{}. Type one of: {COMMANDS}.", reader.active.lab.title));
     reader.print_step();
     reader.listen(&events, &receiver)
 }
@@ -90,7 +90,7 @@ impl Reader {
     }
 
     fn step(&self) -> &Step {
-        &self.lesson.lab.steps[self.at]
+        &self.active.lab.steps[self.at]
     }
 
     /// Runs a command line. Returns `false` to quit.
@@ -99,17 +99,17 @@ impl Reader {
         let id = self.step().id.clone();
         match word {
             "" => {}
-            "next" | "n" if self.at + 1 == self.lesson.lab.steps.len() => print_line("This is the last step."),
+            "next" | "n" if self.at + 1 == self.active.lab.steps.len() => print_line("This is the last step."),
             "next" | "n" => {
                 let all = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
                 if all && self.step().kind == StepKind::Demo {
                     let step = self.step().clone();
-                    self.lesson.move_past(&step)?;
+                    self.active.move_past(&step)?;
                 }
                 self.go_to(self.at + 1);
             }
             "back" | "b" => self.go_to(self.at.saturating_sub(1)),
-            "step" => self.go_to(find_step(&self.lesson.lab, rest)?.number - 1),
+            "step" => self.go_to(find_step(&self.active.lab, rest)?.number - 1),
             "check" if self.checks.is_empty() && !self.step().checks.is_empty() => self.asked = true,
             "check" => self.print_checks(),
             "hint" => self.run("hint", &id),
@@ -118,7 +118,7 @@ impl Reader {
             "shell" => {
                 let node = if rest.is_empty() { "manager1" } else { rest };
                 print_line(&format!("Opening a shell on {node}. Type `exit` to return."));
-                self.lesson.cluster()?.shell(node)?;
+                self.active.cluster()?.shell(node)?;
                 print_line("Back in the book.");
             }
             "answers" => self.answers(),
@@ -158,7 +158,7 @@ impl Reader {
             at: None,
             state: &state,
         };
-        let sheet = prose::lay_out(&self.chapter, &self.lesson.lab, &how);
+        let sheet = prose::lay_out(&self.chapter, &self.active.lab, &how);
         let lines = sheet.steps.get(self.at).copied().unwrap_or_default();
         print_line("");
         for line in sheet.lines.get(lines.from..lines.head).unwrap_or_default() {

@@ -7,7 +7,7 @@ use ratatui::text::{Line, Span};
 use crate::page::{self, Block, Item, Run, TextStyle};
 use crate::theme::{self, Symbols};
 use crate::wrap::{Pieces, columns, cut, wrap};
-use lab_learner::session::StepState;
+use lab_learner::progress_file::StepState;
 use lab_runner::report::count;
 
 /// The maximum text width, because longer lines are hard to read.

@@ -18,7 +18,7 @@ use crate::model::{Dialog, Effect, Focus, Model, Page};
 use crate::prose::{self, LayoutOptions};
 use crate::theme::{ASCII, Symbols, UNICODE};
 use crate::{page, panel};
-use lab_learner::session::{StepProgress, StepState};
+use lab_learner::progress_file::{StepProgress, StepState};
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::event::WatchEvent;
 

@@ -20,7 +20,7 @@ use crate::theme::Symbols;
 use crate::window::{self, Signals, Window};
 use crate::{key_bytes, panel};
 use lab_learner::active_lab::ActiveLab;
-use lab_learner::session::{ProgressFile, StepProgress};
+use lab_learner::progress_file::{ProgressFile, StepProgress};
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::{Ended, Kind};
 use lab_learner::terminal::{OpenError, Opened};
@@ -56,7 +56,7 @@ enum Event {
 /// The state of the event loop.
 struct Workbook {
     model: Model,
-    lesson: ActiveLab,
+    active: ActiveLab,
     shells: Vec<Option<Shell>>,
     watcher: Watcher,
     events: Sender<Event>,
@@ -83,14 +83,14 @@ struct LayoutKey {
 }
 
 /// Runs the workbook until the learner quits.
-pub fn run(lesson: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> {
+pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> {
     let (events, receiver) = channel();
     let sender = events.clone();
-    let watcher = Watcher::subscribe(lesson.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
-    let progress = lesson.lab.steps.iter().map(|step| lesson.session.step(&lesson.lab.id, &step.id)).collect();
+    let watcher = Watcher::subscribe(active.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
+    let progress = active.lab.steps.iter().map(|step| active.progress_file.step(&active.lab.id, &step.id)).collect();
     let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let model = Model::new(Arc::clone(&lesson.lab), progress, at);
-    let mut chapter = page::chapter(chapter, &lesson.lab);
+    let model = Model::new(Arc::clone(&active.lab), progress, at);
+    let mut chapter = page::chapter(chapter, &active.lab);
     // The title bar already shows the chapter's title.
     chapter.retain(|item| !matches!(item.block, Block::Heading(1, _)));
     let mut workbook = Workbook {
@@ -106,7 +106,7 @@ pub fn run(lesson: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
         areas: Areas::default(),
         waiting: None,
         copied: None,
-        lesson,
+        active,
         model,
     };
     let signals = Signals::catch().map_err(CliError::io("install signal handlers"))?;
@@ -221,13 +221,13 @@ impl Workbook {
                 Effect::Open(tab) | Effect::Renew(tab) => self.open(tab, window.area().unwrap_or_default()),
                 Effect::Close(tab) => self.shells.truncate(tab),
                 Effect::Watch(step) => self.watcher.watch_step(step),
-                Effect::Hint(step) => self.in_background(move |lesson| {
-                    let wanted = lesson.lab.steps.get(step).cloned()?;
-                    lesson.next_hint(&wanted).ok().map(|shown| Event::Hint(step, shown))
+                Effect::Hint(step) => self.in_background(move |active| {
+                    let wanted = active.lab.steps.get(step).cloned()?;
+                    active.next_hint(&wanted).ok().map(|shown| Event::Hint(step, shown))
                 }),
-                Effect::Passed(step) => self.in_background(move |lesson| {
-                    let passed = lesson.lab.steps.get(step).cloned()?;
-                    lesson.move_past(&passed).ok()?;
+                Effect::Passed(step) => self.in_background(move |active| {
+                    let passed = active.lab.steps.get(step).cloned()?;
+                    active.move_past(&passed).ok()?;
                     None
                 }),
                 Effect::Scroll(lines) => {
@@ -252,9 +252,9 @@ impl Workbook {
 
     /// Runs `work` on another thread and sends its result to the event loop.
     fn in_background(&self, work: impl FnOnce(&mut ActiveLab) -> Option<Event> + Send + 'static) {
-        let (mut lesson, events) = (self.lesson.clone(), self.events.clone());
+        let (mut active, events) = (self.active.clone(), self.events.clone());
         std::thread::spawn(move || {
-            if let Some(event) = work(&mut lesson) {
+            if let Some(event) = work(&mut active) {
                 let _ = events.send(event);
             }
         });
@@ -263,16 +263,16 @@ impl Workbook {
     /// Starts the shell for a tab.
     fn open(&mut self, tab: usize, window: Rect) {
         let Some(kind) = self.model.tabs.get(tab).map(|tab| tab.kind.clone()) else { return };
-        let (lesson, tools) = (self.lesson.clone(), self.tools.clone());
+        let (active, tools) = (self.active.clone(), self.tools.clone());
         let open = move |size: (u16, u16)| match kind {
             Kind::Node(node) => {
-                let cluster = lesson.cluster()?;
+                let cluster = active.cluster()?;
                 let shell = cluster.open_shell(&node, size, &host_shell::environment())?;
                 Opened::on_node(shell).map_err(OpenError::Io)
             }
             Kind::Host => Opened::on_host(host_shell::shell(&tools), size).map_err(OpenError::Io),
             Kind::Work(work, step) => {
-                let step = lesson.lab.steps.get(step).map(|step| step.id.clone()).unwrap_or_default();
+                let step = active.lab.steps.get(step).map(|step| step.id.clone()).unwrap_or_default();
                 Opened::on_host(host_shell::work(work, &step), size).map_err(OpenError::Io)
             }
         };
@@ -335,7 +335,7 @@ impl Workbook {
                 at: Some(now.at),
                 state: &state,
             };
-            self.sheet = prose::lay_out(&self.chapter, &self.lesson.lab, &how);
+            self.sheet = prose::lay_out(&self.chapter, &self.active.lab, &how);
         }
         self.model.page =
             Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };

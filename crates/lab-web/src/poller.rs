@@ -12,7 +12,7 @@ use crate::message::Notice;
 use crate::picture;
 use crate::state::{AppState, Look};
 use lab_learner::active_lab::ActiveLab;
-use lab_learner::session::{ProgressFile, StepState};
+use lab_learner::progress_file::{ProgressFile, StepState};
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::{WatchEvent, is_unseen, not_set_up_message};
@@ -44,7 +44,7 @@ struct Followed {
 pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
     let (mut poller, mut before) = (LabPoller::default(), 0);
     // Load the open chapter before any page needs it. The online book's machine is snapshotted after this.
-    drop(app.lesson());
+    drop(app.active());
     while woken.recv().is_ok() {
         let mut pace = Pace::begin();
         while app.has_pages() {
@@ -66,14 +66,14 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
 impl LabPoller {
     fn poll(&mut self, app: &Arc<AppState>, pace: &mut Pace) {
         let (look, actions, works) = app.position();
-        let session = match ProgressFile::load() {
-            Ok(session) => session,
+        let progress_file = match ProgressFile::load() {
+            Ok(progress_file) => progress_file,
             Err(error) => return app.show(Notice::Trouble.name(), error.to_string().into()),
         };
-        self.progress(app, &look, &session);
-        let open = session.open().ok();
-        let lesson = open.and_then(|_| app.lesson_in(session.clone()).ok());
-        let cluster = lesson.as_ref().and_then(|lesson| lesson.cluster().ok());
+        self.progress(app, &look, &progress_file);
+        let open = progress_file.open().ok();
+        let active = open.and_then(|_| app.active_lab_of(progress_file.clone()).ok());
+        let cluster = active.as_ref().and_then(|active| active.cluster().ok());
         if let Some(cluster) = &cluster {
             pace.listen_to(&**cluster);
         }
@@ -86,9 +86,9 @@ impl LabPoller {
         let before = std::mem::replace(&mut self.state, state);
         app.show(
             "lab",
-            match &lesson {
-                Some(lesson) => json!({
-                    "state": state, "chapter": lesson.lab.id, "title": lesson.lab.title, "nodes": lesson.lab.cluster.nodes(),
+            match &active {
+                Some(active) => json!({
+                    "state": state, "chapter": active.lab.id, "title": active.lab.title, "nodes": active.lab.cluster.nodes(),
                 }),
                 None => json!({ "state": state }),
             },
@@ -105,44 +105,44 @@ impl LabPoller {
             app.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::query(&**cluster)));
             self.next_picture = Some(Instant::now() + cooldown(began.elapsed()));
         }
-        let Some(lesson) = lesson.filter(|_| cluster.is_some()) else {
+        let Some(active) = active.filter(|_| cluster.is_some()) else {
             self.watcher = None;
             app.show("checks", Value::Null);
             return;
         };
         // Pause the watcher while swarmlab prepares the lab, so that its work isn't credited to the learner.
-        let here = look.chapter.as_ref() == Some(&lesson.lab.id) && !prepares;
-        let step = look.step.filter(|_| here).and_then(|step| lesson.lab.step(&step)).map(|step| step.number - 1);
-        self.follow(app, lesson, (step, actions));
+        let here = look.chapter.as_ref() == Some(&active.lab.id) && !prepares;
+        let step = look.step.filter(|_| here).and_then(|step| active.lab.step(&step)).map(|step| step.number - 1);
+        self.follow(app, active, (step, actions));
     }
 
-    fn follow(&mut self, app: &Arc<AppState>, lesson: ActiveLab, wanted: (Option<usize>, usize)) {
+    fn follow(&mut self, app: &Arc<AppState>, active: ActiveLab, wanted: (Option<usize>, usize)) {
         match &mut self.watcher {
-            Some(watcher) if watcher.chapter == lesson.lab.id => {
+            Some(watcher) if watcher.chapter == active.lab.id => {
                 if watcher.requested != wanted {
                     watcher.requested = wanted;
                     watcher.by.watch_step_soon(wanted.0);
                 }
             }
             watcher => {
-                let (lab, own) = (lesson.lab.clone(), Arc::clone(app));
+                let (lab, own) = (active.lab.clone(), Arc::clone(app));
                 let chapter = lab.id.clone();
-                let by = Watcher::subscribe(lesson, wanted.0, move |event| publish_event(&own, &lab, event));
+                let by = Watcher::subscribe(active, wanted.0, move |event| publish_event(&own, &lab, event));
                 *watcher = Some(Followed { chapter, by, requested: wanted });
             }
         }
     }
 
     /// Publishes the progress of the chapter that a page shows, whether or not its lab is running.
-    fn progress(&mut self, app: &AppState, look: &Look, session: &ProgressFile) {
+    fn progress(&mut self, app: &AppState, look: &Look, progress_file: &ProgressFile) {
         let Some(chapter) = &look.chapter else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
-            let open = app.lesson().ok().map(|lesson| lesson.lab).filter(|lab| lab.id == *chapter);
+            let open = app.active().ok().map(|active| active.lab).filter(|lab| lab.id == *chapter);
             // The lab is `None` for an unknown page, or for a chapter that doesn't parse while its author edits it.
             self.chapter = open.or_else(|| Some(app.source.content.lab(chapter).ok()?.1.into()));
         }
         if let Some(lab) = &self.chapter {
-            app.show("progress", progress(lab, |step| session.step(&lab.id, step).state));
+            app.show("progress", progress(lab, |step| progress_file.step(&lab.id, step).state));
         }
     }
 }

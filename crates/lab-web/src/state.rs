@@ -22,7 +22,7 @@ use crate::terminals::Terminals;
 use lab_cluster::engine::{EngineError, Running};
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::consent::AGREED;
-use lab_learner::session::{self, ProgressFile, StepState};
+use lab_learner::progress_file::{self, ProgressFile, StepState};
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
 use lab_learner::terminal::{OpenError, Opened};
@@ -60,7 +60,7 @@ pub struct AppState {
     changes: watch::Sender<()>,
     activity: Mutex<Activity>,
     /// The cached open lab, keyed by its entry in the progress file.
-    lesson: Mutex<Option<(session::Open, ActiveLab)>>,
+    active: Mutex<Option<(progress_file::Open, ActiveLab)>>,
     /// Wakes the poller.
     wake_poller: Sender<()>,
 }
@@ -118,7 +118,7 @@ impl AppState {
             board: Mutex::default(),
             changes,
             activity: Mutex::default(),
-            lesson: Mutex::default(),
+            active: Mutex::default(),
             wake_poller,
         })
     }
@@ -161,23 +161,23 @@ impl AppState {
 
     /// Like [`ActiveLab::open`], but caches the chapter, because parsing it on every click is too slow. Progress is always
     /// reloaded.
-    pub fn lesson(&self) -> Result<ActiveLab, CliError> {
-        self.lesson_in(ProgressFile::load()?)
+    pub fn active(&self) -> Result<ActiveLab, CliError> {
+        self.active_lab_of(ProgressFile::load()?)
     }
 
-    /// Like [`Self::lesson`], with progress that the caller has just loaded.
-    pub fn lesson_in(&self, session: ProgressFile) -> Result<ActiveLab, CliError> {
-        let open = session.open()?.clone();
-        let mut known = lock(&self.lesson);
-        if let Some((before, lesson)) = &mut *known
+    /// Like [`Self::active`], with progress that the caller has just loaded.
+    pub fn active_lab_of(&self, progress_file: ProgressFile) -> Result<ActiveLab, CliError> {
+        let open = progress_file.open()?.clone();
+        let mut known = lock(&self.active);
+        if let Some((before, active)) = &mut *known
             && *before == open
         {
-            lesson.session = session;
-            return Ok(lesson.clone());
+            active.progress_file = progress_file;
+            return Ok(active.clone());
         }
-        let lesson = ActiveLab::open(None)?;
-        *known = Some((open, lesson.clone()));
-        Ok(lesson)
+        let active = ActiveLab::open(None)?;
+        *known = Some((open, active.clone()));
+        Ok(active)
     }
 
     /// Makes the poller poll immediately.
@@ -258,7 +258,7 @@ impl AppState {
             }
         };
         let open = move |size| {
-            let step = reader.lesson().and_then(|lesson| find_step(&lesson.lab, &step).map(|step| step.id.clone()));
+            let step = reader.active().and_then(|active| find_step(&active.lab, &step).map(|step| step.id.clone()));
             let mut command = host_shell::subcommand(work.name(), &step?);
             command.envs(host_shell::environment());
             Opened::on_host(command, size).map_err(OpenError::Io)
@@ -295,7 +295,7 @@ impl AppState {
                 Opened::on_host(host_shell::shell(&tools), size).map_err(OpenError::Io)
             }
             node => {
-                let cluster = reader.lesson()?.cluster()?;
+                let cluster = reader.active()?.cluster()?;
                 let shell = cluster.open_shell(node, size, &host_shell::environment());
                 Opened::on_node(shell?).map_err(OpenError::Io)
             }
@@ -327,7 +327,7 @@ impl AppState {
     /// Starts a lab unless it is already running, and returns whether it is running. If that needs confirmation,
     /// publishes a prompt with the request `again`, which the page sends back to confirm.
     fn opened(self: &Arc<Self>, open: &Open, again: &Value) -> bool {
-        let now = self.lesson().ok().filter(|lesson| lesson.cluster().is_ok()).map(|lesson| lesson.lab.id.clone());
+        let now = self.active().ok().filter(|active| active.cluster().is_ok()).map(|active| active.lab.id.clone());
         if open.at.is_none() && now.as_ref() == Some(&open.chapter) {
             return true;
         }
@@ -396,12 +396,12 @@ impl AppState {
             self.show(&name, Value::Null);
             return;
         }
-        let ran = self.lesson().and_then(|lesson| {
-            let step = find_step(&lesson.lab, step)?.clone();
-            let ended = self.command(&lesson, &step, command, &name)?;
-            Ok((lesson, step, ended))
+        let ran = self.active().and_then(|active| {
+            let step = find_step(&active.lab, step)?.clone();
+            let ended = self.command(&active, &step, command, &name)?;
+            Ok((active, step, ended))
         });
-        let (lesson, step, Ended { code, stopped, output }) = match ran {
+        let (active, step, Ended { code, stopped, output }) = match ran {
             Ok(ran) => ran,
             Err(failure) => {
                 let text = failure.to_string();
@@ -410,7 +410,7 @@ impl AppState {
         };
         // Stopping a command isn't a failure, just as with Ctrl-C.
         let expected = stopped || step.commands.get(command).is_some_and(|command| command.exit == code);
-        let before = lesson.not_done_before(&step).filter(|_| !expected);
+        let before = active.not_done_before(&step).filter(|_| !expected);
         let before = before.map(|step| json!({ "step": step.id, "title": step.title, "number": step.number }));
         let text = output.text();
         self.show(
@@ -421,17 +421,17 @@ impl AppState {
             }),
         );
         if expected {
-            self.count(lesson, &step, command);
+            self.count(active, &step, command);
         }
     }
 
-    fn command(&self, lesson: &ActiveLab, step: &Step, at: usize, name: &str) -> Result<Ended, CliError> {
+    fn command(&self, active: &ActiveLab, step: &Step, at: usize, name: &str) -> Result<Ended, CliError> {
         let Some(command) = step.commands.get(at) else {
             return Err(CliError::usage(format!("{} has no command {}; reload the page", step.id, at + 1)));
         };
-        let cluster = lesson.cluster()?;
+        let cluster = active.cluster()?;
         // Substitute this cluster's join tokens and ports.
-        let line = lesson.with_tokens(&*cluster, step).into_iter().nth(at).unwrap_or_else(|| command.line.clone());
+        let line = active.with_tokens(&*cluster, step).into_iter().nth(at).unwrap_or_else(|| command.line.clone());
         if command.node == LAB_NODE {
             let done = lab_cluster::host_command::parse(&line).map_err(CliError::other)?.run(&*cluster)?;
             return Ok(Ended { code: done.exit_code, stopped: false, output: Output::of(&done.output) });
@@ -449,20 +449,20 @@ impl AppState {
 
     /// Records a command that exited as the book expects. Once all of a demo's commands have, the demo is evaluated
     /// immediately, because a fast reader outpaces polling and host commands leave no shell history.
-    fn count(&self, mut lesson: ActiveLab, step: &Step, command: usize) {
+    fn count(&self, mut active: ActiveLab, step: &Step, command: usize) {
         let mut activity = lock(&self.activity);
-        let ran = activity.ran.entry(format!("{}/{}", lesson.lab.id, step.id)).or_default();
+        let ran = activity.ran.entry(format!("{}/{}", active.lab.id, step.id)).or_default();
         ran.push(command);
         let all = (0..step.commands.len()).all(|command| ran.contains(&command));
         drop(activity);
-        let Some(cluster) = lesson.cluster().ok().filter(|_| all && lesson.state(&step.id) != StepState::Done) else {
+        let Some(cluster) = active.cluster().ok().filter(|_| all && active.state(&step.id) != StepState::Done) else {
             return;
         };
-        if lesson.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {}).failure().is_none() {
+        if active.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {}).failure().is_none() {
             let mut evidence = lab::Evidence::default();
             evidence.typed = lab::Typed::Exact;
             // The next poll reports any error in the progress file.
-            let _ = lesson.credit(&*cluster, step, evidence);
+            let _ = active.credit(&*cluster, step, evidence);
         }
     }
 }

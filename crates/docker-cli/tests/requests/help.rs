@@ -1,7 +1,7 @@
 //! Compares the structure of help pages: usage, aliases, flags with their types, and subcommands. Descriptions are not
 //! compared.
 
-use crate::genuine::Docker;
+use crate::official::Docker;
 use docker_cli::command::{Action, read};
 
 /// The commands that support all of Docker's flags.
@@ -72,8 +72,8 @@ pub fn compare(docker: &Docker) -> Result<(usize, String), String> {
             Ok((_, Action::Print(page))) => page,
             _ => return Err(format!("docker {command} --help prints no page")),
         };
-        let (genuine, own) = (facts(&docker.help(command)?), facts(&page));
-        let sides = [("docker", &genuine, &own), ("ours", &own, &genuine)];
+        let (official, own) = (facts(&docker.help(command)?), facts(&page));
+        let sides = [("docker", &official, &own), ("ours", &own, &official)];
         let lines: Vec<String> = sides
             .iter()
             .flat_map(|(side, these, those)| {

@@ -1,15 +1,15 @@
 //! Runs this CLI and the Docker CLI against a fake engine and compares requests, output and exit codes. The command
 //! lines come from `lines.txt` and from a generator for ports, networks and addresses.
 //!
-//! Docker's results for `lines.txt` are recorded in `genuine.jsonl`, so the test also runs on machines without Docker.
+//! Docker's results for `lines.txt` are recorded in `official.jsonl`, so the test also runs on machines without Docker.
 //! If Docker 28.2 or 28.3 is installed, the test also verifies the recording and compares the generated lines. To update the
 //! recording, run `RECORD=1 cargo test -p docker-cli --test requests`.
 
 mod fake;
 mod generate;
-mod genuine;
 mod help;
 mod normal;
+mod official;
 mod ours;
 mod outcome;
 
@@ -46,7 +46,7 @@ fn main() -> ExitCode {
 fn compare() -> Result<String, String> {
     let engine = fake::Engine::new(include_str!("engine.json"))?;
     let lines: Vec<&str> = include_str!("lines.txt").lines().filter(|l| !l.is_empty() && !l.starts_with('#')).collect();
-    let docker = genuine::Docker::find();
+    let docker = official::Docker::find();
     if std::env::var_os("RECORD").is_some() {
         let docker = docker.ok_or("recording needs the CLI of Docker 28.2 or 28.3")?;
         let recorded = docker.run_all(&engine, &lines)?;
@@ -56,8 +56,8 @@ fn compare() -> Result<String, String> {
     let mut differences = String::new();
     for line in &lines {
         match record.get(*line) {
-            Some(genuine) => differences.push_str(&Outcome::difference(line, genuine, &ours::run(&engine, line)?)),
-            None => differences.push_str(&format!("== {line}\nnot in genuine.jsonl: record it with RECORD=1\n")),
+            Some(official) => differences.push_str(&Outcome::difference(line, official, &ours::run(&engine, line)?)),
+            None => differences.push_str(&format!("== {line}\nnot in official.jsonl: record it with RECORD=1\n")),
         }
     }
     let summary = match docker {
@@ -66,20 +66,20 @@ fn compare() -> Result<String, String> {
             for (line, now) in lines.iter().zip(docker.run_all(&engine, &lines)?) {
                 if record.get(*line).is_some_and(|recorded| *recorded != now) {
                     differences
-                        .push_str(&format!("== {line}\ngenuine.jsonl is out of date: record it with RECORD=1\n"));
+                        .push_str(&format!("== {line}\nofficial.jsonl is out of date: record it with RECORD=1\n"));
                 }
             }
             let generated = generate::lines(GENERATED_PER_KIND);
             let generated: Vec<&str> = generated.iter().map(String::as_str).collect();
-            for (line, genuine) in generated.iter().zip(docker.run_all(&engine, &generated)?) {
-                differences.push_str(&Outcome::difference(line, &genuine, &ours::run(&engine, line)?));
+            for (line, official) in generated.iter().zip(docker.run_all(&engine, &generated)?) {
+                differences.push_str(&Outcome::difference(line, &official, &ours::run(&engine, line)?));
             }
             let lists = engine
                 .with("GET /containers/json", generate::containers(GENERATED_PER_KIND))
                 .with("GET /services", generate::services(GENERATED_PER_KIND));
             let shown = ["ps --format '{{.Names}}: {{.Ports}}'", "service ls --format '{{.Name}}: {{.Ports}}'"];
-            for (line, genuine) in shown.iter().zip(docker.run_all(&lists, &shown)?) {
-                differences.push_str(&Outcome::difference(line, &genuine, &ours::run(&lists, line)?));
+            for (line, official) in shown.iter().zip(docker.run_all(&lists, &shown)?) {
+                differences.push_str(&Outcome::difference(line, &official, &ours::run(&lists, line)?));
             }
             let (pages, texts) = help::compare(&docker)?;
             differences.push_str(&texts);
@@ -95,7 +95,7 @@ fn compare() -> Result<String, String> {
 }
 
 fn record_path() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/requests/genuine.jsonl")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/requests/official.jsonl")
 }
 
 fn write_record(lines: &[&str], outcomes: &[Outcome]) -> Result<(), String> {
@@ -112,7 +112,7 @@ fn write_record(lines: &[&str], outcomes: &[Outcome]) -> Result<(), String> {
 fn read_record() -> Result<BTreeMap<String, Outcome>, String> {
     let text = std::fs::read_to_string(record_path()).map_err(|e| format!("{}: {e}", record_path().display()))?;
     let entry = |line: &str| {
-        let value: Value = serde_json::from_str(line).map_err(|e| format!("genuine.jsonl: {e}: {line}"))?;
+        let value: Value = serde_json::from_str(line).map_err(|e| format!("official.jsonl: {e}: {line}"))?;
         Ok((value["line"].as_str().unwrap_or("").to_owned(), Outcome::from_json(&value)))
     };
     text.lines().map(entry).collect()

@@ -23,12 +23,12 @@ impl Outcome {
         Self { code, out, err, requests }
     }
 
-    /// Converts the outcome to an entry of `genuine.jsonl`.
+    /// Converts the outcome to an entry of `official.jsonl`.
     pub fn to_json(&self) -> Value {
         json!({ "code": self.code, "out": self.out, "err": self.err, "requests": self.requests })
     }
 
-    /// Reads the outcome from an entry of `genuine.jsonl`.
+    /// Reads the outcome from an entry of `official.jsonl`.
     pub fn from_json(value: &Value) -> Self {
         let text = |key: &str| value[key].as_str().unwrap_or("").to_owned();
         Self {
@@ -40,22 +40,22 @@ impl Outcome {
     }
 
     /// Returns a report of the differences, or an empty string if the outcomes are equal.
-    pub fn difference(line: &str, genuine: &Self, own: &Self) -> String {
-        if genuine == own {
+    pub fn difference(line: &str, official: &Self, own: &Self) -> String {
+        if official == own {
             return String::new();
         }
         let mut report = format!("== docker {line}\n");
-        let mut show = |what: &str, genuine: String, own: String| {
-            if genuine != own {
-                report.push_str(&format!("{what}:\n  docker: {genuine}\n  ours:   {own}\n"));
+        let mut show = |what: &str, official: String, own: String| {
+            if official != own {
+                report.push_str(&format!("{what}:\n  docker: {official}\n  ours:   {own}\n"));
             }
         };
-        show("exit code", genuine.code.to_string(), own.code.to_string());
-        show("output", format!("{:?}", genuine.out), format!("{:?}", own.out));
-        show("errors", format!("{:?}", genuine.err), format!("{:?}", own.err));
-        for at in 0..genuine.requests.len().max(own.requests.len()) {
+        show("exit code", official.code.to_string(), own.code.to_string());
+        show("output", format!("{:?}", official.out), format!("{:?}", own.out));
+        show("errors", format!("{:?}", official.err), format!("{:?}", own.err));
+        for at in 0..official.requests.len().max(own.requests.len()) {
             let text = |side: &Self| side.requests.get(at).map_or("-".to_owned(), Value::to_string);
-            show("request", text(genuine), text(own));
+            show("request", text(official), text(own));
         }
         report
     }

@@ -72,6 +72,6 @@ impl ActiveLab {
         let passed_by = lab.steps.iter().filter(|step| progress.step(step).state == StepState::PassedBy);
         let events: Vec<_> =
             passed_by.map(|step| ProgressEvent::Typed(step, histories.typed(&lab, &progress, step))).collect();
-        self.edit(|session, _| events.into_iter().for_each(|event| session.apply(&lab, event)))
+        self.edit(|progress_file, _| events.into_iter().for_each(|event| progress_file.apply(&lab, event)))
     }
 }

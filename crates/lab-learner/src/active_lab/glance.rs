@@ -6,7 +6,7 @@ use lab::report::CheckReport;
 use lab::{Check, ProgressEvent, Round, Standing, Step, StepJudge};
 
 use super::{ActiveLab, TOKEN};
-use crate::session::ProgressFile;
+use crate::progress_file::ProgressFile;
 use lab_cluster::engine::Cluster;
 use lab_cluster::host_http::with_local_ports;
 use lab_runner::error::CliError;
@@ -21,7 +21,7 @@ pub(super) fn localized(cluster: &dyn Cluster, check: CheckReport) -> CheckRepor
 impl ActiveLab {
     /// Reloads the progress file, which other processes may have changed.
     pub fn refresh(&mut self) -> Result<(), CliError> {
-        self.session = ProgressFile::load()?;
+        self.progress_file = ProgressFile::load()?;
         Ok(())
     }
 

@@ -14,7 +14,7 @@ use std::sync::Arc;
 
 use lab::{Check, Lab, Progress, ProgressEvent, Step, StepKind, WaitPolicy};
 
-use crate::session::{ProgressFile, StepState, cluster_name};
+use crate::progress_file::{ProgressFile, StepState, cluster_name};
 use lab_cluster::engine::{self, Cluster, DownNode, EngineError};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -36,7 +36,7 @@ pub struct ActiveLab {
     /// The source of the lab's content.
     pub content: Content,
     /// The progress file as of the last load or edit.
-    pub session: ProgressFile,
+    pub progress_file: ProgressFile,
     /// The engine that its cluster runs on.
     pub engine: String,
 }
@@ -53,11 +53,11 @@ impl ActiveLab {
     /// Loads the open lab from `labs`, or else from where it was started. If no lab is open, the error says how to open
     /// one.
     pub fn open(labs: Option<&Path>) -> Result<Self, CliError> {
-        let session = ProgressFile::load()?;
-        let open = session.open()?.clone();
+        let progress_file = ProgressFile::load()?;
+        let open = progress_file.open()?.clone();
         let content = Content::find(labs.or(open.labs.as_deref()))?;
         let (_, lab) = content.lab(&open.chapter)?;
-        Ok(Self { lab: Arc::new(lab), content, session, engine: open.engine })
+        Ok(Self { lab: Arc::new(lab), content, progress_file, engine: open.engine })
     }
 
     /// Returns the assignment that the lab was opened for, if `step` is one of its exercises.
@@ -103,7 +103,7 @@ impl ActiveLab {
 
     /// Returns the learner's progress as of the last change or refresh.
     pub fn progress(&self) -> Progress {
-        self.session.progress(&self.lab.id)
+        self.progress_file.progress(&self.lab.id)
     }
 
     /// Returns the learner's current step. See [`Progress::current`].
@@ -159,14 +159,14 @@ impl ActiveLab {
         if self.progress().prepared_step(&self.lab).is_some() {
             return None;
         }
-        let begun = !next.given.is_empty() && self.session.step(&self.lab.id, &next.id).begun;
+        let begun = !next.given.is_empty() && self.progress_file.step(&self.lab.id, &next.id).begun;
         let open = self.state(&next.id) == StepState::Open;
         (step.kind == StepKind::Demo && begun && open && self.holds(cluster, next)).then_some(next)
     }
 
     /// Returns the state of a step.
     pub fn state(&self, step: &str) -> StepState {
-        self.session.step(&self.lab.id, step).state
+        self.progress_file.step(&self.lab.id, step).state
     }
 
     /// Returns whether a step was completed, by the learner or by swarmlab. For a read-only demo, moving past it is
@@ -182,7 +182,7 @@ impl ActiveLab {
     /// Applies an event to the progress file.
     pub fn report(&mut self, event: ProgressEvent<'_>) -> Result<(), CliError> {
         let lab = self.lab.clone();
-        self.edit(|session, _| session.apply(&lab, event))
+        self.edit(|progress_file, _| progress_file.apply(&lab, event))
     }
 
     /// Records that the learner moved on to the next step.
@@ -194,9 +194,9 @@ impl ActiveLab {
     /// Changes the progress file.
     pub fn edit(&mut self, change: impl FnOnce(&mut ProgressFile, &str)) -> Result<(), CliError> {
         let chapter = self.lab.id.clone();
-        self.session = ProgressFile::edit(|session| {
-            change(session, &chapter);
-            session.clone()
+        self.progress_file = ProgressFile::edit(|progress_file| {
+            change(progress_file, &chapter);
+            progress_file.clone()
         })?;
         Ok(())
     }
@@ -223,7 +223,7 @@ impl ActiveLab {
         // A learner who completed all prerequisites may have moved on before the lab daemon polled.
         let before = self.lab.prerequisites(&step.id);
         let came_here = !before.is_empty() && before.iter().all(|s| self.is_completed(s));
-        if came_here || self.session.step(&self.lab.id, &step.id).begun {
+        if came_here || self.progress_file.step(&self.lab.id, &step.id).begun {
             return None;
         }
         self.missing(cluster, step)
@@ -252,7 +252,7 @@ impl ActiveLab {
         let is_riddle = |fault: &str| fault.starts_with("kill") && (fault.contains("--one") || fault.contains("--any"));
         self.lab.steps.iter().filter(|step| step.faults().any(is_riddle)).any(|riddle| {
             let asks = self.lab.steps.iter().skip(riddle.number).find(|step| step.kind == StepKind::Exercise);
-            let is_posed = self.session.step(&self.lab.id, &riddle.id).struck || self.is_completed(riddle);
+            let is_posed = self.progress_file.step(&self.lab.id, &riddle.id).struck || self.is_completed(riddle);
             is_posed && asks.is_some_and(|exercise| self.state(&exercise.id) == StepState::Open)
         })
     }

@@ -15,7 +15,7 @@ use lab::{Check, Lab, ProgressEvent, Step, StepKind};
 use super::prepared::Entry;
 use super::{ActiveLab, user_objects};
 use crate::consent::Consent;
-use crate::session::{ProgressFile, cluster_name};
+use crate::progress_file::{ProgressFile, cluster_name};
 use lab_cluster::background;
 use lab_cluster::engine::{self, ClusterSpec, Lifetime, Progress};
 use lab_runner::error::CliError;
@@ -39,22 +39,22 @@ pub fn alone() -> Result<impl Drop, CliError> {
 }
 
 /// Boots a stopped lab's cluster from its disks.
-pub fn resume(lesson: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError> {
-    boot_cluster(lesson, &ClusterSpec { resume: true, ..spec(lesson, listen)? })?;
-    convergence::await_leader(&*lesson.cluster()?);
+pub fn resume(active: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError> {
+    boot_cluster(active, &ClusterSpec { resume: true, ..spec(active, listen)? })?;
+    convergence::await_leader(&*active.cluster()?);
     Ok(())
 }
 
-fn spec(lesson: &ActiveLab, listen: Option<IpAddr>) -> Result<ClusterSpec, CliError> {
-    let lab = &lesson.lab;
-    let fixtures = lesson.content.fixtures(&lab.id, &ProgressFile::fixtures_dir(&lab.id)?)?;
+fn spec(active: &ActiveLab, listen: Option<IpAddr>) -> Result<ClusterSpec, CliError> {
+    let lab = &active.lab;
+    let fixtures = active.content.fixtures(&lab.id, &ProgressFile::fixtures_dir(&lab.id)?)?;
     Ok(ClusterSpec { listen, ..cluster_spec(lab, cluster_name(lab), Lifetime::Detached, fixtures) })
 }
 
 /// Boots the lab's cluster and starts the lab daemon.
-fn boot_cluster(lesson: &ActiveLab, spec: &ClusterSpec) -> Result<(), CliError> {
-    eprintln!("Booting {} ...", lesson.lab.cluster.nodes().join(", "));
-    boot(&*engine::by_name(&lesson.engine)?, spec, &mut |event| {
+fn boot_cluster(active: &ActiveLab, spec: &ClusterSpec) -> Result<(), CliError> {
+    eprintln!("Booting {} ...", active.lab.cluster.nodes().join(", "));
+    boot(&*engine::by_name(&active.engine)?, spec, &mut |event| {
         if let Event::Boot(Progress::Done { elapsed }) = event {
             eprintln!("The cluster is up after {:.1} s.", elapsed.as_secs_f32());
         }
@@ -80,37 +80,37 @@ pub fn done_before<'l>(lab: &'l Lab, through: &dyn Fn(&Step) -> bool) -> Vec<&'l
 
 /// Creates a new cluster on which `steps` have been run. `next` is the step that the learner wants to do next.
 pub fn build(
-    lesson: &mut ActiveLab,
+    active: &mut ActiveLab,
     listen: Option<IpAddr>,
     steps: &[Step],
     next: Option<&Step>,
 ) -> Result<(), CliError> {
     // This comes first, so that the watcher never mistakes the replayed steps for the learner's work.
-    lesson.edit(|session, _| session.unfinished(true))?;
-    let spec = spec(lesson, listen)?;
+    active.edit(|progress_file, _| progress_file.unfinished(true))?;
+    let spec = spec(active, listen)?;
     let fixtures = spec.binds.first().map(|(outside, _)| outside.as_path());
-    let entry = Entry::of(&lesson.lab, steps, fixtures).filter(|_| lesson.engine == "embedded");
+    let entry = Entry::of(&active.lab, steps, fixtures).filter(|_| active.engine == "embedded");
     if let Some(entry) = &entry
-        && restore(lesson, &spec, entry, steps.last(), next)?
+        && restore(active, &spec, entry, steps.last(), next)?
     {
-        return finish(lesson, steps);
+        return finish(active, steps);
     }
     let began = Instant::now();
-    boot_cluster(lesson, &spec)?;
+    boot_cluster(active, &spec)?;
     if !steps.is_empty() {
-        replay(lesson, steps)?;
+        replay(active, steps)?;
     }
     if let Some(entry) = entry.filter(|_| began.elapsed() > WORTH_SAVING)
-        && let Err(error) = entry.save(&*lesson.cluster()?, steps)
+        && let Err(error) = entry.save(&*active.cluster()?, steps)
     {
         eprintln!("This state couldn't be saved for next time: {error}");
     }
-    finish(lesson, steps)
+    finish(active, steps)
 }
 
 /// Boots the lab from a saved state. Returns false, with no cluster running, if there is none or it doesn't work.
 fn restore(
-    lesson: &ActiveLab,
+    active: &ActiveLab,
     spec: &ClusterSpec,
     entry: &Entry,
     last: Option<&Step>,
@@ -118,9 +118,9 @@ fn restore(
 ) -> Result<bool, CliError> {
     let Some(snapshot) = entry.snapshot() else { return Ok(false) };
     let attempt = || -> Result<(), CliError> {
-        boot_cluster(lesson, &ClusterSpec { snapshot: Some(snapshot.disks()), ..spec.clone() })?;
-        let cluster = lesson.cluster()?;
-        let lacks = |feature: &str| lesson.lacks(feature);
+        boot_cluster(active, &ClusterSpec { snapshot: Some(snapshot.disks()), ..spec.clone() })?;
+        let cluster = active.cluster()?;
+        let lacks = |feature: &str| active.lacks(feature);
         Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next).map_err(CliError::other)
     };
     match attempt() {
@@ -128,7 +128,7 @@ fn restore(
         Err(why) => {
             eprintln!("The state that was prepared earlier can't be restored ({why}). Running the steps instead.");
             snapshot.discard();
-            lesson.cluster().map_or(Ok(()), |cluster| cluster.shutdown())?;
+            active.cluster().map_or(Ok(()), |cluster| cluster.shutdown())?;
             return Ok(false);
         }
     }
@@ -136,20 +136,20 @@ fn restore(
 }
 
 /// Hands the cluster to the learner. Those of `steps` that they hadn't done count as skipped.
-fn finish(lesson: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
-    let lab = lesson.lab.clone();
-    lesson.edit(|session, _| {
-        session.unfinished(false);
-        steps.iter().for_each(|step| session.apply(&lab, ProgressEvent::Replayed(step)));
+fn finish(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
+    let lab = active.lab.clone();
+    active.edit(|progress_file, _| {
+        progress_file.unfinished(false);
+        steps.iter().for_each(|step| progress_file.apply(&lab, ProgressEvent::Replayed(step)));
     })
 }
 
 /// Runs these steps on the lab's new cluster. If one fails, the learner gets the cluster as it is.
-fn replay(lesson: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
-    let cluster = lesson.cluster()?;
+fn replay(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
+    let cluster = active.cluster()?;
     let mut started = 0_usize;
     let prepared = {
-        let lacks = |feature: &str| lesson.lacks(feature);
+        let lacks = |feature: &str| active.lacks(feature);
         let bar = Bar::new(steps.len());
         Executor::new(&*cluster, &lacks).prepare(&steps.iter().collect::<Vec<_>>(), None, &mut |step| {
             started += 1;
@@ -162,18 +162,18 @@ fn replay(lesson: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
         Err(error) => error.to_string(),
     };
     let (worked, rest) = steps.split_at(started.saturating_sub(1));
-    finish(lesson, worked)?;
+    finish(active, worked)?;
     Err(CliError::usage(format!(
         "{} failed during the replay: {why}\nThe lab stopped at that step. Run `swarmlab start {} --fresh` to start over.",
         rest.first().map(super::heading).unwrap_or_default(),
-        lesson.lab.id,
+        active.lab.id,
     )))
 }
 
 /// Starts the nodes that the learner left switched off, because a step can't be run or undone on them otherwise.
-pub fn wake(lesson: &ActiveLab, step: &Step) -> Result<(), CliError> {
-    let cluster = lesson.cluster()?;
-    let forgotten = lesson.forgotten(&*cluster, step);
+pub fn wake(active: &ActiveLab, step: &Step) -> Result<(), CliError> {
+    let cluster = active.cluster()?;
+    let forgotten = active.forgotten(&*cluster, step);
     for down in &forgotten {
         eprintln!("Switching {} on ...", down.name);
         cluster.start_node(&down.name)?;
@@ -185,26 +185,26 @@ pub fn wake(lesson: &ActiveLab, step: &Step) -> Result<(), CliError> {
 }
 
 /// Resets the cluster to the start of a step, with the step's `reset` commands or else with a fresh cluster.
-pub fn reset_step(lesson: &mut ActiveLab, step: &Step, consent: Consent) -> Result<(), CliError> {
-    wake(lesson, step)?;
-    if undo(lesson, step)? {
-        return lesson.report(ProgressEvent::Prepared(Some(step)));
+pub fn reset_step(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<(), CliError> {
+    wake(active, step)?;
+    if undo(active, step)? {
+        return active.report(ProgressEvent::Prepared(Some(step)));
     }
     eprintln!("{} can only be reset on a fresh cluster.", super::heading(step));
-    rebuild_before(lesson, step, consent)
+    rebuild_before(active, step, consent)
 }
 
 /// Runs the step's `reset` commands. Returns `false` if it has none or they didn't restore its starting state, for
 /// example because later steps were done or the step was never set up.
-fn undo(lesson: &ActiveLab, step: &Step) -> Result<bool, CliError> {
+fn undo(active: &ActiveLab, step: &Step) -> Result<bool, CliError> {
     if step.reset.is_empty() {
         return Ok(false);
     }
-    let cluster = lesson.cluster()?;
-    let lacks = |feature: &str| lesson.lacks(feature);
+    let cluster = active.cluster()?;
+    let lacks = |feature: &str| active.lacks(feature);
     let mut executor = Executor::new(&*cluster, &lacks);
     let worked = executor.commands(&step.reset, step.timeout)?.is_ok();
-    Ok(worked && lesson.missing(&*cluster, step).is_none() && is_undone(&executor, step))
+    Ok(worked && active.missing(&*cluster, step).is_none() && is_undone(&executor, step))
 }
 
 /// Returns whether the step is unsolved and can be solved. The `reset` commands undo the author's solution. After a
@@ -225,15 +225,15 @@ fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
 
 /// Replaces the cluster with a fresh one at the start of `step`, if the learner agrees to lose the objects that they
 /// created.
-pub fn rebuild_before(lesson: &mut ActiveLab, step: &Step, consent: Consent) -> Result<(), CliError> {
-    consent.confirm_loss(&user_objects::of_lab(&lesson.lab, &lesson.session))?;
-    let before: Vec<Step> = lesson.lab.prerequisites(&step.id).into_iter().cloned().collect();
-    let cluster = lesson.cluster();
+pub fn rebuild_before(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<(), CliError> {
+    consent.confirm_loss(&user_objects::of_lab(&active.lab, &active.progress_file))?;
+    let before: Vec<Step> = active.lab.prerequisites(&step.id).into_iter().cloned().collect();
+    let cluster = active.cluster();
     if let Ok(cluster) = &cluster {
         cluster.shutdown()?;
     }
-    build(lesson, None, &before, Some(step))?;
-    lesson.report(ProgressEvent::Prepared(Some(step)))
+    build(active, None, &before, Some(step))?;
+    active.report(ProgressEvent::Prepared(Some(step)))
 }
 
 /// The progress display of a replay: a progress bar on a terminal, and otherwise one line per step.

@@ -8,7 +8,7 @@ use std::time::Duration;
 use lab::Lab;
 use serde_json::Value;
 
-use crate::session::{ProgressFile, cluster_name};
+use crate::progress_file::{ProgressFile, cluster_name};
 use lab_cluster::engine::{self, Cluster, Command, ExecOptions, Role, api};
 
 /// The timeout for one request, long enough for a busy machine. A node that doesn't respond is skipped.
@@ -18,13 +18,13 @@ const BUILTIN_NETWORKS: [&str; 5] = ["bridge", "host", "none", "docker_gwbridge"
 
 /// Lists the learner's objects, such as `the service mine` or `/root/note on worker1`. For a stopped lab, returns the
 /// list that was recorded when it stopped.
-pub fn of_lab(lab: &Lab, session: &ProgressFile) -> Vec<String> {
+pub fn of_lab(lab: &Lab, progress_file: &ProgressFile) -> Vec<String> {
     let name = cluster_name(lab);
     match engine::attach(&name) {
         Ok(cluster) => of(&*cluster, lab),
         // Only `stop` takes the inventory.
         Err(_) if engine::was_interrupted(&name) => vec!["anything you created before the lab was interrupted".into()],
-        Err(_) if engine::halted(&name).unwrap_or(false) => session.left(&lab.id),
+        Err(_) if engine::halted(&name).unwrap_or(false) => progress_file.left(&lab.id),
         Err(_) => Vec::new(),
     }
 }

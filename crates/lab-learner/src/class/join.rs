@@ -10,9 +10,9 @@ use classroom::room::{clean, limits};
 use lab::Lab;
 
 use super::client::{ClassError, Client};
-use crate::session::ProgressFile;
-use crate::session::student::Student;
-use crate::session::student::now;
+use crate::progress_file::ProgressFile;
+use crate::progress_file::student::Student;
+use crate::progress_file::student::now;
 use lab_runner::error::CliError;
 use lab_runner::say;
 use lab_runner::text::wrap_to_terminal;
@@ -63,8 +63,8 @@ impl PendingJoin<'_> {
     /// Shows what will be sent and joins the class. Entering a name counts as consent.
     pub fn enter(&self, lab: &Lab) -> Result<(), CliError> {
         let title = &self.welcome.title;
-        let session = ProgressFile::load()?;
-        let before = session.student(now()).filter(|student| student.class.code == self.class.code);
+        let progress_file = ProgressFile::load()?;
+        let before = progress_file.student(now()).filter(|student| student.class.code == self.class.code);
         let student = match before.filter(|_| self.join.name.is_none()) {
             // The student has already joined, but the address may have changed, for example if the teacher's laptop
             // moved.
@@ -82,9 +82,9 @@ impl PendingJoin<'_> {
             }
         };
         // The lab daemon sends all later updates. Send the first one here, so that the student sees if it's rejected.
-        self.client.say(&ClientMessage::Here(student.state(&session, lab)), TIMEOUT).map_err(connection_error)?;
+        self.client.say(&ClientMessage::Here(student.state(&progress_file, lab)), TIMEOUT).map_err(connection_error)?;
         say!("{}, you are in the class `{title}`.", student.name);
-        Ok(ProgressFile::edit(|session| session.join(student))?)
+        Ok(ProgressFile::edit(|progress_file| progress_file.join(student))?)
     }
 }
 

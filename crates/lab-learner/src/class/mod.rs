@@ -15,8 +15,8 @@ use classroom::room::BEAT;
 use classroom::room::message::ClientMessage;
 use lab::Lab;
 
-use crate::session::ProgressFile;
-use crate::session::student::{Student, now};
+use crate::progress_file::ProgressFile;
+use crate::progress_file::student::{Student, now};
 use client::{ClassError, Client};
 
 /// The interval at which the progress file is polled.
@@ -35,9 +35,9 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_secs(3);
 pub fn report(client: &Client, word: &ClientMessage, timeout: Duration) -> Result<(), ClassError> {
     let reply = client.say(word, timeout)?;
     let up = |student: &Student| (1..=reply.helped).contains(&student.hand());
-    if ProgressFile::load().is_ok_and(|session| session.student(now()).is_some_and(up)) {
-        let lowered = ProgressFile::edit(|session| {
-            if let Some(student) = session.student_mut().filter(|student| up(student)) {
+    if ProgressFile::load().is_ok_and(|progress_file| progress_file.student(now()).is_some_and(up)) {
+        let lowered = ProgressFile::edit(|progress_file| {
+            if let Some(student) = progress_file.student_mut().filter(|student| up(student)) {
                 student.helped(reply.helped);
             }
         });
@@ -63,9 +63,9 @@ pub fn follow(lab: &Lab) {
         if written == classless_mtime {
             continue;
         }
-        let Ok(session) = ProgressFile::load() else { continue };
-        let open = session.open().is_ok_and(|open| open.chapter == lab.id);
-        let Some(student) = session.student(now()).filter(|_| open) else {
+        let Ok(progress_file) = ProgressFile::load() else { continue };
+        let open = progress_file.open().is_ok_and(|open| open.chapter == lab.id);
+        let Some(student) = progress_file.student(now()).filter(|_| open) else {
             // Two writes within one clock tick have the same mtime, so a recent mtime can't be trusted.
             (last_sent, classless_mtime) =
                 (None, written.filter(|at| at.elapsed().is_ok_and(|age| age > POLL_INTERVAL)));
@@ -78,7 +78,7 @@ pub fn follow(lab: &Lab) {
             }
             (last_sent, failures, not_before) = (None, 0, Instant::now());
         }
-        let word = ClientMessage::Here(student.state(&session, lab));
+        let word = ClientMessage::Here(student.state(&progress_file, lab));
         let beat = Duration::from_secs(BEAT.unsigned_abs());
         let is_due = last_sent.as_ref().is_none_or(|(last, at)| *last != word || at.elapsed() >= beat);
         let Some((_, client)) = client.as_ref().filter(|_| is_due && Instant::now() >= not_before) else { continue };
@@ -97,8 +97,8 @@ pub fn follow(lab: &Lab) {
 
 /// Notifies the class server that the lab was closed. Errors are ignored, because the server also notices missing
 /// heartbeats.
-pub fn goodbye(session: &ProgressFile) {
-    if let Some(student) = session.student(now())
+pub fn goodbye(progress_file: &ProgressFile) {
+    if let Some(student) = progress_file.student(now())
         && let Ok(client) = Client::new(&student.class)
     {
         let _ = client.say(&ClientMessage::Gone { student: student.student.clone() }, GOODBYE_TIMEOUT);

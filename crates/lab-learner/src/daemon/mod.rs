@@ -43,11 +43,11 @@ fn run(dir: &Path) -> Result<(), CliError> {
         life.wait_for_exit();
         std::process::exit(0);
     });
-    let lesson = ActiveLab::open(None)?;
-    control_socket::open(dir, &lesson.lab.cluster.nodes());
-    let lab = lesson.lab.clone();
+    let active = ActiveLab::open(None)?;
+    control_socket::open(dir, &active.lab.cluster.nodes());
+    let lab = active.lab.clone();
     std::thread::spawn(move || crate::class::follow(&lab));
-    let homework = match &lesson.content {
+    let homework = match &active.content {
         Content::Assignment(folder) => Some(folder.clone()),
         _ => None,
     };
@@ -60,6 +60,6 @@ fn run(dir: &Path) -> Result<(), CliError> {
     };
     // Typed commands produce no events, so they have to be polled.
     let every = homework.is_some().then_some(MIN_INTERVAL);
-    watcher::follow_in_background(lesson, Background { before_poll, every });
+    watcher::follow_in_background(active, Background { before_poll, every });
     Ok(())
 }

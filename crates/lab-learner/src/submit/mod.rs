@@ -13,7 +13,7 @@ use classroom::{Student, archive, limits};
 use crate::active_lab::homework::candidates::{Origin, Work};
 use crate::active_lab::homework::preview::{self, Choice};
 use crate::active_lab::homework::{Homework, Notes, record_or_warn};
-use crate::session::{ProgressFile, StepState};
+use crate::progress_file::{ProgressFile, StepState};
 use lab_cluster::interrupt;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -64,7 +64,7 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
         .ok_or_else(|| CliError::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
     Notes::read(&home)?;
     record_or_warn(|recorder| recorder.collect());
-    let (notes, session) = (Notes::read(&home)?, ProgressFile::load()?);
+    let (notes, progress_file) = (Notes::read(&home)?, ProgressFile::load()?);
     let work: Vec<Work<'_>> = assignment
         .exercises()
         .map(|id| Work {
@@ -74,11 +74,11 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
         })
         .collect();
     let picked = picked_attempts(options, &homework)?;
-    let choices = choose(options, &homework, &session, &work, &picked)?;
+    let choices = choose(options, &homework, &progress_file, &work, &picked)?;
 
     let changed = choices.iter().filter(|choice| choice.candidates[0].origin != Origin::Sheet);
     let changed = changed.map(|choice| (choice.exercise.id.clone(), choice.candidates[0].commands.clone())).collect();
-    let hints = hints(&homework, &session, &own);
+    let hints = hints(&homework, &progress_file, &own);
     let is_ours = !own.answers.is_empty() && own.assignment.as_ref().is_none_or(|id| *id == assignment.id);
     let base = if is_ours { text.clone() } else { sheet::write(assignment, edition, None, &BTreeMap::new(), &hints) };
     let updated = sheet::update(&base, edition, &student, &changed, &hints);
@@ -94,7 +94,7 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     })?;
 
     for (at, (choice, work)) in choices.iter().zip(&work).enumerate() {
-        let solved = session.step(&choice.exercise.lab.id, &choice.exercise.step).state == StepState::Done;
+        let solved = progress_file.step(&choice.exercise.lab.id, &choice.exercise.step).state == StepState::Done;
         summary::print(at + 1, choice, work, solved && assignment.show_checks);
     }
     for mistake in mistakes.iter().take(limits::NOTES) {
@@ -134,7 +134,7 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
 fn choose<'h>(
     options: &Options,
     homework: &'h Homework,
-    session: &ProgressFile,
+    progress_file: &ProgressFile,
     work: &[Work<'_>],
     picked: &BTreeMap<String, usize>,
 ) -> Result<Vec<Choice<'h>>, CliError> {
@@ -158,7 +158,7 @@ fn choose<'h>(
                 files.add(sheet::FILE, path, content.to_vec()).map_err(|found| CliError::usage(found.to_string()))?;
             }
         }
-        let engine = session.last().map_or("embedded", |open| &open.engine);
+        let engine = progress_file.last().map_or("embedded", |open| &open.engine);
         preview::replay(homework, engine, &files, &mut choices)?;
     }
     Ok(choices)
@@ -180,11 +180,11 @@ fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {
 }
 
 /// Returns the number of hints used for each exercise.
-fn hints(homework: &Homework, session: &ProgressFile, sheet: &Sheet) -> BTreeMap<String, u32> {
+fn hints(homework: &Homework, progress_file: &ProgressFile, sheet: &Sheet) -> BTreeMap<String, u32> {
     let mut hints = sheet.hints.clone();
     for exercise in homework.exercises() {
         // The first `hint` call shows only the failing check, not one of the teacher's hints.
-        let taken = session.step(&exercise.lab.id, &exercise.step).hints.saturating_sub(1);
+        let taken = progress_file.step(&exercise.lab.id, &exercise.step).hints.saturating_sub(1);
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
         let before = hints.entry(exercise.id.clone()).or_insert(0);
         *before = (*before).max(taken);

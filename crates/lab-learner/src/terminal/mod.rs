@@ -16,7 +16,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use nix::libc;
 
-use crate::session::ProgressError;
+use crate::progress_file::ProgressError;
 use lab_cluster::engine::{self, EngineError, NodeShell};
 use lab_runner::error::CliError;
 use tab::Ended;

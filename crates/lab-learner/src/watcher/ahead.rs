@@ -10,8 +10,8 @@ use lab_runner::error::CliError;
 use lab_runner::executor::{Executor, Observer};
 
 /// Checks the upcoming steps once. Returns each step's number and whether the evaluated checks pass.
-pub fn poll(lesson: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, CliError> {
-    let (lab, progress, unchanged) = (lesson.lab.clone(), lesson.progress(), lesson.clone());
+pub fn poll(active: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, CliError> {
+    let (lab, progress, unchanged) = (active.lab.clone(), active.progress(), active.clone());
     let lacks = |feature: &str| unchanged.lacks(feature);
     let (executor, observer) = (Executor::new(cluster, &lacks), Observer::new(cluster));
     let mut seen = Vec::new();
@@ -19,16 +19,16 @@ pub fn poll(lesson: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize,
         let passes = executor.first_failing_in(&observer, checks).is_none();
         seen.push((step.number, passes));
         match (step.kind, passes) {
-            (StepKind::Exercise, true) => lesson.report(ProgressEvent::Started(step))?,
+            (StepKind::Exercise, true) => active.report(ProgressEvent::Started(step))?,
             (StepKind::Demo, true) => {
-                let (credit, evidence) = lesson.weigh(cluster, step, Evidence::default());
+                let (credit, evidence) = active.weigh(cluster, step, Evidence::default());
                 if credit == Credit::Given && executor.passes_now(step) {
-                    lesson.report(ProgressEvent::Noticed(step, evidence))?;
-                    lesson.report_typed(cluster)?;
+                    active.report(ProgressEvent::Noticed(step, evidence))?;
+                    active.report_typed(cluster)?;
                 }
             }
             (StepKind::Demo, false) if !progress.step(step).seen_failing => {
-                lesson.report(ProgressEvent::Failing(step))?;
+                active.report(ProgressEvent::Failing(step))?;
             }
             (_, false) => {}
         }

@@ -55,8 +55,8 @@ impl Focus {
     }
 
     /// Observes the step's checks once.
-    pub fn poll(&mut self, lesson: &ActiveLab, cluster: &dyn Cluster) -> WatchEvent {
-        let (standing, checks, busy) = lesson.observe(cluster, &self.step, &mut self.judge, self.since.elapsed());
+    pub fn poll(&mut self, active: &ActiveLab, cluster: &dyn Cluster) -> WatchEvent {
+        let (standing, checks, busy) = active.observe(cluster, &self.step, &mut self.judge, self.since.elapsed());
         self.standing = standing;
         self.saw_failing |= standing == Standing::Waiting;
         self.settled &= standing == Standing::Passed;
@@ -64,18 +64,18 @@ impl Focus {
     }
 
     /// Reports the step to the learner's progress if it has just passed.
-    pub fn credit(&mut self, lesson: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Option<WatchEvent>, CliError> {
+    pub fn credit(&mut self, active: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Option<WatchEvent>, CliError> {
         if self.standing != Standing::Passed || self.settled {
             return Ok(None);
         }
-        lesson.refresh()?;
-        if lesson.state(&self.step.id) != StepState::Open && !self.saw_failing {
+        active.refresh()?;
+        if active.state(&self.step.id) != StepState::Open && !self.saw_failing {
             self.settled = true;
             return Ok(None);
         }
         let mut evidence = Evidence::default();
         evidence.saw_failing = self.saw_failing;
-        Ok(match lesson.credit(cluster, &self.step, evidence)? {
+        Ok(match active.credit(cluster, &self.step, evidence)? {
             Credit::Given => {
                 self.settled = true;
                 Some(WatchEvent::Done(self.index()))

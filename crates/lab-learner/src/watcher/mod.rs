@@ -60,11 +60,11 @@ impl Control {
 
 impl Watcher {
     /// Starts watching, and sends changes to `subscriber`.
-    pub fn subscribe(lesson: ActiveLab, step: Option<usize>, subscriber: impl Fn(WatchEvent) + Send + 'static) -> Self {
+    pub fn subscribe(active: ActiveLab, step: Option<usize>, subscriber: impl Fn(WatchEvent) + Send + 'static) -> Self {
         let control = Arc::new(Control::default());
         control.change(|request| request.step = step);
         let handle = Self(Arc::clone(&control));
-        std::thread::spawn(move || Watch::new(lesson, &subscriber, None).run(&control));
+        std::thread::spawn(move || Watch::new(active, &subscriber, None).run(&control));
         handle
     }
 
@@ -99,18 +99,18 @@ pub struct Background<'a> {
 }
 
 /// Tracks the upcoming demos and the starting states of exercises until the process exits.
-pub fn follow_in_background(lesson: ActiveLab, background: Background<'_>) {
+pub fn follow_in_background(active: ActiveLab, background: Background<'_>) {
     let log = |event| {
         if let WatchEvent::Error(why) = event {
             eprintln!("{why}");
         }
     };
-    Watch::new(lesson, &log, Some(background)).run(&Control::default());
+    Watch::new(active, &log, Some(background)).run(&Control::default());
 }
 
 /// The state of a watcher's loop.
 struct Watch<'a> {
-    lesson: ActiveLab,
+    active: ActiveLab,
     subscriber: &'a dyn Fn(WatchEvent),
     background: Option<Background<'a>>,
     pace: Pace,
@@ -126,10 +126,10 @@ struct Watch<'a> {
 }
 
 impl<'a> Watch<'a> {
-    fn new(lesson: ActiveLab, subscriber: &'a dyn Fn(WatchEvent), background: Option<Background<'a>>) -> Self {
+    fn new(active: ActiveLab, subscriber: &'a dyn Fn(WatchEvent), background: Option<Background<'a>>) -> Self {
         let (progress, ahead) = Default::default();
         let pace = Pace::begin();
-        Self { lesson, subscriber, background, pace, focus: None, progress, status: None, ahead, changed: false }
+        Self { active, subscriber, background, pace, focus: None, progress, status: None, ahead, changed: false }
     }
 
     fn run(mut self, control: &Control) {
@@ -140,7 +140,7 @@ impl<'a> Watch<'a> {
                 return;
             }
             if self.focus.as_ref().map(Focus::index) != request.step {
-                self.focus = request.step.and_then(|at| self.lesson.lab.steps.get(at)).map(Focus::new);
+                self.focus = request.step.and_then(|at| self.active.lab.steps.get(at)).map(Focus::new);
             }
             if std::mem::replace(&mut serial, request.serial) != request.serial {
                 // A new request resets de-duplication, so the result is sent again.
@@ -159,7 +159,7 @@ impl<'a> Watch<'a> {
     }
 
     fn max_interval(&self) -> Duration {
-        let given = self.lesson.lab.steps.iter().flat_map(|step| &step.given);
+        let given = self.active.lab.steps.iter().flat_map(|step| &step.given);
         match &self.background {
             Some(background) => background.every.unwrap_or_else(|| max_interval_for(given)),
             None => self.focus.as_ref().map_or(MAX_INTERVAL_WITH_EVENTS, Focus::max_interval),
@@ -168,14 +168,14 @@ impl<'a> Watch<'a> {
 
     fn poll(&mut self) -> Result<(), CliError> {
         // Attach on every poll, because `reset` may have replaced the cluster.
-        let cluster = (self.focus.is_some() || self.background.is_some()).then(|| self.lesson.cluster());
+        let cluster = (self.focus.is_some() || self.background.is_some()).then(|| self.active.cluster());
         if let (Some(background), Some(Ok(cluster))) = (&self.background, &cluster) {
             (background.before_poll)(&**cluster);
         }
-        self.lesson.refresh()?;
+        self.active.refresh()?;
         self.send_progress();
-        let chapter = &self.lesson.lab.id;
-        match self.lesson.session.open() {
+        let chapter = &self.active.lab.id;
+        match self.active.progress_file.open() {
             Ok(open) if open.chapter == *chapter && !open.unfinished => {}
             // Nothing that happens in the cluster now is the learner's work.
             Ok(open) if open.chapter == *chapter => return Err(CliError::usage("the lab is being prepared")),
@@ -188,15 +188,15 @@ impl<'a> Watch<'a> {
         let Some(cluster) = cluster.transpose()? else { return Ok(()) };
         self.pace.listen_to(&*cluster);
         if self.background.is_some() {
-            let ahead = ahead::poll(&mut self.lesson, &*cluster)?;
+            let ahead = ahead::poll(&mut self.active, &*cluster)?;
             self.changed |= ahead != self.ahead;
             self.ahead = ahead;
         }
         let Some(focus) = &mut self.focus else { return Ok(()) };
-        let checks = focus.poll(&self.lesson, &*cluster);
+        let checks = focus.poll(&self.active, &*cluster);
         self.send(checks);
         let Some(focus) = &mut self.focus else { return Ok(()) };
-        if let Some(event) = focus.credit(&mut self.lesson, &*cluster)? {
+        if let Some(event) = focus.credit(&mut self.active, &*cluster)? {
             self.send_progress();
             self.send(event);
         }
@@ -204,8 +204,8 @@ impl<'a> Watch<'a> {
     }
 
     fn send_progress(&mut self) {
-        let now = self.lesson.progress();
-        let now: Vec<StepProgress> = self.lesson.lab.steps.iter().map(|step| now.step(step)).collect();
+        let now = self.active.progress();
+        let now: Vec<StepProgress> = self.active.lab.steps.iter().map(|step| now.step(step)).collect();
         if self.progress != now {
             self.progress.clone_from(&now);
             self.send(WatchEvent::Progress(now));

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant, SystemTime};
 
 use lab::{Check, CheckKind};
 
-use crate::session::ProgressFile;
+use crate::progress_file::ProgressFile;
 use lab_cluster::engine::Cluster;
 use lab_cluster::engine::events::Events;
 

@@ -48,7 +48,7 @@ impl Outcome {
 /// Grades every trial `repeat` times, and returns the outcomes in the order of `trials`. `done` is called after each
 /// replay.
 pub fn run(
-    site: &Replayer<'_>,
+    replayer: &Replayer<'_>,
     trials: &[Trial<'_>],
     repeat: usize,
     jobs: Jobs,
@@ -59,7 +59,7 @@ pub fn run(
     worker_pool::run_parallel(
         jobs,
         &order,
-        |at| grade(site, &trials[*at]),
+        |at| grade(replayer, &trials[*at]),
         |at, outcome| {
             done(&outcome);
             match &mut outcomes[*at] {
@@ -82,7 +82,7 @@ fn difference(first: &[CheckReport], again: &[CheckReport]) -> Option<String> {
 }
 
 /// Grades one trial once.
-pub fn grade(site: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
+pub fn grade(replayer: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
     let Trial { exercise, fixtures, example } = trial;
     let mut exercise = (*exercise).clone();
     if matches!(example.kind, lab::ExampleKind::Mutant { .. }) {
@@ -92,7 +92,7 @@ pub fn grade(site: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
         }
     }
     let answer = Answer { exercise: &exercise, fixtures: *fixtures, commands: &example.commands, files: &Files::new() };
-    let (replay, _) = site.replay(&answer);
+    let (replay, _) = replayer.replay(&answer);
     let objection = match replay.trouble {
         Some(why) => Some(format!("it couldn't be graded: {why}")),
         None if replay.checks.iter().all(|check| check.status == Status::Skip) => None,

@@ -120,11 +120,12 @@ pub fn grade(
     todo.extend(own.iter().flatten().filter(|task| waiting.remove(&task.key)));
     todo.sort_by_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
     if !todo.is_empty() {
-        let mut site = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
+        let mut replayer =
+            Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
         let mut progress = Progress::new(todo.len(), options.jobs);
-        site.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
+        replayer.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
         let mut cache_error = None;
-        let work = |task: &&Task<'_>| site.replay(&task.answer);
+        let work = |task: &&Task<'_>| replayer.replay(&task.answer);
         worker_pool::run_parallel(options.jobs, &todo, work, |task, (replay, took)| {
             progress.done(&task.answer.exercise.id, took);
             if replay.trouble.is_none()

@@ -57,16 +57,16 @@ pub fn prove(
             }
         }
     }
-    let site = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
+    let replayer = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
     let mut all = Vec::new();
     worker_pool::run_parallel(
         jobs,
         &todo,
         |&(edition, exercise, fixtures)| {
-            let proofs = site.prove(exercise, fixtures);
+            let proofs = replayer.prove(exercise, fixtures);
             // `verify` covers the book's own answers, and a hidden check may legitimately reject their alternatives.
             let listed = class.assignment.examples(edition, exercise).filter(|_| proofs.is_ok()).unwrap_or_default();
-            let trial = |example| examples::grade(&site, &Trial { exercise, fixtures, example });
+            let trial = |example| examples::grade(&replayer, &Trial { exercise, fixtures, example });
             (proofs, listed.answers.into_iter().map(trial).collect())
         },
         |(edition, exercise, _), (proofs, answers)| {

@@ -14,7 +14,7 @@ use tokio_rustls::TlsAcceptor;
 use super::addresses;
 use super::server::{self, serve};
 use super::store::{ClassStore, SavedClass};
-use lab_learner::session::student::now;
+use lab_learner::progress_file::student::now;
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;

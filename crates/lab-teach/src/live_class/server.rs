@@ -27,7 +27,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::time::timeout;
 use tokio_rustls::TlsAcceptor;
 
-use lab_learner::session::student::now;
+use lab_learner::progress_file::student::now;
 use lab_runner::listener;
 
 /// The maximum number of concurrent connections: enough for a whole class at once and a few teacher pages.

@@ -14,8 +14,8 @@ use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
 use lab_learner::class::tls::Identity;
-use lab_learner::session::ProgressFile;
-use lab_learner::session::student::{MEMBERSHIP_SECS, now, random};
+use lab_learner::progress_file::ProgressFile;
+use lab_learner::progress_file::student::{MEMBERSHIP_SECS, now, random};
 use lab_runner::error::CliError;
 use versioned_file::{self, FileFormat};
 

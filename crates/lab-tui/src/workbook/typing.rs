@@ -28,14 +28,14 @@ impl Workbook {
 
     /// Queues a step's command for the active shell, with this lab's join tokens.
     pub(super) fn command(&mut self, step: usize, command: usize) {
-        let Some(step) = self.lesson.lab.steps.get(step).cloned() else { return };
+        let Some(step) = self.active.lab.steps.get(step).cloned() else { return };
         let Some(line) = step.commands.get(command).map(|command| command.line.clone()) else { return };
         let is_known = !line.contains("SWMTKN-");
         self.waiting =
             Some(PendingCommand { tab: self.model.tab, line: is_known.then(|| line.clone()), keys: Vec::new() });
         if !is_known {
-            self.in_background(move |lesson| {
-                let now = lesson.cluster().ok().map(|cluster| lesson.with_tokens(&*cluster, &step));
+            self.in_background(move |active| {
+                let now = active.cluster().ok().map(|cluster| active.with_tokens(&*cluster, &step));
                 Some(Event::Command(now.and_then(|lines| lines.into_iter().nth(command)).unwrap_or(line)))
             });
         }

@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::transcript::{self, Line};
 use crate::journal::{self, Event, Header};
-use crate::session::ProgressFile;
+use crate::progress_file::ProgressFile;
 use lab_cluster::engine::{Cluster, Command, ExecOptions, ExecResult};
 use lab_runner::error::CliError;
 use versioned_file::replace;
@@ -168,7 +168,7 @@ impl Notes {
     fn owns_open_lab(&self) -> bool {
         let folder = self.folder.canonicalize().ok();
         ProgressFile::load()
-            .is_ok_and(|session| session.open().is_ok_and(|open| !open.unfinished && open.labs == folder))
+            .is_ok_and(|progress_file| progress_file.open().is_ok_and(|open| !open.unfinished && open.labs == folder))
     }
 
     /// Reads the next part of a node's journal. Returns `true` if there is more.

@@ -38,14 +38,14 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
         lab_runner::report::count(todo.len(), "answer")
     );
     let engine = engine::by_name(engine)?;
-    let site = Replayer::new(&*engine, &Content::Embedded).map_err(CliError::io("create a temporary directory"))?;
+    let replayer = Replayer::new(&*engine, &Content::Embedded).map_err(CliError::io("create a temporary directory"))?;
     let best = |(_, choice): &(usize, &Choice<'_>)| {
         let exercise = choice.exercise;
         let fixtures = homework.class.any.fixtures.get(&exercise.lab.id).filter(|_| !exercise.of_book);
         let mut best: Option<(usize, Replay)> = None;
         for (at, candidate) in choice.candidates.iter().enumerate() {
             let commands = as_graded(homework, exercise, candidate);
-            let (replay, _) = site.replay(&Answer { exercise, fixtures, commands: &commands, files });
+            let (replay, _) = replayer.replay(&Answer { exercise, fixtures, commands: &commands, files });
             let last = replay.trouble.is_some() || replay.checks.iter().all(|check| check.status != Status::Fail);
             if best.as_ref().is_none_or(|(_, best)| passed(&replay) > passed(best)) {
                 best = Some((at, replay));

@@ -9,7 +9,7 @@ use lab::{Command, LAB_NODE};
 use super::notes::Notes;
 use super::transcript::Line;
 use crate::journal;
-use crate::session::{ProgressFile, cluster_name};
+use crate::progress_file::{ProgressFile, cluster_name};
 use lab_cluster::engine::{self, Cluster};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;

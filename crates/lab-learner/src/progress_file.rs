@@ -198,11 +198,11 @@ impl ProgressFile {
         let folder = folder()?;
         let _alone = lock(&folder, "progress.lock")?;
         let path = folder.join(FILE);
-        let mut session = Self::read(&path)?;
-        let before = session.clone();
-        let result = change(&mut session);
-        if session != before {
-            session.write(&path)?;
+        let mut progress_file = Self::read(&path)?;
+        let before = progress_file.clone();
+        let result = change(&mut progress_file);
+        if progress_file != before {
+            progress_file.write(&path)?;
         }
         Ok(result)
     }
@@ -353,14 +353,14 @@ mod tests {
     fn progress_round_trips_and_damage_is_reported() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("deep/progress.json");
-        let mut session = ProgressFile::read(&path).unwrap();
-        assert!(matches!(session.open(), Err(ProgressError::NotStarted)));
+        let mut progress_file = ProgressFile::read(&path).unwrap();
+        assert!(matches!(progress_file.open(), Err(ProgressError::NotStarted)));
         let open = Open { chapter: "chapter-1".into(), engine: "embedded".into(), labs: None, unfinished: false };
-        session.enter(open);
-        session.chapters.entry("chapter-1".into()).or_default().entry("a".into()).or_default().state =
+        progress_file.enter(open);
+        progress_file.chapters.entry("chapter-1".into()).or_default().entry("a".into()).or_default().state =
             StepState::Skipped;
-        session.write(&path).unwrap();
-        assert_eq!(ProgressFile::read(&path).unwrap(), session);
+        progress_file.write(&path).unwrap();
+        assert_eq!(ProgressFile::read(&path).unwrap(), progress_file);
         assert_eq!(fs::read_dir(path.parent().unwrap()).unwrap().count(), 1);
         fs::write(&path, "{\"format_version\": 1, \"chap").unwrap();
         assert!(matches!(ProgressFile::read(&path), Err(ProgressError::Damaged { .. })));

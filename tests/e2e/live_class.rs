@@ -136,12 +136,12 @@ fn teacher_sees_progress_and_raised_hands() {
     // Run the users in parallel, because the test mostly waits.
     std::thread::scope(|scope| {
         for learner in Learner::all(CHAPTER, LAB) {
-            scope.spawn(move || a_lesson(&learner));
+            scope.spawn(move || attend_class(&learner));
         }
     });
 }
 
-fn a_lesson(learner: &Learner) {
+fn attend_class(learner: &Learner) {
     let teacher = learner.user.folder("teacher");
     let class = Class::open(learner, &teacher, &["--listen", "127.0.0.1:0"]);
     let join = class.join.clone();

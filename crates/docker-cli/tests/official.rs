@@ -16,7 +16,7 @@ fn main() -> ExitCode {
     if has_flag("--list") {
         // `cargo nextest` lists the ignored tests separately, and this test isn't one of them.
         if !has_flag("--ignored") {
-            println!("genuine: test");
+            println!("official: test");
         }
         return ExitCode::SUCCESS;
     }
@@ -26,11 +26,11 @@ fn main() -> ExitCode {
     }
     match compare() {
         Ok(count) => {
-            println!("genuine: {count} comparisons agree");
+            println!("official: {count} comparisons agree");
             ExitCode::SUCCESS
         }
         Err(report) => {
-            println!("genuine: FAILED\n{report}");
+            println!("official: FAILED\n{report}");
             ExitCode::FAILURE
         }
     }
@@ -39,16 +39,16 @@ fn main() -> ExitCode {
 fn compare() -> Result<usize> {
     let engine = &Engine::start()?;
     std::thread::scope(|scope| {
-        let slow: Vec<_> = lines(include_str!("genuine/slow.txt"))
+        let slow: Vec<_> = lines(include_str!("official/slow.txt"))
             .flat_map(|line| [(line, false), (line, true)])
             .map(|(line, own)| {
-                scope.spawn(move || Ok(shown(if own { engine.own(line) } else { engine.genuine(line) }?)))
+                scope.spawn(move || Ok(shown(if own { engine.own(line) } else { engine.official(line) }?)))
             })
             .collect();
         let (mut count, mut differences) = compare_quick(engine)?;
         let slow = slow.into_iter().map(|one| one.join().map_err(|_| "a thread panicked".to_owned())?);
         let slow: Vec<String> = slow.collect::<Result<_>>()?;
-        for (line, pair) in lines(include_str!("genuine/slow.txt")).zip(slow.chunks(2)) {
+        for (line, pair) in lines(include_str!("official/slow.txt")).zip(slow.chunks(2)) {
             count += 1;
             if pair[0] != pair[1] {
                 differences.push_str(&differing(&format!("docker {line}"), &pair[0], &pair[1]));
@@ -65,16 +65,16 @@ fn compare() -> Result<usize> {
 fn compare_quick(engine: &Engine) -> Result<(usize, String)> {
     let mut differences = String::new();
     let mut count = 0;
-    for line in lines(include_str!("genuine/services.txt")) {
+    for line in lines(include_str!("official/services.txt")) {
         count += 1;
         differences.push_str(&engine.compare_service(line)?);
     }
     engine.populate()?;
-    for line in lines(include_str!("genuine/commands.txt")) {
+    for line in lines(include_str!("official/commands.txt")) {
         count += 1;
         differences.push_str(&engine.compare_command(line)?);
     }
-    for script in include_str!("genuine/scripts.txt").split("\n\n").filter(|script| lines(script).next().is_some()) {
+    for script in include_str!("official/scripts.txt").split("\n\n").filter(|script| lines(script).next().is_some()) {
         count += lines(script).count();
         differences.push_str(&engine.compare_script(script)?);
     }
@@ -118,7 +118,7 @@ struct Engine {
 impl Engine {
     fn start() -> Result<Self> {
         let ours = ours()?;
-        let folder = tempfile::Builder::new().prefix("swarmlab-genuine-").tempdir().map_err(|e| e.to_string())?;
+        let folder = tempfile::Builder::new().prefix("swarmlab-official-").tempdir().map_err(|e| e.to_string())?;
         let d = folder.path().display();
         // The DNS server is unreachable, so pulls fail immediately instead of timing out. A private `/run` isolates
         // this engine from any engine on the host.
@@ -139,7 +139,7 @@ impl Engine {
             .map_err(|e| format!("cannot start dockerd: {e}"))?;
         let engine = Self { process, folder, ours };
         let deadline = Instant::now() + Duration::from_secs(60);
-        while !engine.genuine("version")?.status.success() {
+        while !engine.official("version")?.status.success() {
             if Instant::now() > deadline {
                 let log = std::fs::read_to_string(engine.folder.path().join("log")).unwrap_or_default();
                 return Err(format!("dockerd did not come up:\n{log}"));
@@ -167,12 +167,12 @@ impl Engine {
         self.must("service create -d --name glob --mode global --no-resolve-image fixture:1 sleep 1000")?;
         self.must("run -d --name c1 -l x=y -p 9000:90 fixture:1 sleep 1000")?;
         self.must("create --name c2 fixture:1 ls")?;
-        self.genuine("run --name c3 fixture:1 sh -c 'exit 3'")?;
+        self.official("run --name c3 fixture:1 sh -c 'exit 3'")?;
         // Wait for the services to settle, so that lists don't change during the comparison.
         let deadline = Instant::now() + Duration::from_secs(60);
         let settled = "service ps bad --format '{{.CurrentState}}'; docker service ls --format '{{.Replicas}}'";
         loop {
-            let state = text(&self.genuine(settled)?.stdout);
+            let state = text(&self.official(settled)?.stdout);
             if (state.contains("Rejected") || state.contains("Failed"))
                 && state.contains("2/2")
                 && state.contains("1/1")
@@ -196,7 +196,7 @@ impl Engine {
             .map_err(|e| e.to_string())
     }
 
-    fn genuine(&self, line: &str) -> Result<Output> {
+    fn official(&self, line: &str) -> Result<Output> {
         self.shell(&format!("docker {line}"))
     }
 
@@ -205,7 +205,7 @@ impl Engine {
     }
 
     fn must(&self, line: &str) -> Result<String> {
-        let output = self.genuine(line)?;
+        let output = self.official(line)?;
         match output.status.success() {
             true => Ok(text(&output.stdout)),
             false => Err(format!("docker {line}: {}", text(&output.stderr))),
@@ -216,11 +216,11 @@ impl Engine {
         let mut difference = String::new();
         // A relative time may tick over between the two runs, so try up to three times.
         for _ in 0..3 {
-            let (genuine, own) = (shown(self.genuine(line)?), shown(self.own(line)?));
-            if genuine == own {
+            let (official, own) = (shown(self.official(line)?), shown(self.own(line)?));
+            if official == own {
                 return Ok(String::new());
             }
-            difference = differing(&format!("docker {line}"), &genuine, &own);
+            difference = differing(&format!("docker {line}"), &official, &own);
         }
         Ok(difference)
     }
@@ -258,9 +258,9 @@ impl Engine {
             };
             lines(script).map(of).collect()
         };
-        let (genuine, own) = (run("docker")?, run(&self.ours.display().to_string())?);
-        let differences = genuine.iter().zip(&own).filter(|(genuine, own)| genuine != own);
-        Ok(differences.map(|(genuine, own)| differing(genuine.lines().next().unwrap_or(""), genuine, own)).collect())
+        let (official, own) = (run("docker")?, run(&self.ours.display().to_string())?);
+        let differences = official.iter().zip(&own).filter(|(official, own)| official != own);
+        Ok(differences.map(|(official, own)| differing(official.lines().next().unwrap_or(""), official, own)).collect())
     }
 
     /// Compares only the first and last lines of progress output, because the steps in between vary from run to run.
@@ -277,12 +277,12 @@ impl Engine {
                  PROGRAM service scale {name}=2"
             )
         };
-        let genuine = ends(self.genuine(&line("watched-a").replace("PROGRAM", "docker"))?);
+        let official = ends(self.official(&line("watched-a").replace("PROGRAM", "docker"))?);
         let program = self.ours.display().to_string();
         let own = ends(self.own(&line("watched-b").replace("PROGRAM", &program))?);
-        match genuine == own {
+        match official == own {
             true => Ok(String::new()),
-            false => Ok(differing("service scale", &genuine, &own)),
+            false => Ok(differing("service scale", &official, &own)),
         }
     }
 }
@@ -319,13 +319,13 @@ fn sorted_env(spec: &str) -> String {
 }
 
 /// Reports the lines that differ, each labeled with the client that printed it.
-fn differing(title: &str, genuine: &str, own: &str) -> String {
+fn differing(title: &str, official: &str, own: &str) -> String {
     let mut out = format!("== {title}\n");
-    let (genuine_lines, own_lines): (Vec<&str>, Vec<&str>) = (genuine.lines().collect(), own.lines().collect());
-    for line in genuine_lines.iter().filter(|line| !own_lines.contains(line)).take(20) {
+    let (official_lines, own_lines): (Vec<&str>, Vec<&str>) = (official.lines().collect(), own.lines().collect());
+    for line in official_lines.iter().filter(|line| !own_lines.contains(line)).take(20) {
         out.push_str(&format!("docker: {line}\n"));
     }
-    for line in own_lines.iter().filter(|line| !genuine_lines.contains(line)).take(20) {
+    for line in own_lines.iter().filter(|line| !official_lines.contains(line)).take(20) {
         out.push_str(&format!("ours:   {line}\n"));
     }
     out

@@ -1,4 +1,4 @@
-//! `cargo bench --bench lesson`: how long a learner waits at each exercise of the book, or of selected chapters (`-- 6
+//! `cargo bench --bench learner`: how long a learner waits at each exercise of the book, or of selected chapters (`-- 6
 //! 11`).
 //!
 //! The lab is started at the exercise twice, and the second start is measured. Then `solve` completes the exercise, and
@@ -63,5 +63,5 @@ fn main() -> BenchResult<()> {
         Figure::new("a passing check, the slowest", "s", slowest(&checks)).goal(Goal::AtMost(0.3)),
         Figure::new("a passing check, the median", "s", checks),
     ];
-    report("the book's exercises", "lesson.json", &figures, &[])
+    report("the book's exercises", "learner.json", &figures, &[])
 }

@@ -82,16 +82,16 @@ impl Student {
     }
 
     /// Returns the state that is reported to the class server.
-    pub fn state(&self, session: &ProgressFile, lab: &Lab) -> State {
+    pub fn state(&self, progress_file: &ProgressFile, lab: &Lab) -> State {
         let mark = |step: &lab::Step| {
-            let mark = mark(&session.step(&lab.id, &step.id));
+            let mark = mark(&progress_file.step(&lab.id, &step.id));
             (mark != Mark::default()).then(|| (step.id.clone(), mark))
         };
         State {
             student: self.student.clone(),
             name: self.name.clone(),
             chapter: lab.id.clone(),
-            at: session.progress(&lab.id).current(lab).map(|step| step.id.clone()),
+            at: progress_file.progress(&lab.id).current(lab).map(|step| step.id.clone()),
             steps: lab.steps.iter().filter_map(mark).collect::<BTreeMap<_, _>>(),
             hand: self.hand(),
         }
