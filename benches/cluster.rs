@@ -42,18 +42,18 @@ fn update(cluster: &Cluster, name: &str, replicas: usize) -> BenchResult<Duratio
     cluster.docker(&[&["service", "update", "-d"][..], &pace, &["--env-add", "VERSION=2", name]].concat())?;
     cluster.until(name, replicas, |task| {
         let env = task.pointer("/Spec/ContainerSpec/Env").and_then(|env| env.as_array());
-        env.is_some_and(|env| env.iter().any(|one| one == "VERSION=2"))
+        env.is_some_and(|env| env.iter().any(|var| var == "VERSION=2"))
     })?;
     Ok(began.elapsed())
 }
 
 /// Deploys a stack and returns the time until all of its services are running.
 fn stack(cluster: &Cluster, services: usize) -> BenchResult<Duration> {
-    let one = |n: usize| {
+    let service = |n: usize| {
         format!("  part{n}:\n    image: swarmlab/tools:1.0\n    command: sleep infinity\n    stop_grace_period: 0s\n")
     };
     let file = tempfile::NamedTempFile::new()?;
-    std::fs::write(&file, format!("services:\n{}", (1..=services).map(one).collect::<String>()))?;
+    std::fs::write(&file, format!("services:\n{}", (1..=services).map(service).collect::<String>()))?;
     let began = Instant::now();
     cluster.docker(&["stack", "deploy", "-d", "-c", &file.path().display().to_string(), "shop"])?;
     for n in 1..=services {
@@ -72,18 +72,18 @@ fn console(cluster: &Cluster) -> BenchResult<f64> {
         .stdout(Stdio::piped())
         .spawn()?;
     let measured = (|| -> BenchResult<f64> {
-        let said = BufReader::new(console.stdout.take().ok_or("no output")?).lines();
-        let address = said.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
-        let address = address.ok_or("the console tells no address")?;
-        let (host, path) = address.split_once('/').ok_or("an address without a path")?;
+        let lines = BufReader::new(console.stdout.take().ok_or("no output")?).lines();
+        let address = lines.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
+        let address = address.ok_or("the console printed no address")?;
+        let (host, path) = address.split_once('/').ok_or("the address has no path")?;
         let mut page = TcpStream::connect(host)?;
         write!(page, "GET /{path}live HTTP/1.1\r\nHost: {host}\r\n\r\n")?;
         std::thread::spawn(move || while page.read(&mut [0; 1 << 16]).is_ok_and(|count| count > 0) {});
-        let work = || cpu_time(format!("/proc/{}", console.id()).into()).ok_or("the console has ended");
+        let cpu_seconds = || cpu_time(format!("/proc/{}", console.id()).into()).ok_or("the console has exited");
         std::thread::sleep(WARM_UP);
-        let before = work()?;
+        let before = cpu_seconds()?;
         std::thread::sleep(MEASUREMENT);
-        Ok((work()? - before) / MEASUREMENT.as_secs_f64() * 100.0)
+        Ok((cpu_seconds()? - before) / MEASUREMENT.as_secs_f64() * 100.0)
     })();
     console.kill()?;
     console.wait()?;
@@ -96,7 +96,7 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
     let mut fifty = Figure::new("50 more tasks running", "s", Vec::new());
     let mut rolling = Figure::new("50 tasks replaced, 10 at a time", "s", Vec::new());
     let mut application = Figure::new("a stack of 20 services running", "s", Vec::new());
-    let mut calm = Figure::new("a console's work while nothing changes", "%", Vec::new()).goal(Goal::AtMost(1.0));
+    let mut idle_console = Figure::new("CPU usage of an idle console", "%", Vec::new()).goal(Goal::AtMost(1.0));
     let mut node = Figure::new("memory of an idle node", "MiB", Vec::new());
     let mut shim = Figure::new("memory of a container's shim", "MiB", Vec::new());
     Cluster::pack_images(engine)?;
@@ -113,10 +113,10 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
         rolling.values.push(update(&cluster, "fifty", 50)?.as_secs_f64());
         application.values.push(stack(&cluster, 20)?.as_secs_f64());
         if engine == "embedded" {
-            calm.values.push(console(&cluster)?);
+            idle_console.values.push(console(&cluster)?);
         }
     }
-    Ok(vec![boot, ten, fifty, rolling, application, calm, node, shim])
+    Ok(vec![boot, ten, fifty, rolling, application, idle_console, node, shim])
 }
 
 fn main() -> BenchResult<()> {

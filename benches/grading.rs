@@ -46,9 +46,9 @@ fn is_wrong(answer: &Example) -> bool {
 
 /// Returns the answer that a student gives to the exercise at this position.
 fn choose(answers: &[Example], student: usize, position: usize) -> &Example {
-    let errs = (student + position).is_multiple_of(3);
-    let fitting: Vec<&Example> = answers.iter().filter(|answer| is_wrong(answer) == errs).collect();
-    fitting[student / 3 % fitting.len()]
+    let should_fail = (student + position).is_multiple_of(3);
+    let candidates: Vec<&Example> = answers.iter().filter(|answer| is_wrong(answer) == should_fail).collect();
+    candidates[student / 3 % candidates.len()]
 }
 
 /// Formats an answer as a block in a sheet. An extra final command makes it unique to the student.
@@ -69,7 +69,7 @@ fn block(answer: &Example, student: usize) -> BenchResult<String> {
     Ok(block)
 }
 
-fn available() -> u64 {
+fn available_memory() -> u64 {
     let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
     let line =
         text.lines().find_map(|line| line.strip_prefix("MemAvailable:")?.trim().strip_suffix(" kB")?.parse().ok());
@@ -86,35 +86,35 @@ fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
     let sheet = fs::read_to_string(folder.join("bench/handout/bench/sheet.md"))?;
     fs::create_dir(folder.join("sheets"))?;
     for student in 0..STUDENTS {
-        let mut own = sheet.replace("- Student:", &format!("- Student: s{student}"));
+        let mut filled = sheet.replace("- Student:", &format!("- Student: s{student}"));
         for (position, (step, answers)) in exercises.iter().enumerate() {
             let (exercise, block) = (&step.id, block(choose(answers, student, position), student)?);
             // Replace the empty prompt that the handout has at the start of the block.
             let fence = format!("```console {{step={exercise}}}\n");
-            let (before, after) = own.split_once(&fence).ok_or("the sheet lacks an exercise")?;
-            let (_, after) = after.split_once('\n').ok_or("the sheet is cut off")?;
-            own = format!("{before}{fence}{block}{after}");
+            let (before, after) = filled.split_once(&fence).ok_or("the sheet lacks an exercise")?;
+            let (_, after) = after.split_once('\n').ok_or("the sheet is truncated")?;
+            filled = format!("{before}{fence}{block}{after}");
         }
-        fs::write(folder.join(format!("sheets/s{student}.md")), own)?;
+        fs::write(folder.join(format!("sheets/s{student}.md")), filled)?;
     }
-    let (before, over) = (available(), AtomicBool::new(false));
+    let (before, finished) = (available_memory(), AtomicBool::new(false));
     let began = Instant::now();
-    let (done, each) = thread::scope(|scope| {
+    let (done, mib_per_answer) = thread::scope(|scope| {
         let watch = scope.spawn(|| {
-            let mut most = 0.0_f64;
-            while !over.load(Ordering::SeqCst) {
+            let mut peak = 0.0_f64;
+            while !finished.load(Ordering::SeqCst) {
                 let entries = fs::read_dir(folder.join("state")).into_iter().flatten().flatten();
                 let clusters =
                     entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("grade-")).count();
                 if clusters >= 5 {
-                    most = most.max(before.saturating_sub(available()) as f64 / 1024.0 / clusters as f64);
+                    peak = peak.max(before.saturating_sub(available_memory()) as f64 / 1024.0 / clusters as f64);
                 }
                 thread::sleep(Duration::from_millis(250));
             }
-            most
+            peak
         });
         let done = swarmlab(folder, &["grade", "sheets", "--assignment", "bench", "--out", "out"]);
-        over.store(true, Ordering::SeqCst);
+        finished.store(true, Ordering::SeqCst);
         (done, watch.join().unwrap_or(0.0))
     });
     done?;
@@ -130,8 +130,12 @@ fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
             }
         }
     }
-    eprintln!("chapter {chapter}: {:.0} s, {each:.0} MiB\n{misjudged}", took.as_secs_f64());
-    if misjudged.is_empty() { Ok((took, each)) } else { Err(format!("chapter {chapter}: wrong verdicts").into()) }
+    eprintln!("chapter {chapter}: {:.0} s, {mib_per_answer:.0} MiB\n{misjudged}", took.as_secs_f64());
+    if misjudged.is_empty() {
+        Ok((took, mib_per_answer))
+    } else {
+        Err(format!("chapter {chapter}: wrong verdicts").into())
+    }
 }
 
 fn main() -> BenchResult<()> {
@@ -140,11 +144,11 @@ fn main() -> BenchResult<()> {
     }
     let (mut figures, mut memory) = (Vec::new(), 0.0_f64);
     for chapter in chosen_chapters() {
-        let (took, each) = grade(&chapter)?;
+        let (took, mib_per_answer) = grade(&chapter)?;
         let minutes = vec![took.as_secs_f64() / 60.0];
         figures.push(Figure::new(format!("chapter {chapter}").leak(), "min", minutes).goal(Goal::AtMost(10.0)));
-        memory = memory.max(each);
+        memory = memory.max(mib_per_answer);
     }
-    figures.push(Figure::new("memory of an answer in flight", "MiB", vec![memory]).goal(Goal::AtMost(200.0)));
+    figures.push(Figure::new("memory per concurrent answer", "MiB", vec![memory]).goal(Goal::AtMost(200.0)));
     report("120 sheets", "grading.json", &figures, &[])
 }

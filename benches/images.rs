@@ -50,7 +50,7 @@ fn fill(folder: &Path, seed: u64) -> BenchResult<()> {
 }
 
 /// Returns the time that `tar -x` takes to extract the layers sequentially.
-fn unpacked(context: &Path) -> BenchResult<Duration> {
+fn time_tar_extract(context: &Path) -> BenchResult<Duration> {
     let run = |command: &mut Command| -> BenchResult<()> {
         let status = command.status()?;
         if status.success() { Ok(()) } else { Err(format!("{command:?}: {status}").into()) }
@@ -80,18 +80,18 @@ fn measure(engine: &'static str, context: &Path) -> BenchResult<Vec<Figure>> {
     cluster.docker(&["build", "-q", "-t", IMAGE, &folder])?;
     cluster.docker(&["push", "-q", IMAGE])?;
     let mut pull = Figure::new("pulled and unpacked, 300 MB in 3 layers", "s", Vec::new());
-    let mut speed = Figure::new("as fast as tar -x of the layers", "times", Vec::new());
+    let mut speed = Figure::new("speed relative to tar -x", "times", Vec::new());
     if engine == "embedded" {
         speed = speed.goal(Goal::AtLeast(0.7));
     }
     for _ in 0..RUNS {
         cluster.docker(&["rmi", IMAGE])?;
-        let bare = unpacked(context)?;
+        let baseline = time_tar_extract(context)?;
         let began = Instant::now();
         cluster.docker(&["pull", "-q", IMAGE])?;
         let took = began.elapsed();
         pull.values.push(took.as_secs_f64());
-        speed.values.push(bare.as_secs_f64() / took.as_secs_f64());
+        speed.values.push(baseline.as_secs_f64() / took.as_secs_f64());
     }
     Ok(vec![pull, speed])
 }

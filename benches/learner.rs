@@ -19,10 +19,10 @@ fn swarmlab(home: &Path, args: &[&str]) -> BenchResult<f64> {
     let mut command = Command::new(SWARMLAB);
     command.args(args).current_dir(home).stdin(Stdio::null()).env("HOME", home).env("XDG_RUNTIME_DIR", home);
     let began = Instant::now();
-    let done = command.env_remove("XDG_STATE_HOME").env_remove("XDG_CACHE_HOME").output()?;
-    if !done.status.success() {
-        let said = String::from_utf8_lossy(&[done.stdout, done.stderr].concat()).into_owned();
-        return Err(format!("swarmlab {}: {said}", args.join(" ")).into());
+    let output = command.env_remove("XDG_STATE_HOME").env_remove("XDG_CACHE_HOME").output()?;
+    if !output.status.success() {
+        let text = String::from_utf8_lossy(&[output.stdout, output.stderr].concat()).into_owned();
+        return Err(format!("swarmlab {}: {text}", args.join(" ")).into());
     }
     Ok(began.elapsed().as_secs_f64())
 }
@@ -58,10 +58,10 @@ fn main() -> BenchResult<()> {
     }
     let slowest = |times: &[f64]| vec![times.iter().copied().fold(0.0, f64::max)];
     let figures = [
-        Figure::new("start --at, the slowest", "s", slowest(&starts)).goal(Goal::AtMost(5.0)),
-        Figure::new("start --at, the median", "s", starts),
-        Figure::new("a passing check, the slowest", "s", slowest(&checks)).goal(Goal::AtMost(0.3)),
-        Figure::new("a passing check, the median", "s", checks),
+        Figure::new("start --at, slowest", "s", slowest(&starts)).goal(Goal::AtMost(5.0)),
+        Figure::new("start --at, median", "s", starts),
+        Figure::new("passing check, slowest", "s", slowest(&checks)).goal(Goal::AtMost(0.3)),
+        Figure::new("passing check, median", "s", checks),
     ];
     report("the book's exercises", "learner.json", &figures, &[])
 }

@@ -17,10 +17,10 @@ use common::{BenchResult, Cluster, SWARMLAB, TIMEOUT, socket, write_to};
 const WRITES: usize = 200;
 const CLIENTS: usize = 20;
 
-fn one(socket: &str, name: &str) -> BenchResult<Duration> {
+fn timed_write(socket: &str, name: &str) -> BenchResult<Duration> {
     let began = Instant::now();
-    let done = write_to(&mut UnixStream::connect(socket)?, name)?;
-    if done { Ok(began.elapsed()) } else { Err(format!("{name} was refused").into()) }
+    let succeeded = write_to(&mut UnixStream::connect(socket)?, name)?;
+    if succeeded { Ok(began.elapsed()) } else { Err(format!("{name} was refused").into()) }
 }
 
 /// Runs writes from `clients` concurrent clients. Returns the sorted latencies in milliseconds and the writes per
@@ -28,7 +28,7 @@ fn one(socket: &str, name: &str) -> BenchResult<Duration> {
 fn writes(socket: &str, clients: usize) -> BenchResult<(Vec<f64>, f64)> {
     let began = Instant::now();
     let client = |client: usize| -> BenchResult<Vec<Duration>> {
-        (0..WRITES / clients).map(|n| one(socket, &format!("{client}-of-{clients}-{n}"))).collect()
+        (0..WRITES / clients).map(|n| timed_write(socket, &format!("{client}-of-{clients}-{n}"))).collect()
     };
     let times: Vec<Vec<Duration>> = std::thread::scope(|scope| {
         let clients: Vec<_> = (0..clients).map(|number| scope.spawn(move || client(number))).collect();
@@ -41,7 +41,7 @@ fn writes(socket: &str, clients: usize) -> BenchResult<(Vec<f64>, f64)> {
 }
 
 /// Returns the time from cutting the leader's power to the next acknowledged write.
-fn without_leader(cluster: &Cluster) -> BenchResult<Duration> {
+fn failover_time(cluster: &Cluster) -> BenchResult<Duration> {
     let cut = Command::new(SWARMLAB).args(["fault", "kill", "manager1", "--cluster", &cluster.name]).output()?;
     if !cut.status.success() {
         return Err(String::from_utf8_lossy(&cut.stderr).into_owned().into());
@@ -52,7 +52,7 @@ fn without_leader(cluster: &Cluster) -> BenchResult<Duration> {
             break;
         }
         if began.elapsed() > TIMEOUT {
-            return Err("nobody leads".into());
+            return Err("timed out waiting for a new leader".into());
         }
         std::thread::sleep(Duration::from_millis(20));
     }
@@ -60,30 +60,31 @@ fn without_leader(cluster: &Cluster) -> BenchResult<Duration> {
 }
 
 fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
-    let mut half = Figure::new("a write, half of them", "ms", Vec::new());
-    let mut most = Figure::new("a write, 99 of 100", "ms", Vec::new());
-    let mut many = Figure::new("writes in a second by 20 clients", "", Vec::new());
-    let mut half_of_many = Figure::new("one of these, half of them", "ms", Vec::new());
-    let mut most_of_many = Figure::new("one of these, 99 of 100", "ms", Vec::new());
-    let mut next = Figure::new("from the leader's death to the next write", "s", Vec::new());
-    let mut soon = Figure::new("the same in a lab's cluster", "s", Vec::new()).goal(Goal::AtMost(1.0));
+    let mut p50 = Figure::new("write latency, 1 client, p50", "ms", Vec::new());
+    let mut p99 = Figure::new("write latency, 1 client, p99", "ms", Vec::new());
+    let mut throughput = Figure::new("writes per second, 20 clients", "", Vec::new());
+    let mut concurrent_p50 = Figure::new("write latency, 20 clients, p50", "ms", Vec::new());
+    let mut concurrent_p99 = Figure::new("write latency, 20 clients, p99", "ms", Vec::new());
+    let mut failover = Figure::new("leader failover", "s", Vec::new());
+    let mut fast_failover =
+        Figure::new("leader failover, 700 ms election timeout", "s", Vec::new()).goal(Goal::AtMost(1.0));
     for _ in 0..RUNS {
-        let (cluster, _) = Cluster::of(engine, false, 3, 0)?;
+        let (cluster, _) = Cluster::with_nodes(engine, false, 3, 0)?;
         let manager = socket(&cluster.name, "manager1")?;
         let (times, _) = writes(&manager, 1)?;
-        half.values.extend(times.get(WRITES / 2));
-        most.values.extend(times.get(WRITES * 99 / 100));
+        p50.values.extend(times.get(WRITES / 2));
+        p99.values.extend(times.get(WRITES * 99 / 100));
         let (times, rate) = writes(&manager, CLIENTS)?;
-        many.values.push(rate);
-        half_of_many.values.extend(times.get(WRITES / 2));
-        most_of_many.values.extend(times.get(WRITES * 99 / 100));
-        next.values.push(without_leader(&cluster)?.as_secs_f64());
+        throughput.values.push(rate);
+        concurrent_p50.values.extend(times.get(WRITES / 2));
+        concurrent_p99.values.extend(times.get(WRITES * 99 / 100));
+        failover.values.push(failover_time(&cluster)?.as_secs_f64());
         drop(cluster);
         if engine == "embedded" {
-            soon.values.push(without_leader(&Cluster::with_fast_elections(engine)?.0)?.as_secs_f64());
+            fast_failover.values.push(failover_time(&Cluster::with_fast_elections(engine)?.0)?.as_secs_f64());
         }
     }
-    Ok(vec![half, most, many, half_of_many, most_of_many, next, soon])
+    Ok(vec![p50, p99, throughput, concurrent_p50, concurrent_p99, failover, fast_failover])
 }
 
 fn main() -> BenchResult<()> {

@@ -42,11 +42,11 @@ const IMAGE: &str = "swarmlab/tools:1.0";
 const SERVER: &str = "worker1";
 const CLIENT: &str = "worker2";
 
-fn clock(rate: &Rate) -> f64 {
+fn wall_rate(rate: &Rate) -> f64 {
     rate.per_wall_second
 }
 
-fn work(rate: &Rate) -> f64 {
+fn cpu_rate(rate: &Rate) -> f64 {
     rate.per_cpu_second
 }
 
@@ -62,15 +62,16 @@ struct Testbed {
 }
 
 impl Testbed {
-    fn set(engine: &'static str) -> BenchResult<Self> {
+    fn new(engine: &'static str) -> BenchResult<Self> {
         Cluster::pack_images(engine)?;
         let (cluster, _) = Cluster::up(engine, false)?;
         cluster.load_images()?;
         cluster.docker(&["network", "create", "-d", "overlay", "--subnet", "10.50.0.0/16", NETWORK])?;
         let published = format!("{PUBLISHED}:{PORT}");
         for (name, node) in [("server", SERVER), ("client", CLIENT)] {
-            let at = format!("node.hostname=={node}");
-            let mut create = vec!["service", "create", "-d", "--name", name, "--network", NETWORK, "--constraint", &at];
+            let constraint = format!("node.hostname=={node}");
+            let mut create =
+                vec!["service", "create", "-d", "--name", name, "--network", NETWORK, "--constraint", &constraint];
             if name == "server" && engine == "embedded" {
                 create.extend(["--publish", &published]);
             }
@@ -90,13 +91,13 @@ impl Testbed {
 
 /// Measures throughput between containers on different nodes.
 fn throughput(testbed: &Testbed, bare: &Bare) -> BenchResult<Vec<Figure>> {
-    let plain = Route::new(&bare.other, &bare.one, bare.address, PORT);
+    let plain = Route::new(&bare.server, &bare.client, bare.address, PORT);
     let compared = Comparison::rounds(ROUNDS, || testbed.direct().stream(), || plain.stream())?;
     Ok(vec![
-        Figure::new("bare VXLAN", "Gbit/s", giga(compared.others(clock))),
-        Figure::new("overlay", "Gbit/s", giga(compared.ones(clock))),
-        Figure::new("overlay to bare VXLAN, by clock", "", compared.ratios(clock)).goal(Goal::AtLeast(0.9)),
-        Figure::new("overlay to bare VXLAN, by work", "", compared.ratios(work)).goal(Goal::AtLeast(0.9)),
+        Figure::new("bare VXLAN", "Gbit/s", giga(compared.baseline_rates(wall_rate))),
+        Figure::new("overlay", "Gbit/s", giga(compared.subject_rates(wall_rate))),
+        Figure::new("overlay / bare VXLAN, wall time", "", compared.ratios(wall_rate)).goal(Goal::AtLeast(0.9)),
+        Figure::new("overlay / bare VXLAN, CPU time", "", compared.ratios(cpu_rate)).goal(Goal::AtLeast(0.9)),
     ])
 }
 
@@ -107,22 +108,22 @@ fn mesh(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
     let mesh = Route { server: &testbed.server.netns, port: PORT, client: &node, to };
     let compared = Comparison::rounds(ROUNDS, || mesh.stream(), || testbed.direct().stream())?;
     Ok(vec![
-        Figure::new("mesh", "Gbit/s", giga(compared.ones(clock))),
-        Figure::new("mesh to the task's address, by clock", "", compared.ratios(clock)).goal(Goal::AtLeast(0.8)),
-        Figure::new("mesh to the task's address, by work", "", compared.ratios(work)).goal(Goal::AtLeast(0.8)),
+        Figure::new("mesh", "Gbit/s", giga(compared.subject_rates(wall_rate))),
+        Figure::new("mesh / task IP, wall time", "", compared.ratios(wall_rate)).goal(Goal::AtLeast(0.8)),
+        Figure::new("mesh / task IP, CPU time", "", compared.ratios(cpu_rate)).goal(Goal::AtLeast(0.8)),
     ])
 }
 
 /// Compares the connection rate to a service's virtual IP with the rate to its only task's address.
 fn connections(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
     let to = virtual_ip(&testbed.cluster, "server", NETWORK)?;
-    let virtually = Route::new(&testbed.server.netns, &testbed.client.netns, to, PORT);
-    let compared = Comparison::rounds(ROUNDS, || virtually.connections(), || testbed.direct().connections())?;
+    let via_vip = Route::new(&testbed.server.netns, &testbed.client.netns, to, PORT);
+    let compared = Comparison::rounds(ROUNDS, || via_vip.connections(), || testbed.direct().connections())?;
     Ok(vec![
-        Figure::new("connections to a task", "/s", compared.others(clock)),
-        Figure::new("connections to a virtual address", "/s", compared.ones(clock)),
-        Figure::new("virtual address to task, by clock", "", compared.ratios(clock)).goal(Goal::AtLeast(0.8)),
-        Figure::new("virtual address to task, by work", "", compared.ratios(work)).goal(Goal::AtLeast(0.8)),
+        Figure::new("connections to a task", "/s", compared.baseline_rates(wall_rate)),
+        Figure::new("connections to a virtual IP", "/s", compared.subject_rates(wall_rate)),
+        Figure::new("virtual IP / task IP, wall time", "", compared.ratios(wall_rate)).goal(Goal::AtLeast(0.8)),
+        Figure::new("virtual IP / task IP, CPU time", "", compared.ratios(cpu_rate)).goal(Goal::AtLeast(0.8)),
     ])
 }
 
@@ -133,7 +134,7 @@ fn wants(wanted: &[String], part: &str) -> bool {
 
 async fn measure(engine: &'static str, bare: &Bare, wanted: &[String]) -> BenchResult<Vec<Figure>> {
     let wants = |part| wants(wanted, part);
-    let testbed = Testbed::set(engine)?;
+    let testbed = Testbed::new(engine)?;
     let mut figures = Vec::new();
     if wants("throughput") {
         figures.extend(throughput(&testbed, bare)?);
@@ -164,13 +165,13 @@ fn main() -> BenchResult<()> {
     let bare = runtime.block_on(Bare::new())?;
     let wanted: Vec<String> = std::env::args().skip(1).filter(|arg| !arg.starts_with('-')).collect();
     let ours = runtime.block_on(measure("embedded", &bare, &wanted))?;
-    let alike = ["throughput", "memory"].iter().any(|part| wants(&wanted, part));
-    let docker_engine = if alike { runtime.block_on(measure("dockerd", &bare, &wanted)) } else { Ok(Vec::new()) };
+    let comparable = ["throughput", "memory"].iter().any(|part| wants(&wanted, part));
+    let docker_engine = if comparable { runtime.block_on(measure("dockerd", &bare, &wanted)) } else { Ok(Vec::new()) };
     match &docker_engine {
         Err(error) => println!("Docker Engine was not measured: {error}"),
         Ok(_) => println!(
-            "Docker Engine: no virtual addresses and no mesh, which need ip_vs of this machine's kernel; and its \
-             gossip takes no members beside its nodes"
+            "Docker Engine: skipped virtual IPs and the mesh, which need ip_vs in the host's kernel, and endpoints, \
+             because its gossip doesn't accept extra members"
         ),
     }
     report("median", "network.json", &ours, &docker_engine.unwrap_or_default())

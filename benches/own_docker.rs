@@ -11,17 +11,17 @@ use common::{BenchResult, Cluster, NODES};
 
 const ROUNDS: usize = 7;
 
-fn docker(words: &[&str]) -> BenchResult<String> {
-    let done = Command::new("docker").args(words).output()?;
-    if !done.status.success() {
-        return Err(format!("docker {}: {}", words.join(" "), String::from_utf8_lossy(&done.stderr)).into());
+fn docker(args: &[&str]) -> BenchResult<String> {
+    let output = Command::new("docker").args(args).output()?;
+    if !output.status.success() {
+        return Err(format!("docker {}: {}", args.join(" "), String::from_utf8_lossy(&output.stderr)).into());
     }
-    Ok(String::from_utf8(done.stdout)?.trim().to_owned())
+    Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
 /// Returns the seconds taken to start five containers concurrently. The node image has no programs, so the host's
 /// `/usr` is mounted.
-fn bare(image: &str) -> BenchResult<f64> {
+fn time_idle_containers(image: &str) -> BenchResult<f64> {
     let run = || docker(&["run", "--detach", "--rm", "--volume", "/usr:/usr:ro", image, "sleep", "60"]);
     let began = Instant::now();
     let started = std::thread::scope(|scope| NODES.map(|_| scope.spawn(run)).map(|thread| thread.join()));
@@ -40,13 +40,13 @@ fn main() -> BenchResult<()> {
     for _ in 0..ROUNDS {
         nodes.push(Cluster::up("docker", true)?.1.as_secs_f64());
         let images = docker(&["images", "--quiet", "swarmlab/machine"])?;
-        containers.push(bare(images.lines().next().ok_or("the nodes have left no image")?)?);
+        containers.push(time_idle_containers(images.lines().next().ok_or("no swarmlab/machine image found")?)?);
     }
     let ratios = nodes.iter().zip(&containers).map(|(nodes, containers)| nodes / containers).collect();
     let figures = [
         Figure::new("five nodes booted and joined", "s", nodes),
         Figure::new("five containers started", "s", containers),
-        Figure::new("the one by the other", "times", ratios).goal(Goal::AtMost(2.0)),
+        Figure::new("ratio of nodes to containers", "times", ratios).goal(Goal::AtMost(2.0)),
     ];
     report("--engine docker", "own_docker.json", &figures, &[])
 }

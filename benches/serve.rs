@@ -26,8 +26,8 @@ struct Page(WebSocket<TcpStream>);
 impl Page {
     /// Connects to the book at `HOST/KEY/PAGE`.
     fn open(address: &str) -> BenchResult<Self> {
-        let (book, _) = address.rsplit_once('/').ok_or("an address without a page")?;
-        let (host, _) = book.split_once('/').ok_or("an address without a key")?;
+        let (book, _) = address.rsplit_once('/').ok_or("the address has no page")?;
+        let (host, _) = book.split_once('/').ok_or("the address has no key")?;
         let mut request = format!("ws://{book}/live/socket").into_client_request()?;
         request.headers_mut().insert("Origin", format!("http://{host}").parse()?);
         let stream = TcpStream::connect(host)?;
@@ -36,48 +36,48 @@ impl Page {
         Ok(Self(client(request, stream)?.0))
     }
 
-    fn say(&mut self, word: &Value) -> BenchResult<()> {
-        Ok(self.0.send(Message::text(word.to_string()))?)
+    fn send(&mut self, message: &Value) -> BenchResult<()> {
+        Ok(self.0.send(Message::text(message.to_string()))?)
     }
 
     /// Runs a command to completion and returns the milliseconds until its first output.
     fn click(&mut self, step: &str, command: usize) -> BenchResult<f64> {
         let (began, mut first) = (Instant::now(), None);
-        self.say(&json!({ "do": "run", "chapter": "chapter-2", "step": step, "command": command }))?;
+        self.send(&json!({ "do": "run", "chapter": "chapter-2", "step": step, "command": command }))?;
         loop {
             let Message::Text(text) = self.0.read()? else { continue };
-            let ran = &serde_json::from_str::<Value>(&text)?[format!("run:chapter-2/{step}/{command}")];
-            if ran["text"].as_str().is_some_and(|text| !text.is_empty()) {
+            let run = &serde_json::from_str::<Value>(&text)?[format!("run:chapter-2/{step}/{command}")];
+            if run["text"].as_str().is_some_and(|text| !text.is_empty()) {
                 first.get_or_insert(began.elapsed().as_secs_f64() * 1000.0);
             }
-            if ran["runs"] == false {
-                return Ok(first.filter(|_| ran["expected"] == true).ok_or(format!("{step}: {ran}"))?);
+            if run["runs"] == false {
+                return Ok(first.filter(|_| run["expected"] == true).ok_or(format!("{step}: {run}"))?);
             }
         }
     }
 }
 
 fn measure(serve: &mut Child) -> BenchResult<[Figure; 2]> {
-    let said = BufReader::new(serve.stdout.as_mut().ok_or("no output")?).lines();
-    let address = said.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
-    let mut page = Page::open(&address.ok_or("the book tells no address")?)?;
+    let lines = BufReader::new(serve.stdout.as_mut().ok_or("no output")?).lines();
+    let address = lines.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
+    let mut page = Page::open(&address.ok_or("`swarmlab serve` printed no address")?)?;
     page.click("init", 0)?;
     (1..=3).try_for_each(|worker| page.click("join-workers", worker).map(drop))?;
     // Open an exercise, so that its checks run repeatedly.
-    page.say(&json!({ "do": "look", "chapter": "chapter-2", "step": "join-fourth" }))?;
+    page.send(&json!({ "do": "look", "chapter": "chapter-2", "step": "join-fourth" }))?;
     let mut clicks = Vec::new();
     for _ in 0..CLICKS {
         std::thread::sleep(CLICK_INTERVAL);
         clicks.push(page.click("token-worker", 0)?);
     }
-    let work = || cpu_time(format!("/proc/{}", serve.id()).into()).ok_or("the book has closed");
+    let cpu_seconds = || cpu_time(format!("/proc/{}", serve.id()).into()).ok_or("`swarmlab serve` has exited");
     std::thread::sleep(IDLE);
-    let before = work()?;
+    let before = cpu_seconds()?;
     std::thread::sleep(IDLE);
-    let idle = (work()? - before) / IDLE.as_secs_f64() * 100.0;
+    let idle = (cpu_seconds()? - before) / IDLE.as_secs_f64() * 100.0;
     Ok([
-        Figure::new("from a click to its output", "ms", clicks).goal(Goal::AtMost(50.0)),
-        Figure::new("work while its reader reads", "%", vec![idle]).goal(Goal::AtMost(1.0)),
+        Figure::new("latency from click to output", "ms", clicks).goal(Goal::AtMost(50.0)),
+        Figure::new("idle CPU usage", "%", vec![idle]).goal(Goal::AtMost(1.0)),
     ])
 }
 

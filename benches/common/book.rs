@@ -20,7 +20,7 @@ pub fn exercises(chapter: &str) -> BenchResult<Vec<(Step, Vec<Example>)>> {
     let (chapter_path, lab_path) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
     let (chapter, lab) = (fs::read_to_string(root.join(&chapter_path))?, fs::read_to_string(root.join(&lab_path))?);
     let source = Source { id, chapter_path, chapter, lab_path, lab };
-    let (lab, examples) = (source.parse(false).map_err(|found| format!("{found:?}"))?, source.examples());
+    let (lab, examples) = (source.parse(false).map_err(|errors| format!("{errors:?}"))?, source.examples());
     let with_answers = |step: Step| {
         let answers = examples.get(&step.id).map(|listed| listed.with_solution(&step)).unwrap_or_default();
         (step, answers)

@@ -38,31 +38,36 @@ impl Cluster {
     /// Boots a five-node cluster and returns it with the boot time. If `images` is false, the lab images are not loaded
     /// into Docker Engine.
     pub fn up(engine: &'static str, images: bool) -> BenchResult<(Self, Duration)> {
-        Self::of(engine, images, 1, 4)
+        Self::with_nodes(engine, images, 1, 4)
     }
 
     /// Boots three managers with a shorter election timeout than Docker's.
     pub fn with_fast_elections(engine: &'static str) -> BenchResult<(Self, Duration)> {
-        Self::with(engine, false, 3, 0, &["--election-timeout", "700ms"])
+        Self::boot(engine, false, 3, 0, &["--election-timeout", "700ms"])
     }
 
     /// Like [`Cluster::up`], but with the given numbers of managers and workers.
-    pub fn of(engine: &'static str, images: bool, managers: usize, workers: usize) -> BenchResult<(Self, Duration)> {
-        Self::with(engine, images, managers, workers, &[])
-    }
-
-    fn with(
+    pub fn with_nodes(
         engine: &'static str,
         images: bool,
         managers: usize,
         workers: usize,
-        more: &[&str],
+    ) -> BenchResult<(Self, Duration)> {
+        Self::boot(engine, images, managers, workers, &[])
+    }
+
+    fn boot(
+        engine: &'static str,
+        images: bool,
+        managers: usize,
+        workers: usize,
+        extra_args: &[&str],
     ) -> BenchResult<(Self, Duration)> {
         let name = format!("bench-{engine}");
         let mut command = Command::new(SWARMLAB);
         command.args(["cluster", "up", &name, "--engine", engine]);
         command.args(["--managers", &managers.to_string(), "--workers", &workers.to_string()]);
-        command.args(more);
+        command.args(extra_args);
         if !images {
             command.env("SWARMLAB_BENCH_WITHOUT_IMAGES", "1");
         }
@@ -112,9 +117,9 @@ impl Cluster {
         let mut stream = UnixStream::connect(&self.socket)?;
         stream.set_read_timeout(Some(Duration::from_secs(10)))?;
         write!(stream, "GET {path} HTTP/1.0\r\nHost: docker\r\n\r\n")?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer)?;
-        let body = answer.split_once("\r\n\r\n").ok_or("no body")?.1;
+        let mut response = String::new();
+        stream.read_to_string(&mut response)?;
+        let body = response.split_once("\r\n\r\n").ok_or("no body")?.1;
         // Neither engine uses chunked encoding for HTTP/1.0. Trim anything around the JSON.
         let start = body.find(['[', '{']).ok_or("no JSON")?;
         Ok(serde_json::from_str(body.get(start..).unwrap_or_default().trim_end())?)
@@ -135,8 +140,8 @@ impl Cluster {
     pub fn running(&self, service: &str) -> BenchResult<Vec<serde_json::Value>> {
         let path = format!("/tasks?filters=%7B%22service%22%3A%5B%22{service}%22%5D%7D");
         let tasks = self.get(&path)?;
-        let runs = |task: &&serde_json::Value| task["Status"]["State"] == "running";
-        Ok(tasks.as_array().into_iter().flatten().filter(runs).cloned().collect())
+        let is_running = |task: &&serde_json::Value| task["Status"]["State"] == "running";
+        Ok(tasks.as_array().into_iter().flatten().filter(is_running).cloned().collect())
     }
 
     /// Waits until a service has `replicas` running tasks, and returns them.
@@ -159,7 +164,7 @@ impl Cluster {
             }
             std::thread::sleep(Duration::from_millis(20));
         }
-        Err(format!("{replicas} tasks of {service} do not run within {TIMEOUT:?}").into())
+        Err(format!("timed out after {TIMEOUT:?} waiting for {replicas} running tasks of {service}").into())
     }
 }
 
@@ -175,24 +180,24 @@ pub fn write_to(stream: &mut UnixStream, name: &str) -> BenchResult<bool> {
     let body = format!("{{\"Name\":\"{name}\",\"Data\":\"eA==\"}}");
     let head = "POST /configs/create HTTP/1.0\r\nHost: docker\r\nContent-Type: application/json";
     write!(stream, "{head}\r\nContent-Length: {}\r\n\r\n{body}", body.len())?;
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer)?;
-    Ok(answer.split(' ').nth(1) == Some("201"))
+    let mut response = String::new();
+    stream.read_to_string(&mut response)?;
+    Ok(response.split(' ').nth(1) == Some("201"))
 }
 
 /// Returns the path of a node's Docker API socket.
 pub fn socket(cluster: &str, node: &str) -> BenchResult<String> {
     let env = Command::new(SWARMLAB).args(["cluster", "env", cluster, node]).output()?;
     let text = String::from_utf8(env.stdout)?;
-    let socket = text.split("unix://").nth(1).ok_or("cluster env prints no socket")?;
+    let socket = text.split("unix://").nth(1).ok_or("`cluster env` printed no socket")?;
     let socket = socket.split(['"', '\'', '\n']).next().unwrap_or_default();
     Ok(socket.to_owned())
 }
 
 fn docker(socket: &str, args: &[&str]) -> BenchResult<()> {
     let host = format!("unix://{socket}");
-    let done = Command::new(SWARMLAB).args(["docker", "-H", &host]).args(args).output()?;
-    if done.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&done.stderr).into_owned().into()) }
+    let output = Command::new(SWARMLAB).args(["docker", "-H", &host]).args(args).output()?;
+    if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned().into()) }
 }
 
 /// A process on the host.
@@ -229,8 +234,8 @@ pub fn node_inits(cluster: &str, all: &[Process]) -> Vec<u32> {
     let parent_of = |id: u32| all.iter().find(|process| process.id == id).map_or(0, |process| process.parent);
     all.iter()
         .filter(ours)
-        .filter(|one| is_ours(one.parent) && is_ours(parent_of(one.parent)))
-        .map(|one| one.id)
+        .filter(|process| is_ours(process.parent) && is_ours(parent_of(process.parent)))
+        .map(|process| process.id)
         .collect()
 }
 
@@ -243,10 +248,11 @@ pub fn descendants(top: u32, all: &[Process]) -> Vec<&Process> {
 /// Returns the private memory of each node in MiB, summed over all of its processes including init.
 pub fn node_memory(cluster: &str) -> Vec<f64> {
     let all = processes();
-    let of_node = |init: u32| {
-        private_memory(init) + descendants(init, &all).into_iter().map(|one| private_memory(one.id)).sum::<f64>()
+    let node_total = |init: u32| {
+        private_memory(init)
+            + descendants(init, &all).into_iter().map(|process| private_memory(process.id)).sum::<f64>()
     };
-    node_inits(cluster, &all).into_iter().map(of_node).collect()
+    node_inits(cluster, &all).into_iter().map(node_total).collect()
 }
 
 fn is_shim(process: &Process) -> bool {
@@ -258,25 +264,26 @@ pub fn shim_memory(cluster: &str) -> Vec<f64> {
     let all = processes();
     let nodes = node_inits(cluster, &all);
     let inside = nodes.into_iter().flat_map(|init| descendants(init, &all));
-    inside.filter(|one| is_shim(one)).map(|one| private_memory(one.id)).collect()
+    inside.filter(|process| is_shim(process)).map(|process| private_memory(process.id)).collect()
 }
 
 /// Returns the private memory of each node's daemons in MiB, excluding shims and containers.
 pub fn daemon_memory(cluster: &str) -> Vec<f64> {
-    of_daemons(cluster, private_memory)
+    sum_over_daemons(cluster, private_memory)
 }
 
 /// Returns the total CPU time of each node's daemons, in seconds.
 pub fn daemon_cpu_time(cluster: &str) -> Vec<f64> {
-    of_daemons(cluster, |process| cpu_time(Path::new("/proc").join(process.to_string())).unwrap_or_default())
+    sum_over_daemons(cluster, |process| cpu_time(Path::new("/proc").join(process.to_string())).unwrap_or_default())
 }
 
-fn of_daemons(cluster: &str, of: impl Fn(u32) -> f64) -> Vec<f64> {
+fn sum_over_daemons(cluster: &str, measure: impl Fn(u32) -> f64) -> Vec<f64> {
     let all = processes();
     let names = ["node-daemon", "dockerd", "containerd"];
-    let is_daemon = |one: &&Process| !is_shim(one) && names.iter().any(|name| one.command.contains(name));
-    let of_node = |init: u32| descendants(init, &all).into_iter().filter(is_daemon).map(|one| of(one.id)).sum();
-    node_inits(cluster, &all).into_iter().map(of_node).collect()
+    let is_daemon = |process: &&Process| !is_shim(process) && names.iter().any(|name| process.command.contains(name));
+    let node_total =
+        |init: u32| descendants(init, &all).into_iter().filter(is_daemon).map(|process| measure(process.id)).sum();
+    node_inits(cluster, &all).into_iter().map(node_total).collect()
 }
 
 /// Returns the CPU time of a process or thread in seconds, given its directory in `/proc`.

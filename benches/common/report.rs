@@ -21,7 +21,7 @@ pub enum Goal {
 /// One measured quantity for one engine.
 pub struct Figure {
     /// What was measured.
-    pub what: &'static str,
+    pub label: &'static str,
     /// The unit of the values.
     pub unit: &'static str,
     /// The target for the median.
@@ -32,8 +32,8 @@ pub struct Figure {
 
 impl Figure {
     /// Creates a figure without a goal.
-    pub fn new(what: &'static str, unit: &'static str, values: Vec<f64>) -> Self {
-        Self { what, unit, goal: Goal::None, values }
+    pub fn new(label: &'static str, unit: &'static str, values: Vec<f64>) -> Self {
+        Self { label, unit, goal: Goal::None, values }
     }
 
     /// Sets the goal.
@@ -59,8 +59,8 @@ impl Goal {
     fn met(self, value: f64) -> Option<bool> {
         match self {
             Self::None => None,
-            Self::AtLeast(least) => Some(value >= least),
-            Self::AtMost(most) => Some(value <= most),
+            Self::AtLeast(min) => Some(value >= min),
+            Self::AtMost(max) => Some(value <= max),
         }
     }
 
@@ -93,25 +93,25 @@ pub fn run_parallel(file: &str, measure: impl Fn(&'static str) -> BenchResult<Ve
 }
 
 /// Prints the figures and writes them to `target/bench/FILE`. Docker Engine's figures are matched to ours by label.
-pub fn report(head: &str, file: &str, ours: &[Figure], docker_engine: &[Figure]) -> BenchResult<()> {
-    let width = ours.iter().map(|figure| figure.what.len()).max().unwrap_or(0).max(head.len()) + 2;
+pub fn report(title: &str, file: &str, ours: &[Figure], docker_engine: &[Figure]) -> BenchResult<()> {
+    let width = ours.iter().map(|figure| figure.label.len()).max().unwrap_or(0).max(title.len()) + 2;
     let mut lines = Vec::new();
-    println!("{head:<width$}{:>16}{:>16}{:>8}  goal", "swarmlab", "docker", "ratio");
+    println!("{title:<width$}{:>16}{:>16}{:>8}  goal", "swarmlab", "docker", "ratio");
     for figure in ours {
-        let other = docker_engine.iter().find(|other| other.what == figure.what && !other.values.is_empty());
+        let other = docker_engine.iter().find(|other| other.label == figure.label && !other.values.is_empty());
         let text = |value: f64| format!("{value:.2} {}", figure.unit).trim_end().to_owned();
         let median = figure.median();
         let others = other.map_or("-".to_owned(), |other| text(other.median()));
         let ratio = other.map_or("-".to_owned(), |other| format!("{:.2}", median / other.median()));
         let line =
-            format!("{:<width$}{:>16}{others:>16}{ratio:>8}  {}", figure.what, text(median), figure.goal.text(median));
+            format!("{:<width$}{:>16}{others:>16}{ratio:>8}  {}", figure.label, text(median), figure.goal.text(median));
         println!("{}", line.trim_end());
         let goal = match figure.goal {
             Goal::None => None,
             Goal::AtLeast(goal) | Goal::AtMost(goal) => Some(goal),
         };
         lines.push(serde_json::json!({
-            "what": figure.what, "unit": figure.unit, "swarmlab": median, "docker": other.map(Figure::median),
+            "what": figure.label, "unit": figure.unit, "swarmlab": median, "docker": other.map(Figure::median),
             "lowest": figure.bounds().0, "highest": figure.bounds().1,
             "docker_lowest": other.map(|other| other.bounds().0),
             "docker_highest": other.map(|other| other.bounds().1),

@@ -25,7 +25,7 @@ const PAUSE: Duration = Duration::from_millis(1);
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The time of the first response from each hostname.
-type Answers = Mutex<BTreeMap<String, Timestamp>>;
+type FirstResponses = Mutex<BTreeMap<String, Timestamp>>;
 
 /// Returns a figure with one value per new task.
 pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> BenchResult<Figure> {
@@ -33,20 +33,20 @@ pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> BenchResult<F
     cluster.docker(&["service", "create", "-d", "--name", SERVICE, "--network", network, "--replicas", "1", image])?;
     cluster.until_running(SERVICE, 1)?;
     let to = SocketAddr::new(virtual_ip(cluster, SERVICE, network)?, PORT);
-    let (answers, ended) = (Answers::default(), AtomicBool::new(false));
+    let (responses, stop) = (FirstResponses::default(), AtomicBool::new(false));
     let values = std::thread::scope(|scope| {
-        let asking = scope.spawn(|| client.netns.run(|| ask(to, &answers, &ended)));
-        let values = add(cluster, &answers);
-        ended.store(true, Ordering::Relaxed);
-        asking.join().map_err(|_| "a thread panicked")??;
+        let poller = scope.spawn(|| client.netns.run(|| poll_service(to, &responses, &stop)));
+        let values = add_tasks(cluster, &responses);
+        stop.store(true, Ordering::Relaxed);
+        poller.join().map_err(|_| "a thread panicked")??;
         values
     })?;
     cluster.docker(&["service", "rm", SERVICE])?;
-    Ok(Figure::new("a new task's first answer after RUNNING", "ms", values).goal(Goal::AtMost(100.0)))
+    Ok(Figure::new("a new task's first response after RUNNING", "ms", values).goal(Goal::AtMost(100.0)))
 }
 
 /// Adds tasks one at a time and returns each one's time to first response in milliseconds.
-fn add(cluster: &Cluster, answers: &Answers) -> BenchResult<Vec<f64>> {
+fn add_tasks(cluster: &Cluster, responses: &FirstResponses) -> BenchResult<Vec<f64>> {
     let scale = |replicas: usize| cluster.docker(&["service", "scale", "-d", &format!("{SERVICE}={replicas}")]);
     let mut values = Vec::new();
     for _ in 0..ADDED {
@@ -55,14 +55,15 @@ fn add(cluster: &Cluster, answers: &Answers) -> BenchResult<Vec<f64>> {
         let running = cluster.until_running(SERVICE, 2)?;
         let new = running.iter().find(|task| host(task).is_some_and(|host| !before.contains(&host)));
         let new = new.ok_or("no new task")?;
-        let since: Timestamp = new["Status"]["Timestamp"].as_str().ok_or("a status without a time")?.parse()?;
-        let answered = first(answers, &host(new).ok_or("a task without a container")?)?;
+        let since: Timestamp =
+            new["Status"]["Timestamp"].as_str().ok_or("the task status has no timestamp")?.parse()?;
+        let answered = wait_for_first_response(responses, &host(new).ok_or("the task has no container")?)?;
         values.push(answered.duration_since(since).as_secs_f64() * 1000.0);
         scale(1)?;
         let began = Instant::now();
         while cluster.running(SERVICE)?.len() > 1 {
             if began.elapsed() > TIMEOUT {
-                return Err(format!("a task that is not wanted any more runs after {TIMEOUT:?}").into());
+                return Err(format!("the extra task is still running after {TIMEOUT:?}").into());
             }
             std::thread::sleep(Duration::from_millis(20));
         }
@@ -76,25 +77,25 @@ fn host(task: &serde_json::Value) -> Option<String> {
     Some(id.chars().take(12).collect())
 }
 
-fn first(answers: &Answers, host: &str) -> BenchResult<Timestamp> {
+fn wait_for_first_response(responses: &FirstResponses, host: &str) -> BenchResult<Timestamp> {
     let began = Instant::now();
     while began.elapsed() < TIMEOUT {
-        if let Some(answered) = answers.lock().unwrap_or_else(PoisonError::into_inner).get(host) {
+        if let Some(answered) = responses.lock().unwrap_or_else(PoisonError::into_inner).get(host) {
             return Ok(*answered);
         }
         std::thread::sleep(Duration::from_millis(5));
     }
-    Err(format!("{host} runs and does not answer within {TIMEOUT:?}").into())
+    Err(format!("{host} is running but didn't respond within {TIMEOUT:?}").into())
 }
 
-fn ask(to: SocketAddr, answers: &Answers, ended: &AtomicBool) {
-    while !ended.load(Ordering::Relaxed) {
+fn poll_service(to: SocketAddr, responses: &FirstResponses, stop: &AtomicBool) {
+    while !stop.load(Ordering::Relaxed) {
         // Ignore failed requests, because another follows immediately.
         if let Ok(page) = page(to)
             && let Some(host) = page.lines().find_map(|line| line.strip_prefix("hostname:"))
         {
-            let mut answers = answers.lock().unwrap_or_else(PoisonError::into_inner);
-            answers.entry(host.trim().to_owned()).or_insert_with(Timestamp::now);
+            let mut responses = responses.lock().unwrap_or_else(PoisonError::into_inner);
+            responses.entry(host.trim().to_owned()).or_insert_with(Timestamp::now);
         }
         std::thread::sleep(PAUSE);
     }

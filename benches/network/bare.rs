@@ -18,9 +18,9 @@ use crate::common::BenchResult;
 /// A plain VXLAN tunnel between two namespaces.
 pub struct Bare {
     /// The namespace at the client's end.
-    pub one: NetNs,
+    pub client: NetNs,
     /// The namespace at the server's end.
-    pub other: NetNs,
+    pub server: NetNs,
     /// The server's address inside the tunnel.
     pub address: IpAddr,
     _middle: NetNs,
@@ -45,8 +45,8 @@ fn cidr(address: IpAddr) -> Cidr {
 impl Bare {
     /// Creates the namespaces and the tunnel. Must be called within a tokio runtime.
     pub async fn new() -> BenchResult<Self> {
-        let (middle, one, other) = (NetNs::new()?, NetNs::new()?, NetNs::new()?);
-        let ends = [(1, 2, &one), (2, 1, &other)];
+        let (middle, client, server) = (NetNs::new()?, NetNs::new()?, NetNs::new()?);
+        let ends = [(1, 2, &client), (2, 1, &server)];
         let mut links = vec![LinkPlan::new("lab0", LinkKind::Bridge)];
         for (number, _, netns) in ends {
             let peer_namespace = Namespace::Path(file(netns));
@@ -57,26 +57,26 @@ impl Bare {
         }
         let inside = NetNamespace::at(&file(&middle))?;
         inside.apply(&NetPlan { links, ..NetPlan::default() }).await?;
-        for (own, far, netns) in ends {
+        for (local, remote, netns) in ends {
             let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
-            eth0.addresses.push(cidr(underlay(own)));
-            let kind = LinkKind::Vxlan(VxlanPlan { vni: 99, port: 4789, local: underlay(own) });
+            eth0.addresses.push(cidr(underlay(local)));
+            let kind = LinkKind::Vxlan(VxlanPlan { vni: 99, port: 4789, local: underlay(local) });
             let mut vxlan = LinkPlan::new("vxlan0", kind);
-            (vxlan.mac, vxlan.mtu) = (Some(Mac::of_ip(overlay_v4(own))), Some(1450));
-            vxlan.addresses.push(cidr(overlay(own)));
-            let mac = Mac::of_ip(overlay_v4(far));
+            (vxlan.mac, vxlan.mtu) = (Some(Mac::of_ip(overlay_v4(local))), Some(1450));
+            vxlan.addresses.push(cidr(overlay(local)));
+            let mac = Mac::of_ip(overlay_v4(remote));
             let plan = NetPlan {
                 links: vec![LinkPlan::new("lo", LinkKind::Existing), eth0, vxlan],
-                neighbors: BTreeMap::from([("vxlan0".into(), BTreeSet::from([Neighbor { ip: overlay(far), mac }]))]),
+                neighbors: BTreeMap::from([("vxlan0".into(), BTreeSet::from([Neighbor { ip: overlay(remote), mac }]))]),
                 forwarding: BTreeMap::from([(
                     "vxlan0".into(),
-                    BTreeSet::from([ForwardingEntry { mac, to: ForwardTo::Remote(underlay(far)) }]),
+                    BTreeSet::from([ForwardingEntry { mac, to: ForwardTo::Remote(underlay(remote)) }]),
                 )]),
                 ..NetPlan::default()
             };
             NetNamespace::at(&file(netns))?.apply(&plan).await?;
         }
-        Ok(Self { one, other, address: overlay(2), _middle: middle })
+        Ok(Self { client, server, address: overlay(2), _middle: middle })
     }
 }
 

@@ -17,12 +17,12 @@ pub struct Node {
 impl Node {
     /// Finds a node by hostname.
     pub fn find(cluster: &Cluster, name: &str) -> BenchResult<Self> {
-        let is = |init: &u32| {
+        let matches = |init: &u32| {
             let host = std::fs::read_to_string(format!("/proc/{init}/root/etc/hostname"));
             host.is_ok_and(|host| host.trim() == name)
         };
-        let found = node_inits(&cluster.name, &processes()).into_iter().find(is);
-        Ok(Self { init: found.ok_or_else(|| format!("no process of node {name} is seen"))? })
+        let found = node_inits(&cluster.name, &processes()).into_iter().find(matches);
+        Ok(Self { init: found.ok_or_else(|| format!("cannot find the init process of node {name}"))? })
     }
 
     /// Returns the host path of a file inside the node.
@@ -44,16 +44,16 @@ impl Node {
 
     /// Translates a PID inside the node to a PID in our namespace.
     fn process(&self, inside: u64) -> BenchResult<u32> {
-        let depth = numbers(self.init).len();
+        let depth = namespace_pids(self.init).len();
         let all = processes();
-        let is = |id: u32| numbers(id).get(depth - 1) == Some(&inside);
-        let found = descendants(self.init, &all).into_iter().find(|process| is(process.id));
-        Ok(found.ok_or_else(|| format!("process {inside} of the node is not seen"))?.id)
+        let matches = |id: u32| namespace_pids(id).get(depth - 1) == Some(&inside);
+        let found = descendants(self.init, &all).into_iter().find(|process| matches(process.id));
+        Ok(found.ok_or_else(|| format!("cannot find the node's process {inside}"))?.id)
     }
 }
 
 /// Returns a process's PID in each of its PID namespaces, starting with ours.
-fn numbers(process: u32) -> Vec<u64> {
+fn namespace_pids(process: u32) -> Vec<u64> {
     let status = std::fs::read_to_string(format!("/proc/{process}/status")).unwrap_or_default();
     let line = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
     line.split_whitespace().filter_map(|number| number.parse().ok()).collect()
@@ -72,7 +72,7 @@ impl Task {
     pub fn of(cluster: &Cluster, service: &str, node: &str, network: &str) -> BenchResult<Self> {
         let tasks = cluster.until_running(service, 1)?;
         let task = tasks.first().ok_or("no task")?;
-        let process = task["Status"]["ContainerStatus"]["PID"].as_u64().ok_or("a task without a process")?;
+        let process = task["Status"]["ContainerStatus"]["PID"].as_u64().ok_or("the task has no PID")?;
         let address = address(task, network).ok_or_else(|| format!("task of {service} has no address on {network}"))?;
         Ok(Self { netns: NetNs::of(Node::find(cluster, node)?.process(process)?)?, address })
     }
@@ -80,7 +80,7 @@ impl Task {
 
 fn address(task: &Value, network: &str) -> Option<IpAddr> {
     let attached = task["NetworksAttachments"].as_array()?;
-    let found = attached.iter().find(|one| one["Network"]["Spec"]["Name"] == network)?;
+    let found = attached.iter().find(|entry| entry["Network"]["Spec"]["Name"] == network)?;
     found["Addresses"][0].as_str()?.split('/').next()?.parse().ok()
 }
 
@@ -89,13 +89,13 @@ pub fn virtual_ip(cluster: &Cluster, service: &str, network: &str) -> BenchResul
     let network = network_id(cluster, network)?;
     let service = cluster.get(&format!("/services/{service}"))?;
     let all = service["Endpoint"]["VirtualIPs"].as_array();
-    let found = all.into_iter().flatten().find(|one| one["NetworkID"] == network.as_str());
-    let address = found.and_then(|one| one["Addr"].as_str()?.split('/').next()?.parse().ok());
-    Ok(address.ok_or("the service has no virtual address on the network")?)
+    let found = all.into_iter().flatten().find(|entry| entry["NetworkID"] == network.as_str());
+    let address = found.and_then(|entry| entry["Addr"].as_str()?.split('/').next()?.parse().ok());
+    Ok(address.ok_or("the service has no virtual IP on the network")?)
 }
 
 /// Returns a network's ID.
 pub fn network_id(cluster: &Cluster, network: &str) -> BenchResult<String> {
     let network = cluster.get(&format!("/networks/{network}"))?;
-    Ok(network["Id"].as_str().ok_or("a network without an id")?.to_owned())
+    Ok(network["Id"].as_str().ok_or("the network has no ID")?.to_owned())
 }

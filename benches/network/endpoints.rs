@@ -40,7 +40,7 @@ const SERVICES: u16 = 10;
 /// The number of tasks per service.
 const TASKS: u16 = 100;
 /// The number of records that each extra member publishes.
-const EACH: u16 = SERVICES * TASKS / 5;
+const RECORDS_PER_MEMBER: u16 = SERVICES * TASKS / 5;
 /// The gossip port of the extra members. The nodes use 7946.
 const PORT: u16 = 7950;
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -61,19 +61,19 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
         nodes.iter().map(|node| Ok(NetNamespace::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
 
     let (go, started) = watch::channel(false);
-    let (ready, mut readies) = mpsc::unbounded_channel();
+    let (ready, mut ready_rx) = mpsc::unbounded_channel();
     let mut members = Vec::new();
     for (number, node) in (0..).zip(&nodes) {
-        let member = Gossiper::beside(node, number, network.parse()?)?;
+        let member = Gossiper::for_node(node, number, network.parse()?)?;
         let (started, ready) = (started.clone(), ready.clone());
         members.push(std::thread::spawn(move || member.run(&ready, started)));
     }
     for _ in &members {
-        let member = tokio::time::timeout(TIMEOUT, readies.recv()).await;
-        member.map_err(|_| "the gossip's members do not find each other")?.ok_or("no members")??;
+        let member = tokio::time::timeout(TIMEOUT, ready_rx.recv()).await;
+        member.map_err(|_| "timed out waiting for the gossip members to join")?.ok_or("no members")??;
     }
     let before = (daemon_memory(&cluster.name), kernel_memory());
-    let worked = daemon_cpu_time(&cluster.name);
+    let cpu_before = daemon_cpu_time(&cluster.name);
     let watches: Vec<Watch> =
         nodes.iter().map(|node| Watch::start(&NetNs::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
     let began = Instant::now();
@@ -85,50 +85,55 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
             namespace.inspect().await.map_or_else(|error| Some(error.to_string()), |view| missing(&view))
         {
             if began.elapsed() > TIMEOUT {
-                return Err(format!("after {TIMEOUT:?} a node has not all: {missing}").into());
+                return Err(format!("a node's tables are still incomplete after {TIMEOUT:?}: {missing}").into());
             }
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
         last = last.max(watch.last().duration_since(began));
     }
-    let work = worked.iter().zip(daemon_cpu_time(&cluster.name)).map(|(before, after)| after - before).collect();
+    let cpu_used =
+        cpu_before.iter().zip(daemon_cpu_time(&cluster.name)).map(|(before, after)| after - before).collect();
     let after = (daemon_memory(&cluster.name), kernel_memory());
     go.send(false)?;
     for member in members {
         member.join().map_err(|_| "a thread panicked")?;
     }
     let count = f64::from(SERVICES * TASKS);
-    let each = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
+    let per_endpoint = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
     let kernel = (after.1 - before.1) / (count * nodes.len() as f64);
     Ok(vec![
-        Figure::new("1,000 endpoints in five kernels", "s", vec![last.as_secs_f64()]).goal(Goal::AtMost(2.0)),
-        Figure::new("1,000 endpoints: processor time of a node", "s", work),
-        Figure::new("memory of an endpoint: a node's daemon", "KiB", each),
-        Figure::new("memory of an endpoint: a node's kernel", "KiB", vec![kernel]),
+        Figure::new("1,000 endpoints: applied on five nodes", "s", vec![last.as_secs_f64()]).goal(Goal::AtMost(2.0)),
+        Figure::new("1,000 endpoints: CPU time per node", "s", cpu_used),
+        Figure::new("daemon memory per endpoint and node", "KiB", per_endpoint),
+        Figure::new("kernel memory per endpoint and node", "KiB", vec![kernel]),
     ])
 }
 
 /// Returns the kernel memory of the whole machine in KiB, including that of unrelated processes.
 pub fn kernel_memory() -> f64 {
     let text = std::fs::read_to_string("/proc/meminfo").unwrap_or_default();
-    let of = |field: &str| -> f64 {
+    let kib = |field: &str| -> f64 {
         let line = text.lines().find_map(|line| line.strip_prefix(field));
         line.and_then(|line| line.split_whitespace().next()?.parse().ok()).unwrap_or_default()
     };
-    of("Slab:") + of("Percpu:")
+    kib("Slab:") + kib("Percpu:")
 }
 
 /// Describes the entries that a node is still missing, if any.
 fn missing(view: &View) -> Option<String> {
-    let remote = usize::from(EACH) * (NODES.len() - 1);
+    let remote = usize::from(RECORDS_PER_MEMBER) * (NODES.len() - 1);
     let ours = |ip: IpAddr| matches!(ip, IpAddr::V4(ip) if (100..105).contains(&ip.octets()[2]));
     let neighbours = view.neighbors.iter().filter(|entry| entry.state == "permanent" && ours(entry.ip)).count();
-    let ends = view.forwarding.iter().filter(|entry| entry.remote.is_some()).count();
-    let whole = format!("mod {TASKS} ");
+    let forwarding = view.forwarding.iter().filter(|entry| entry.remote.is_some()).count();
+    let all_backends = format!("mod {TASKS} ");
     let rules = view.tables.iter().flat_map(|table| &table.chains).flat_map(|chain| &chain.rules);
-    let services = rules.filter(|rule| rule.contains(&whole)).count();
-    let lacks = neighbours < remote || ends < remote || services < usize::from(SERVICES);
-    lacks.then(|| format!("{neighbours} of {remote} neighbours, {ends} remote ends, {services} of {SERVICES} services"))
+    let services = rules.filter(|rule| rule.contains(&all_backends)).count();
+    let incomplete = neighbours < remote || forwarding < remote || services < usize::from(SERVICES);
+    incomplete.then(|| {
+        format!(
+            "{neighbours} of {remote} neighbours, {forwarding} forwarding entries, {services} of {SERVICES} services"
+        )
+    })
 }
 
 /// An extra gossip member that runs next to a node.
@@ -140,21 +145,21 @@ struct Gossiper {
 }
 
 impl Gossiper {
-    fn beside(node: &Node, number: u16, network: NetworkId) -> BenchResult<Self> {
+    fn for_node(node: &Node, number: u16, network: NetworkId) -> BenchResult<Self> {
         let file = CheckedFile::new(node.path("/var/lib/swarmlab/swarm-networks"));
-        let bytes = file.read()?.0.ok_or("a node that knows no networks")?;
+        let bytes = file.read()?.0.ok_or("the node has no saved network state")?;
         Ok(Self { number, netns: node.netns()?, facts: rmp_serde::from_slice(&bytes)?, network })
     }
 
-    fn record(&self, at: u16) -> EndpointRecord {
-        let (overall, service) = (self.number * EACH + at, at % SERVICES);
+    fn record(&self, index: u16) -> EndpointRecord {
+        let (overall, service) = (self.number * RECORDS_PER_MEMBER + index, index % SERVICES);
         let host = |third: u16, last: u16| IpAddr::from([10, 60, third as u8, last as u8]);
         EndpointRecord {
             network: self.network,
             id: format!("{overall:064x}"),
             kind: EndpointKind::Task,
-            name: format!("many{service}.{at}.{overall:025}"),
-            addresses: vec![host(100 + self.number, at + 1)],
+            name: format!("many{service}.{index}.{overall:025}"),
+            addresses: vec![host(100 + self.number, index + 1)],
             aliases: Vec::new(),
             service: Some(ServiceBinding {
                 id: ServiceId::from_bits(u128::from(service) + 1),
@@ -194,7 +199,7 @@ impl Gossiper {
         gossip.seeds(vec![SocketAddr::new(self.facts.address, 7946)]);
         let mut known = 1;
         while known < 2 * NODES.len() {
-            match events.recv().await.ok_or("gossip has ended")? {
+            match events.recv().await.ok_or("gossip has stopped")? {
                 Event::Up(_) => known += 1,
                 Event::Down(_) => known -= 1,
                 _ => {}
@@ -202,8 +207,8 @@ impl Gossiper {
         }
         ready.send(Ok(()))?;
         started.wait_for(|go| *go).await?;
-        for at in 0..EACH {
-            gossip.publish(self.record(at));
+        for index in 0..RECORDS_PER_MEMBER {
+            gossip.publish(self.record(index));
         }
         // Also leave if the sender was dropped.
         let _ = started.wait_for(|go| !go).await;
@@ -215,12 +220,12 @@ impl Gossiper {
 /// Records when a namespace's tables last changed.
 struct Watch {
     last: Arc<Mutex<Instant>>,
-    ended: Arc<AtomicBool>,
+    stop: Arc<AtomicBool>,
 }
 
 impl Watch {
     fn start(netns: &NetNs) -> BenchResult<Self> {
-        let (last, ended) = (Arc::new(Mutex::new(Instant::now())), Arc::new(AtomicBool::new(false)));
+        let (last, stop) = (Arc::new(Mutex::new(Instant::now())), Arc::new(AtomicBool::new(false)));
         let open = |protocol, groups| -> nix::Result<_> {
             let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
             // Failure is harmless, because a buffer overflow also counts as a notification.
@@ -230,12 +235,12 @@ impl Watch {
         };
         let (routes, filter) = (SockProtocol::NetlinkRoute, SockProtocol::NetlinkNetFilter);
         let sockets = netns.run(|| Ok::<_, nix::Error>([open(routes, NEIGHBOURS)?, open(filter, RULES)?]))??;
-        let watch = Self { last: Arc::clone(&last), ended: Arc::clone(&ended) };
+        let watch = Self { last: Arc::clone(&last), stop: Arc::clone(&stop) };
         std::thread::spawn(move || {
             use std::os::fd::{AsFd, AsRawFd};
             let mut buffer = vec![0; 1 << 16];
-            while !ended.load(Ordering::Relaxed) {
-                let mut waiting = sockets.each_ref().map(|one| PollFd::new(one.as_fd(), PollFlags::POLLIN));
+            while !stop.load(Ordering::Relaxed) {
+                let mut waiting = sockets.each_ref().map(|socket| PollFd::new(socket.as_fd(), PollFlags::POLLIN));
                 if poll(&mut waiting, PollTimeout::from(100u8)).is_ok_and(|ready| ready > 0) {
                     *last.lock().unwrap_or_else(PoisonError::into_inner) = Instant::now();
                     for socket in &sockets {
@@ -254,6 +259,6 @@ impl Watch {
 
 impl Drop for Watch {
     fn drop(&mut self) {
-        self.ended.store(true, Ordering::Relaxed);
+        self.stop.store(true, Ordering::Relaxed);
     }
 }

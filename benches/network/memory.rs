@@ -27,10 +27,10 @@ pub fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     std::thread::sleep(IDLE_AFTER);
     let after = (daemon_memory(&cluster.name), kernel_memory());
     let count = COUNT as f64;
-    let each = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
+    let per_network = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
     let kernel = (after.1 - before.1) / (count * NODES.len() as f64);
     Ok(vec![
-        Figure::new("memory of a network: a node's daemon", "KiB", each),
-        Figure::new("memory of a network: a node's kernel", "KiB", vec![kernel]),
+        Figure::new("daemon memory per network and node", "KiB", per_network),
+        Figure::new("kernel memory per network and node", "KiB", vec![kernel]),
     ])
 }

@@ -30,7 +30,7 @@ const CLIENTS: usize = 4;
 const CONNECTIONS: usize = 300;
 const REQUEST: &[u8] = b"GET / HTTP/1.0\r\nHost: task\r\nUser-Agent: bench\r\n\r\n";
 /// The size of a response in bytes, including headers.
-const ANSWER: usize = 1024;
+const RESPONSE_SIZE: usize = 1024;
 /// A network namespace.
 pub struct NetNs(File);
 
@@ -47,11 +47,11 @@ impl NetNs {
 
     /// Creates a namespace that exists until this value is dropped.
     pub fn new() -> BenchResult<Self> {
-        let made = std::thread::spawn(|| -> io::Result<File> {
+        let thread = std::thread::spawn(|| -> io::Result<File> {
             unshare(CloneFlags::CLONE_NEWNET)?;
             File::open("/proc/thread-self/ns/net")
         });
-        Ok(Self(made.join().map_err(|_| "a thread panicked")??))
+        Ok(Self(thread.join().map_err(|_| "a thread panicked")??))
     }
 
     /// Returns the namespace's file.
@@ -88,27 +88,30 @@ pub struct Rate {
 
 impl Rate {
     fn of(count: f64, began: Instant, before: f64) -> Self {
-        Self { per_wall_second: count / began.elapsed().as_secs_f64(), per_cpu_second: count / (work() - before) }
+        Self {
+            per_wall_second: count / began.elapsed().as_secs_f64(),
+            per_cpu_second: count / (cpu_seconds() - before),
+        }
     }
 }
 
 /// Returns the CPU time in seconds of this process and of the `ksoftirqd` threads. The kernel charges packet processing
 /// to this process unless it defers the work to those threads.
-fn work() -> f64 {
+fn cpu_seconds() -> f64 {
     let seconds = |time: TimeVal| time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6;
-    let own =
+    let process =
         getrusage(UsageWho::RUSAGE_SELF).map_or(0.0, |usage| seconds(usage.user_time()) + seconds(usage.system_time()));
-    own + kernel_threads()
+    process + kernel_threads()
 }
 
 fn kernel_threads() -> f64 {
     // Kernel threads have low PIDs.
     let low = |entry: &std::fs::DirEntry| entry.file_name().len() <= 3;
-    let ours = |entry: &std::fs::DirEntry| {
+    let is_ksoftirqd = |entry: &std::fs::DirEntry| {
         std::fs::read(entry.path().join("comm")).is_ok_and(|name| name.starts_with(b"ksoftirqd/"))
     };
     let all = std::fs::read_dir("/proc").into_iter().flatten().flatten();
-    all.filter(low).filter(ours).filter_map(|entry| cpu_time(entry.path())).sum()
+    all.filter(low).filter(is_ksoftirqd).filter_map(|entry| cpu_time(entry.path())).sum()
 }
 
 /// Pins the calling thread to one CPU, so that both compared paths use the same CPUs.
@@ -123,7 +126,7 @@ fn pin_to_cpu(number: usize) {
 fn accept(listener: &TcpListener) -> io::Result<TcpStream> {
     let timeout = PollTimeout::try_from(IO_TIMEOUT).unwrap_or(PollTimeout::ZERO);
     if poll(&mut [PollFd::new(listener.as_fd(), PollFlags::POLLIN)], timeout)? == 0 {
-        return Err(io::Error::new(io::ErrorKind::TimedOut, "nobody connects"));
+        return Err(io::Error::new(io::ErrorKind::TimedOut, "no client connected"));
     }
     let (stream, _) = listener.accept()?;
     stream.set_read_timeout(Some(IO_TIMEOUT))?;
@@ -164,7 +167,7 @@ impl<'a> Route<'a> {
                 let mut stream = accept(&listener)?;
                 let mut buffer = vec![0; BLOCK];
                 let mut total = 0;
-                let (began, before) = (Instant::now(), work());
+                let (began, before) = (Instant::now(), cpu_seconds());
                 while let size @ 1.. = stream.read(&mut buffer)? {
                     total += size;
                 }
@@ -190,21 +193,21 @@ impl<'a> Route<'a> {
     pub fn connections(&self) -> BenchResult<Rate> {
         let listener = Arc::new(self.server.listen(self.port)?);
         listener.set_nonblocking(true)?;
-        let ended = Arc::new(AtomicBool::new(false));
+        let stop = Arc::new(AtomicBool::new(false));
         let servers: Vec<_> = (0..CLIENTS)
             .map(|_| {
-                let (listener, ended) = (Arc::clone(&listener), Arc::clone(&ended));
-                std::thread::spawn(move || answer(&listener, &ended))
+                let (listener, stop) = (Arc::clone(&listener), Arc::clone(&stop));
+                std::thread::spawn(move || serve(&listener, &stop))
             })
             .collect();
-        let (began, before) = (Instant::now(), work());
+        let (began, before) = (Instant::now(), cpu_seconds());
         let clients: BenchResult<Vec<()>> = std::thread::scope(|scope| {
-            let ask = || -> BenchResult<()> { self.client.run_here(|| ask(self.to, CONNECTIONS)) };
-            let clients: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(ask)).collect();
+            let client = || -> BenchResult<()> { self.client.run_here(|| send_requests(self.to, CONNECTIONS)) };
+            let clients: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(client)).collect();
             clients.into_iter().map(|client| client.join().map_err(|_| "a thread panicked")?).collect()
         });
         let rate = Rate::of((CLIENTS * CONNECTIONS) as f64, began, before);
-        ended.store(true, Ordering::Relaxed);
+        stop.store(true, Ordering::Relaxed);
         for server in servers {
             server.join().map_err(|_| "a thread panicked")??;
         }
@@ -220,8 +223,8 @@ impl NetNs {
     }
 }
 
-fn ask(to: SocketAddr, times: usize) -> io::Result<()> {
-    let mut buffer = [0; 2 * ANSWER];
+fn send_requests(to: SocketAddr, times: usize) -> io::Result<()> {
+    let mut buffer = [0; 2 * RESPONSE_SIZE];
     for _ in 0..times {
         let mut stream = TcpStream::connect_timeout(&to, IO_TIMEOUT)?;
         stream.set_read_timeout(Some(IO_TIMEOUT))?;
@@ -230,18 +233,18 @@ fn ask(to: SocketAddr, times: usize) -> io::Result<()> {
         while let more @ 1.. = stream.read(&mut buffer)? {
             size += more;
         }
-        if size != ANSWER {
-            return Err(io::Error::other(format!("{to} answers {size} bytes instead of {ANSWER}")));
+        if size != RESPONSE_SIZE {
+            return Err(io::Error::other(format!("{to} sent {size} bytes instead of {RESPONSE_SIZE}")));
         }
     }
     Ok(())
 }
 
-fn answer(listener: &TcpListener, ended: &AtomicBool) -> io::Result<()> {
-    let mut page = format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n", ANSWER - 43).into_bytes();
-    page.resize(ANSWER, b'.');
+fn serve(listener: &TcpListener, stop: &AtomicBool) -> io::Result<()> {
+    let mut page = format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n", RESPONSE_SIZE - 43).into_bytes();
+    page.resize(RESPONSE_SIZE, b'.');
     let timeout = PollTimeout::from(10u8);
-    while !ended.load(Ordering::Relaxed) {
+    while !stop.load(Ordering::Relaxed) {
         poll(&mut [PollFd::new(listener.as_fd(), PollFlags::POLLIN)], timeout)?;
         let mut stream = match listener.accept() {
             Ok((stream, _)) => stream,
@@ -260,39 +263,39 @@ fn answer(listener: &TcpListener, ended: &AtomicBool) -> io::Result<()> {
 
 /// Measurements of two paths, taken alternately so that background load affects both equally.
 pub struct Comparison {
-    one: Vec<Rate>,
-    other: Vec<Rate>,
+    subject: Vec<Rate>,
+    baseline: Vec<Rate>,
 }
 
 impl Comparison {
     /// Measures `count` rounds after one warm-up round.
     pub fn rounds(
         count: usize,
-        one: impl Fn() -> BenchResult<Rate>,
-        other: impl Fn() -> BenchResult<Rate>,
+        subject: impl Fn() -> BenchResult<Rate>,
+        baseline: impl Fn() -> BenchResult<Rate>,
     ) -> BenchResult<Self> {
-        one()?;
-        other()?;
-        let mut compared = Self { one: Vec::new(), other: Vec::new() };
+        subject()?;
+        baseline()?;
+        let mut compared = Self { subject: Vec::new(), baseline: Vec::new() };
         for _ in 0..count {
-            compared.one.push(one()?);
-            compared.other.push(other()?);
+            compared.subject.push(subject()?);
+            compared.baseline.push(baseline()?);
         }
         Ok(compared)
     }
 
-    /// Returns the ratio of the first path's rate to the second's for each round.
-    pub fn ratios(&self, by: fn(&Rate) -> f64) -> Vec<f64> {
-        self.one.iter().zip(&self.other).map(|(one, other)| by(one) / by(other)).collect()
+    /// Returns the ratio of the subject's rate to the baseline's for each round.
+    pub fn ratios(&self, metric: fn(&Rate) -> f64) -> Vec<f64> {
+        self.subject.iter().zip(&self.baseline).map(|(subject, baseline)| metric(subject) / metric(baseline)).collect()
     }
 
-    /// Returns the first path's rate in each round.
-    pub fn ones(&self, by: fn(&Rate) -> f64) -> Vec<f64> {
-        self.one.iter().map(by).collect()
+    /// Returns the subject's rate in each round.
+    pub fn subject_rates(&self, metric: fn(&Rate) -> f64) -> Vec<f64> {
+        self.subject.iter().map(metric).collect()
     }
 
-    /// Returns the second path's rate in each round.
-    pub fn others(&self, by: fn(&Rate) -> f64) -> Vec<f64> {
-        self.other.iter().map(by).collect()
+    /// Returns the baseline's rate in each round.
+    pub fn baseline_rates(&self, metric: fn(&Rate) -> f64) -> Vec<f64> {
+        self.baseline.iter().map(metric).collect()
     }
 }
