@@ -1,5 +1,5 @@
-# Publishes the book, with labs in its pages, to GitHub Pages: copy this file to .github/workflows/book.yml, and choose "GitHub Actions"
-# as the source in the repository's settings for pages.
+# Publishes the book, with in-browser labs, to GitHub Pages: copy this file to .github/workflows/book.yml, and choose "GitHub Actions"
+# as the source in the repository's Pages settings.
 name: book
 
 on:
@@ -17,7 +17,7 @@ concurrency:
 jobs:
   book:
     runs-on: ubuntu-latest
-    # the machine in the pages is made from this distribution's packages
+    # The in-browser VM is built from this distribution's packages.
     container: debian:bookworm
     environment:
       name: github-pages
