@@ -34,11 +34,11 @@ impl Attachment {
     }
 
     /// Creates the attachment for a task, whose addresses are assigned by the managers.
-    pub fn to_swarm(given: &SwarmAttachment) -> Self {
+    pub fn to_swarm(attachment: &SwarmAttachment) -> Self {
         Self {
-            network: given.name.clone(),
-            network_id: given.network.to_string(),
-            aliases: given.aliases.clone(),
+            network: attachment.name.clone(),
+            network_id: attachment.network.to_string(),
+            aliases: attachment.aliases.clone(),
             ..Self::default()
         }
     }

@@ -52,10 +52,10 @@ impl Engine {
         let (inspect, record, _) = self.inspect(id)?;
         let runtime = &self.inner.runtime;
         let mut draft = Draft::based_on(&*runtime.images().resolve(&inspect.image_id)?);
-        let own = record.settings(&inspect);
+        let container_settings = record.settings(&inspect);
         let mut config = draft.settings.config();
         for key in SETTINGS {
-            if let Some(value) = own.get(key).filter(|value| !value.is_null()) {
+            if let Some(value) = container_settings.get(key).filter(|value| !value.is_null()) {
                 config[key] = value.clone();
             }
         }
@@ -69,7 +69,7 @@ impl Engine {
             let _ = runtime.unpause(id).await;
         }
         let (import, layer) = layer?;
-        let words = own["Cmd"].as_array().map_or(&[][..], Vec::as_slice);
+        let words = container_settings["Cmd"].as_array().map_or(&[][..], Vec::as_slice);
         let by = words.iter().filter_map(Value::as_str).collect::<Vec<_>>().join(" ");
         draft.author.clone_from(&naming.author);
         draft.step(now(), &by, &naming.comment, layer.map(|layer| layer.diff_id), None);

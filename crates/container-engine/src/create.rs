@@ -53,7 +53,7 @@ impl Engine {
         &self,
         mut request: CreateContainer,
         image: &ImageConfig,
-        made: &mut Vec<String>,
+        created_volumes: &mut Vec<String>,
     ) -> Result<ContainerId> {
         let asked_mounts = request.mounts.clone();
         for volume in &image.volumes {
@@ -62,7 +62,7 @@ impl Engine {
                 request.mounts.push(Mount { kind: MountKind::Volume, target: target.into(), ..Mount::default() });
             }
         }
-        let (mounts, anonymous) = self.resolve_mounts(&mut request, made)?;
+        let (mounts, anonymous) = self.resolve_mounts(&mut request, created_volumes)?;
         request.ports.expose(&image.exposed_ports);
         fill_config_json(&mut request.config_json, &request.config, image);
         request.config.network = match request.network.as_str() {
@@ -140,7 +140,7 @@ impl Engine {
     fn resolve_mounts(
         &self,
         request: &mut CreateContainer,
-        made: &mut Vec<String>,
+        created_volumes: &mut Vec<String>,
     ) -> Result<(Vec<MountPoint>, Vec<String>)> {
         let (mut points, mut anonymous) = (Vec::new(), Vec::new());
         for mount in &request.mounts {
@@ -175,7 +175,7 @@ impl Engine {
                         anonymous.push(name.clone());
                     }
                     if self.inner.volumes.ensure(&name, labels, driver.options)?.1 {
-                        made.push(name.clone());
+                        created_volumes.push(name.clone());
                         self.emit_event("volume", "create", &name, &[("driver", "local")]);
                     }
                     let path = self.inner.volumes.data(&name);

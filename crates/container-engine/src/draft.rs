@@ -50,7 +50,7 @@ impl Draft {
         by: &str,
         comment: &str,
         layer: Option<String>,
-        more: Option<(&str, Value)>,
+        extra: Option<(&str, Value)>,
     ) {
         let mut entry = json!({ "created": created });
         for (key, text) in [("created_by", by), ("comment", comment)] {
@@ -61,7 +61,7 @@ impl Draft {
         if layer.is_none() {
             entry["empty_layer"] = json!(true);
         }
-        if let Some((key, value)) = more {
+        if let Some((key, value)) = extra {
             entry[key] = value;
         }
         self.history.push(entry);

@@ -153,12 +153,12 @@ impl EventHub {
 
 impl Engine {
     /// Emits a container event that doesn't come from the runtime, such as `stop`, `restart` or `rename`.
-    pub fn emit_container_event(&self, id: &ContainerId, action: &str, more: &[(&str, &str)]) {
+    pub fn emit_container_event(&self, id: &ContainerId, action: &str, extra: &[(&str, &str)]) {
         let Ok(inspect) = self.inner.runtime.inspect(id) else { return };
         let mut attributes = inspect.labels.clone();
         attributes.insert("image".into(), inspect.config.image.clone());
         attributes.insert("name".into(), inspect.name.clone());
-        attributes.extend(more.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
+        attributes.extend(extra.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())));
         self.events().publish(DockerEvent {
             at: now_nanos(),
             kind: "container",
@@ -172,8 +172,8 @@ impl Engine {
 
     /// Deprecated alias for [`emit_container_event`](Self::emit_container_event).
     #[deprecated(since = "0.2.0", note = "renamed to `emit_container_event`")]
-    pub fn tell(&self, id: &ContainerId, action: &str, more: &[(&str, &str)]) {
-        self.emit_container_event(id, action, more)
+    pub fn tell(&self, id: &ContainerId, action: &str, extra: &[(&str, &str)]) {
+        self.emit_container_event(id, action, extra)
     }
 
     /// Emits an event for an object other than a container.

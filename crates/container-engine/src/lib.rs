@@ -317,8 +317,8 @@ impl Engine {
     /// Returns the size in bytes of a container's writable layer, and its total size including the image.
     pub fn sizes(&self, id: &ContainerId) -> (u64, u64) {
         let image = self.inner.runtime.inspect(id).and_then(|one| self.inner.runtime.images().resolve(&one.image_id));
-        let own = self.inner.runtime.own_bytes(id);
-        (own, own + image.map_or(0, |image| image.size()))
+        let writable = self.inner.runtime.own_bytes(id);
+        (writable, writable + image.map_or(0, |image| image.size()))
     }
 
     fn entry(&self, id: &ContainerId) -> Result<Arc<Entry>> {

@@ -72,11 +72,11 @@ fn mount_volume(options: &Options, to: &Path) -> Result<()> {
     let done = if flags.contains(MsFlags::MS_BIND) {
         // Always bind recursively, because the kernel forbids exposing paths covered by mounts from a parent namespace.
         let bind = MsFlags::MS_BIND | MsFlags::MS_REC;
-        let further = flags - bind;
-        mount(Some(device), to, None::<&str>, bind, None::<&str>).and_then(|()| match further.is_empty() {
+        let remount_flags = flags - bind;
+        mount(Some(device), to, None::<&str>, bind, None::<&str>).and_then(|()| match remount_flags.is_empty() {
             true => Ok(()),
             false => {
-                let flags = further | MsFlags::MS_REMOUNT | MsFlags::MS_BIND;
+                let flags = remount_flags | MsFlags::MS_REMOUNT | MsFlags::MS_BIND;
                 mount(None::<&str>, to, None::<&str>, flags, None::<&str>).inspect_err(|_| unmount_all(to))
             }
         })

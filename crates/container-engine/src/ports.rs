@@ -53,8 +53,8 @@ impl Port {
             _ => return None,
         };
         let (first, last) = port_range(numbers).filter(|(first, _)| *first > 0)?;
-        let few = usize::from(last - first) < MAX_PORTS;
-        few.then(|| (first..=last).map(|number| Self { number, protocol }).collect())
+        let within_limit = usize::from(last - first) < MAX_PORTS;
+        within_limit.then(|| (first..=last).map(|number| Self { number, protocol }).collect())
     }
 }
 

@@ -111,9 +111,9 @@ impl Record {
         settings["Hostname"] = json!(hostname);
         // List the client's variables first, including those without a value, and then the image's.
         let name = |entry: &String| entry.split('=').next().unwrap_or_default().to_owned();
-        let own = &config.env;
-        let more = inspect.env.iter().filter(|entry| own.iter().all(|known| name(known) != name(entry)));
-        settings["Env"] = json!(own.iter().chain(more).collect::<Vec<_>>());
+        let container_env = &config.env;
+        let image_env = inspect.env.iter().filter(|entry| container_env.iter().all(|known| name(known) != name(entry)));
+        settings["Env"] = json!(container_env.iter().chain(image_env).collect::<Vec<_>>());
         settings["User"] = json!(inspect.user);
         settings["WorkingDir"] =
             json!(if inspect.working_dir == "/" && config.working_dir.is_none() { "" } else { &inspect.working_dir });

@@ -93,13 +93,14 @@ impl Engine {
     async fn start_again(&self, id: ContainerId, entry: Arc<Entry>) {
         let waiting = Arc::new(Notify::new());
         *lock(&entry.restarting) = Some(waiting.clone());
-        let (ran, consecutive) = {
+        let (uptime, consecutive) = {
             let state = self.inner.runtime.inspect(&id).map(|one| one.state);
-            let ran =
+            let uptime =
                 state.ok().and_then(|state| Some(state.finished_at?.saturating_sub(state.started_at?))).unwrap_or(0);
-            (Duration::from_nanos(u64::try_from(ran).unwrap_or(0)), entry.record().restart_count)
+            (Duration::from_nanos(u64::try_from(uptime).unwrap_or(0)), entry.record().restart_count)
         };
-        let consecutive = if ran >= BACKOFF_RESET_AFTER { 0 } else { u32::try_from(consecutive).unwrap_or(u32::MAX) };
+        let consecutive =
+            if uptime >= BACKOFF_RESET_AFTER { 0 } else { u32::try_from(consecutive).unwrap_or(u32::MAX) };
         let mut wait = backoff(consecutive);
         loop {
             tokio::select! {

@@ -48,17 +48,17 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
     }
     let mut limits = LogLimits::default();
     for (key, value) in options {
-        let wrong = || invalid(format!("invalid value for log opt {key}: {value:?}"));
+        let invalid_value = || invalid(format!("invalid value for log opt {key}: {value:?}"));
         match key.as_str() {
             "max-size" => {
                 let size = bytes(value).and_then(|size| u64::try_from(size).ok());
-                limits.max_size = size.filter(|size| *size >= 4096).ok_or_else(wrong)?;
+                limits.max_size = size.filter(|size| *size >= 4096).ok_or_else(invalid_value)?;
             }
-            "max-file" => limits.max_files = value.parse().ok().filter(|files| *files > 0).ok_or_else(wrong)?,
+            "max-file" => limits.max_files = value.parse().ok().filter(|files| *files > 0).ok_or_else(invalid_value)?,
             "mode" if ["blocking", "non-blocking"].contains(&value.as_str()) => {}
             "mode" => return Err(invalid(format!("logger: logging mode not supported: {value}"))),
             "max-buffer-size" if options.get("mode").is_some_and(|mode| mode == "non-blocking") => {
-                bytes(value).ok_or_else(wrong)?;
+                bytes(value).ok_or_else(invalid_value)?;
             }
             "max-buffer-size" => {
                 return Err(invalid("logger: max-buffer-size option is only supported with 'mode=non-blocking'"));

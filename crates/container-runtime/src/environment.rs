@@ -1,8 +1,8 @@
 //! Merges lists of environment variables.
 
 /// Merges `over` into `base`. `NAME=value` sets a variable, and a bare `NAME` removes it.
-pub(crate) fn merge(base: &mut Vec<String>, over: &[String]) {
-    for entry in over {
+pub(crate) fn merge(base: &mut Vec<String>, overrides: &[String]) {
+    for entry in overrides {
         let name = entry.split('=').next().unwrap_or(entry);
         let at = base.iter().position(|e| e.split('=').next() == Some(name));
         match (entry.contains('='), at) {

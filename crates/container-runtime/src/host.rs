@@ -57,14 +57,14 @@ impl Host {
     /// # Errors
     /// Fails if the host no longer exists.
     pub fn on<T: Send>(self, work: impl FnOnce() -> T + Send) -> Result<T> {
-        let there = || -> nix::Result<T> {
+        let on_thread = || -> nix::Result<T> {
             let host = self.open()?;
             // Threads share their root and working directory by default, so unshare them first.
             unshare(CloneFlags::CLONE_FS)?;
             setns(host, CloneFlags::CLONE_NEWNS)?;
             Ok(work())
         };
-        std::thread::scope(|scope| scope.spawn(there).join())
+        std::thread::scope(|scope| scope.spawn(on_thread).join())
             .map_err(|_| Error::internal("the thread running in the host's mount namespace panicked"))?
             .context(|| "entering the host's mount namespace".into())
     }

@@ -204,7 +204,7 @@ impl LogReader {
         let mut starts: VecDeque<(u32, u64)> = VecDeque::new();
         let mut inside = [false; 2];
         loop {
-            let here = scan.current.as_ref().map(|(s, _, o)| (*s, *o));
+            let position = scan.current.as_ref().map(|(s, _, o)| (*s, *o));
             let Some(entry) = scan.read(false)? else {
                 break;
             };
@@ -215,7 +215,7 @@ impl LogReader {
             if !inside[slot] && lines > 0 {
                 // The first record of a new file starts at offset 0 of that file.
                 let now = scan.current.as_ref().map_or(0, |(s, _, _)| *s);
-                let start = here.filter(|(s, _)| *s == now).unwrap_or((now, 0));
+                let start = position.filter(|(s, _)| *s == now).unwrap_or((now, 0));
                 if starts.len() == lines {
                     starts.pop_front();
                 }

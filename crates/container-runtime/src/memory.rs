@@ -20,10 +20,10 @@ pub fn give_back() {
 }
 
 fn release_stack() {
-    let here = 0u8;
+    let stack_marker = 0u8;
     let page = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok().flatten();
     let page = page.and_then(|size| usize::try_from(size).ok()).unwrap_or(64 << 10);
-    let end = ((&raw const here).addr() - STACK_MARGIN) & !(page - 1);
+    let end = ((&raw const stack_marker).addr() - STACK_MARGIN) & !(page - 1);
     // SAFETY: the main thread's stack grows down, so nothing below this frame is in use. If the range extends past the
     // stack, it only reaches the kernel's unmapped 1 MB guard gap, and the call returns `ENOMEM`.
     unsafe { libc::madvise((end - STACK_RANGE) as *mut libc::c_void, STACK_RANGE, libc::MADV_DONTNEED) };

@@ -47,16 +47,16 @@ impl Tree {
         configure(libc::FSCONFIG_CMD_CREATE, null(), null())?;
         let (flags, attributes) = (libc::FSMOUNT_CLOEXEC, attributes as libc::c_uint);
         // SAFETY: this call takes no pointers.
-        let made = unsafe { libc::syscall(libc::SYS_fsmount, fresh.as_raw_fd(), flags, attributes) };
-        descriptor::from_syscall(made).map(Self)
+        let mount_fd = unsafe { libc::syscall(libc::SYS_fsmount, fresh.as_raw_fd(), flags, attributes) };
+        descriptor::from_syscall(mount_fd).map(Self)
     }
 
     /// Attaches the tree on top of `at`.
     pub(crate) fn attach(&self, at: impl AsFd) -> nix::Result<()> {
-        let (tree, at, here) = (self.0.as_raw_fd(), at.as_fd().as_raw_fd(), c"".as_ptr());
+        let (tree, at, empty_path) = (self.0.as_raw_fd(), at.as_fd().as_raw_fd(), c"".as_ptr());
         let flags = libc::MOVE_MOUNT_F_EMPTY_PATH | libc::MOVE_MOUNT_T_EMPTY_PATH;
         // SAFETY: both paths are the empty C string, which refers to the descriptors themselves.
-        let moved = unsafe { libc::syscall(libc::SYS_move_mount, tree, here, at, here, flags) };
+        let moved = unsafe { libc::syscall(libc::SYS_move_mount, tree, empty_path, at, empty_path, flags) };
         Errno::result(moved).map(drop)
     }
 

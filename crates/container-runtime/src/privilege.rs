@@ -30,10 +30,10 @@ impl Privilege {
         if uid_map.contains("4294967295") {
             return Self::Machine;
         }
-        let enough = |map: &str| {
+        let mapped_ids = |map: &str| {
             mapped(map).take_while(|(inside, _)| *inside < REQUIRED_IDS).map(|(_, count)| count).sum::<u32>()
         };
-        match setgroups.trim() != "deny" && enough(uid_map) >= REQUIRED_IDS && enough(gid_map) >= REQUIRED_IDS {
+        match setgroups.trim() != "deny" && mapped_ids(uid_map) >= REQUIRED_IDS && mapped_ids(gid_map) >= REQUIRED_IDS {
             true => Self::Namespace,
             false => Self::Alone,
         }
@@ -65,14 +65,14 @@ mod tests {
 
     #[test]
     fn privilege_is_detected_from_id_maps() {
-        let whole = "         0          0 4294967295\n";
-        assert_eq!(Privilege::of(whole, whole, "allow\n"), Privilege::Machine);
-        let aside = "         0 1879048192      65536\n";
-        assert_eq!(Privilege::of(aside, aside, "allow\n"), Privilege::Namespace);
+        let full = "         0          0 4294967295\n";
+        assert_eq!(Privilege::of(full, full, "allow\n"), Privilege::Machine);
+        let partial = "         0 1879048192      65536\n";
+        assert_eq!(Privilege::of(partial, partial, "allow\n"), Privilege::Namespace);
         let two = "         0       1000          1\n         1     100000      65536\n";
         assert_eq!(Privilege::of(two, two, "allow\n"), Privilege::Namespace);
         let one = "         0       1000          1\n";
         assert_eq!(Privilege::of(one, one, "deny\n"), Privilege::Alone);
-        assert_eq!(Privilege::of(aside, aside, "deny\n"), Privilege::Alone);
+        assert_eq!(Privilege::of(partial, partial, "deny\n"), Privilege::Alone);
     }
 }

@@ -251,40 +251,42 @@ mod tests {
 
     #[test]
     fn embedded_server_forwards_to_host_servers() {
-        let made = resolution(MACHINE, &none(), NameService::Embedded);
+        let resolved = resolution(MACHINE, &none(), NameService::Embedded);
         assert_eq!(
-            made.resolv_conf,
+            resolved.resolv_conf,
             "nameserver 127.0.0.11\nsearch example.com lab\noptions timeout:1 edns0 ndots:0\nsortlist 10.0.0.0\n\n\
              # Based on host file: '/etc/resolv.conf' (internal resolver)\n\
              # ExtServers: [host(192.168.1.1) host(127.0.0.53) host(fd00::1)]\n# Overrides: []\n\
              # Option ndots from: internal\n"
         );
-        assert_eq!(made.upstream, ["192.168.1.1:53", "127.0.0.53:53", "[fd00::1]:53"].map(|a| a.parse().unwrap()));
+        assert_eq!(resolved.upstream, ["192.168.1.1:53", "127.0.0.53:53", "[fd00::1]:53"].map(|a| a.parse().unwrap()));
     }
 
     #[test]
     fn embedded_server_forwards_to_configured_servers_but_not_itself() {
-        let made = resolution(MACHINE, &dns(&["127.0.0.11", "10.0.0.9"], &[], &["ndots:2"]), NameService::Embedded);
-        assert!(made.resolv_conf.contains("# ExtServers: [127.0.0.11 10.0.0.9]\n# Overrides: [nameservers options]\n"));
-        assert!(made.resolv_conf.contains("options ndots:2\n"));
-        assert_eq!(made.upstream, ["10.0.0.9:53".parse().unwrap()]);
+        let resolved = resolution(MACHINE, &dns(&["127.0.0.11", "10.0.0.9"], &[], &["ndots:2"]), NameService::Embedded);
+        assert!(
+            resolved.resolv_conf.contains("# ExtServers: [127.0.0.11 10.0.0.9]\n# Overrides: [nameservers options]\n")
+        );
+        assert!(resolved.resolv_conf.contains("options ndots:2\n"));
+        assert_eq!(resolved.upstream, ["10.0.0.9:53".parse().unwrap()]);
         let machines = resolution("nameserver 127.0.0.11\n", &none(), NameService::Embedded);
         assert_eq!(machines.upstream, ["127.0.0.11:53".parse().unwrap()], "a machine that is itself a container");
     }
 
     #[test]
     fn non_numeric_ndots_is_ignored() {
-        let made = resolution("options ndots:many ndots\n", &none(), NameService::Embedded).resolv_conf;
-        assert!(made.contains("\noptions ndots:0\n") && made.contains("from: internal\n"), "{made}");
+        let resolved = resolution("options ndots:many ndots\n", &none(), NameService::Embedded).resolv_conf;
+        assert!(resolved.contains("\noptions ndots:0\n") && resolved.contains("from: internal\n"), "{resolved}");
         let kept = resolution("options ndots:1\n", &none(), NameService::Embedded).resolv_conf;
         assert!(kept.contains("\noptions ndots:1\n") && kept.contains("from: host\n"), "{kept}");
     }
 
     #[test]
     fn host_without_servers_gives_no_upstreams() {
-        let made = resolution("", &none(), NameService::Embedded);
-        assert_eq!(made.upstream, []);
-        assert!(made.resolv_conf.contains("# NO EXTERNAL NAMESERVERS DEFINED\n"));
+        let resolved = resolution("", &none(), NameService::Embedded);
+        assert_eq!(resolved.upstream, []);
+        assert!(resolved.resolv_conf.contains("# NO EXTERNAL NAMESERVERS DEFINED\n"));
     }
 
     #[test]
@@ -298,8 +300,10 @@ mod tests {
 
     #[test]
     fn invalid_nameservers_are_listed_in_a_comment() {
-        let made = resolution("nameserver nobody\nnameserver 10.0.0.1\n", &none(), BRIDGE).resolv_conf;
-        assert!(made.starts_with("nameserver 10.0.0.1\n") && made.contains("# Invalid nameservers: [nobody]\n"));
+        let resolved = resolution("nameserver nobody\nnameserver 10.0.0.1\n", &none(), BRIDGE).resolv_conf;
+        assert!(
+            resolved.starts_with("nameserver 10.0.0.1\n") && resolved.contains("# Invalid nameservers: [nobody]\n")
+        );
     }
 
     #[test]
@@ -319,8 +323,8 @@ mod tests {
         #[test]
         fn any_host_file_yields_a_valid_resolv_conf(text in "(?s).{0,300}", embedded in any::<bool>()) {
             let service = if embedded { NameService::Embedded } else { BRIDGE };
-            let made = resolution(&text, &none(), service).resolv_conf;
-            let again = Settings::parse(&made);
+            let resolved = resolution(&text, &none(), service).resolv_conf;
+            let again = Settings::parse(&resolved);
             prop_assert!(!again.servers.is_empty() && again.invalid.is_empty());
             prop_assert!(!embedded || (again.servers == [EMBEDDED] && again.has_ndots()));
             prop_assert!(embedded || !again.servers.iter().any(IpAddr::is_loopback));

@@ -40,9 +40,9 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
         .context(|| "setting the permissions of the writable layer".into())?;
     // Use relative layer names and a descriptor for the container's directory. Mount options are limited to one page,
     // and commas or colons in the state directory's path would otherwise need escaping.
-    let own = File::open(dir).context(|| format!("opening {}", dir.display()))?;
+    let dir_file = File::open(dir).context(|| format!("opening {}", dir.display()))?;
     std::env::set_current_dir(&plan.layers_dir).context(|| format!("entering {}", plan.layers_dir.display()))?;
-    let fd = own.as_raw_fd();
+    let fd = dir_file.as_raw_fd();
     let mut options =
         format!("lowerdir={},upperdir=/proc/self/fd/{fd}/upper,workdir=/proc/self/fd/{fd}/work", plan.layers.join(":"));
     // Images are built from the upper layer alone, so a renamed directory must be copied up in full rather than
@@ -170,7 +170,7 @@ impl Root {
         let what = || format!("creating {path} in the container");
         match self.open_at(path, OFlag::O_PATH) {
             Err(Errno::ENOENT) => {}
-            there => return there.context(what),
+            result => return result.context(what),
         }
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
         let folder = self.mkdir_all(parent, 0o755)?;
@@ -318,10 +318,10 @@ fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
         return Err(std::io::Error::other("directories nested deeper than 256"));
     }
     copy_owner(&fs::metadata(from)?, to)?;
-    let there = PathBuf::from(format!("/proc/self/fd/{}", to.as_raw_fd()));
+    let target_dir = PathBuf::from(format!("/proc/self/fd/{}", to.as_raw_fd()));
     for entry in fs::read_dir(from)? {
         let entry = entry?;
-        let (meta, target) = (entry.metadata()?, there.join(entry.file_name()));
+        let (meta, target) = (entry.metadata()?, target_dir.join(entry.file_name()));
         if meta.is_dir() {
             fs::create_dir(&target)?;
             let flags = libc::O_NOFOLLOW | libc::O_DIRECTORY;

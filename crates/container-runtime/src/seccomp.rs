@@ -110,6 +110,6 @@ fn filters(caps: Caps) -> Result<Vec<BpfProgram>, Error> {
 
 fn program(refused: BTreeMap<c_long, Vec<SeccompRule>>, errno: i32) -> Result<BpfProgram, Error> {
     let arch = std::env::consts::ARCH.try_into()?;
-    let refusal = SeccompAction::Errno(errno.cast_unsigned());
-    Ok(SeccompFilter::new(refused, SeccompAction::Allow, refusal, arch)?.try_into()?)
+    let deny = SeccompAction::Errno(errno.cast_unsigned());
+    Ok(SeccompFilter::new(refused, SeccompAction::Allow, deny, arch)?.try_into()?)
 }

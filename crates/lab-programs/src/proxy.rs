@@ -69,7 +69,7 @@ struct Proxy {
 
 impl Proxy {
     fn serve(&self, client: &TcpStream) {
-        let who = client.peer_addr().map_or_else(|_| "?".to_owned(), |addr| addr.ip().to_canonical().to_string());
+        let client_ip = client.peer_addr().map_or_else(|_| "?".to_owned(), |addr| addr.ip().to_canonical().to_string());
         let first = self.next.fetch_add(1, Ordering::SeqCst);
         let mut skipped: Vec<String> = Vec::new();
         let mut all = Vec::new();
@@ -77,7 +77,7 @@ impl Proxy {
             if let Some(path) = backend.strip_prefix("unix:") {
                 match UnixStream::connect(path) {
                     Ok(server) => {
-                        println!("{who} -> {path}");
+                        println!("{client_ip} -> {path}");
                         // Wrapping the Unix socket in `TcpStream` works because read, write and shutdown are the same
                         // system calls.
                         return copy_bidirectional(client, &TcpStream::from(OwnedFd::from(server)));
@@ -96,13 +96,13 @@ impl Proxy {
                 Ok(server) => {
                     let note =
                         if skipped.is_empty() { String::new() } else { format!(" (skipped {})", skipped.join(" ")) };
-                    println!("{who} -> {address}{note}");
+                    println!("{client_ip} -> {address}{note}");
                     return copy_bidirectional(client, &server);
                 }
                 Err(_) => skipped.push(address.to_string()),
             }
         }
-        println!("{who} -> no backend available (skipped {})", skipped.join(" "));
+        println!("{client_ip} -> no backend available (skipped {})", skipped.join(" "));
     }
 }
 
@@ -151,8 +151,8 @@ mod tests {
         assert_eq!(found("tasks.web:80"), ["10.0.9.3:80", "10.0.9.4:80"]);
         assert_eq!(found("10.77.0.11:8080"), ["10.77.0.11:8080"]);
         assert_eq!(found("[fd00::1]:80"), ["[fd00::1]:80"]);
-        for wrong in ["tasks.web", "tasks.web:", "tasks.web:70000", ":"] {
-            assert!(found(wrong).is_empty(), "{wrong}");
+        for invalid in ["tasks.web", "tasks.web:", "tasks.web:70000", ":"] {
+            assert!(found(invalid).is_empty(), "{invalid}");
         }
     }
 }

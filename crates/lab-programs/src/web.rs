@@ -182,10 +182,10 @@ fn answer_connections(server: &Arc<Server>, listener: TcpListener) {
             }
         };
         let answering = server.clone();
-        let begun = server.connections.begin(stream, move |stream| {
+        let accepted = server.connections.begin(stream, move |stream| {
             let _ = serve(&answering, stream);
         });
-        if let Err(stream) = begun {
+        if let Err(stream) = accepted {
             server::too_many(&stream);
         }
     }

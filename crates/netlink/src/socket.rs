@@ -132,12 +132,12 @@ impl Part<'_> {
             return Err(errno.into());
         }
         // The error code is followed by the request's header and, unless `NLM_F_CAPPED` is set, its body.
-        let asked = match self.flags & libc::NLM_F_CAPPED as u16 {
+        let request_length = match self.flags & libc::NLM_F_CAPPED as u16 {
             0 => self.body.get(4..8).and_then(attributes::number).unwrap_or(0) as usize,
             _ => HEADER_SIZE,
         };
-        let more = self.body.get(4 + asked.next_multiple_of(4)..).unwrap_or_default();
-        Err(Error { errno, words: attributes::find(more, ERROR_MESSAGE).map(attributes::text) })
+        let ack_attributes = self.body.get(4 + request_length.next_multiple_of(4)..).unwrap_or_default();
+        Err(Error { errno, words: attributes::find(ack_attributes, ERROR_MESSAGE).map(attributes::text) })
     }
 }
 
@@ -315,7 +315,7 @@ fn take(next: &mut u32, count: usize) -> u32 {
 
 /// Returns the sequence numbers from `first` on, wrapping around.
 fn sequence_from(first: u32) -> impl Iterator<Item = u32> {
-    (0..u32::MAX).map(move |more| first.wrapping_add(more))
+    (0..u32::MAX).map(move |offset| first.wrapping_add(offset))
 }
 
 /// Iterates over the messages in a datagram. Stops at the first truncated message.

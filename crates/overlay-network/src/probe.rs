@@ -28,12 +28,13 @@ pub const ABILITIES: [&str; 11] = [
 pub async fn probe() -> Vec<(&'static str, Result<(), String>)> {
     let mut found = links();
     found.push(("tap", crate::apply::try_tap()));
-    let made = NetNamespace::current().and_then(|here| here.create_table(&table("probe", vec![])).map(|()| here));
-    match made {
-        Ok(here) => {
+    let created = NetNamespace::current()
+        .and_then(|namespace| namespace.create_table(&table("probe", vec![])).map(|()| namespace));
+    match created {
+        Ok(namespace) => {
             found.push(("nftables", Ok(())));
-            let made = |(name, chain)| (name, here.create_table(&table(name, vec![chain])).map_err(why));
-            found.extend(chains().map(made));
+            let try_chain = |(name, chain)| (name, namespace.create_table(&table(name, vec![chain])).map_err(why));
+            found.extend(chains().map(try_chain));
         }
         Err(error) => {
             let why = why(error);

@@ -367,14 +367,14 @@ impl Engine {
     /// Removes the images kept from failed builds that are superseded by `images`, which have the same steps and more.
     fn remove_superseded_images(&self, images: &[String]) {
         let store = self.inner.runtime.images();
-        let further = images.iter().filter_map(|id| store.resolve(id).ok());
-        let further: Vec<Draft> = further.map(|image| Draft::based_on(&image)).collect();
+        let newer = images.iter().filter_map(|id| store.resolve(id).ok());
+        let newer: Vec<Draft> = newer.map(|image| Draft::based_on(&image)).collect();
         lock(&self.inner.unfinished).retain(|id| {
             let Ok(old) = store.inspect(id) else { return false };
             let draft = Draft::based_on(&old.image);
             let is_part =
                 |image: &Draft| image.history.starts_with(&draft.history) && image.layers.starts_with(&draft.layers);
-            let superseded = old.tags.is_empty() && !images.contains(id) && further.iter().any(is_part);
+            let superseded = old.tags.is_empty() && !images.contains(id) && newer.iter().any(is_part);
             // Removal fails if a container now uses the image, so it stays in the list.
             !(superseded && self.inner.runtime.remove_image(id, false).is_ok())
         });

@@ -193,13 +193,13 @@ impl Build {
         let program = draft.settings.program(call);
         let line = program.join(" ");
         // An `ENV` variable takes precedence over a build argument of the same name.
-        let given = arguments.iter().filter(|(name, _)| draft.settings.variable(name).is_none());
-        let given: Vec<String> = given.map(|(name, value)| format!("{name}={value}")).collect();
-        let by = match given.len() {
+        let build_args = arguments.iter().filter(|(name, _)| draft.settings.variable(name).is_none());
+        let build_args: Vec<String> = build_args.map(|(name, value)| format!("{name}={value}")).collect();
+        let by = match build_args.len() {
             0 => line.clone(),
-            count => format!("|{count} {} {line}", given.join(" ")),
+            count => format!("|{count} {} {line}", build_args.join(" ")),
         };
-        let key = key_of(&[&draft.settings.config().to_string(), &json!([program, given]).to_string()]);
+        let key = key_of(&[&draft.settings.config().to_string(), &json!([program, build_args]).to_string()]);
         if self.reuse(draft, &by, &key).await? {
             return Ok(());
         }
@@ -207,7 +207,7 @@ impl Build {
             image: self.store(draft)?,
             entrypoint: Some(Vec::new()),
             cmd: Some(program),
-            env: given,
+            env: build_args,
             labels: BTreeMap::from([(LABEL.to_owned(), String::new())]),
             healthcheck: Some(Healthcheck::disabled()),
             ..ContainerConfig::default()

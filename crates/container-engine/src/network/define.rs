@@ -58,8 +58,10 @@ impl Definition {
         let mut options = Options(&driver.options);
         let ipv6 = spec.ipv6 || options.boolean("enable_ipv6", false)?;
         let given = check_ipam(&ipam.configs, ipv6)?;
-        let of = |six: bool| given.iter().filter(move |one| one.subnet.is_ipv6() == six).cloned().collect::<Vec<_>>();
-        let (v4, v6) = (single(of(false))?, single(if ipv6 { of(true) } else { Vec::new() })?);
+        let subnets_for = |want_ipv6: bool| {
+            given.iter().filter(move |one| one.subnet.is_ipv6() == want_ipv6).cloned().collect::<Vec<_>>()
+        };
+        let (v4, v6) = (single(subnets_for(false))?, single(if ipv6 { subnets_for(true) } else { Vec::new() })?);
         let mut bridge = BridgeNetwork::new(&id, BridgeNetwork::bridge_name(&id), Vec::new());
         bridge.internal = spec.internal;
         options.apply(&mut bridge)?;
@@ -125,10 +127,10 @@ impl Definition {
     }
 
     /// Restores the IPAM configuration exactly as it was requested, because that is what `inspect` shows.
-    pub(super) fn with_asked(mut network: LocalNetwork, asked: &[IpamConfig]) -> LocalNetwork {
+    pub(super) fn with_requested_ipam(mut network: LocalNetwork, requested: &[IpamConfig]) -> LocalNetwork {
         for shown in &mut network.ipam {
-            if let Some(asked) = asked.iter().find(|asked| asked.subnet == shown.subnet) {
-                *shown = asked.clone();
+            if let Some(requested) = requested.iter().find(|requested| requested.subnet == shown.subnet) {
+                *shown = requested.clone();
             }
         }
         network
@@ -260,7 +262,7 @@ impl Options<'_> {
         self.0.get(&format!("{PREFIX}{key}")).map(String::as_str)
     }
 
-    fn wrong(key: &str, value: &str, why: &str) -> Error {
+    fn invalid_option(key: &str, value: &str, why: &str) -> Error {
         invalid(format!("failed to parse {PREFIX}{key} value: {value} ({why})"))
     }
 
@@ -271,7 +273,7 @@ impl Options<'_> {
             Some("1" | "t" | "T" | "TRUE" | "true" | "True") => Ok(true),
             Some("0" | "f" | "F" | "FALSE" | "false" | "False") => Ok(false),
             Some(value) => {
-                Err(Self::wrong(key, value, &format!("strconv.ParseBool: parsing {value:?}: invalid syntax")))
+                Err(Self::invalid_option(key, value, &format!("strconv.ParseBool: parsing {value:?}: invalid syntax")))
             }
         }
     }
@@ -300,7 +302,7 @@ impl Options<'_> {
         }
         if let Some(mtu) = self.get("driver.mtu").filter(|mtu| !mtu.is_empty()) {
             let number: i64 = mtu.parse().map_err(|_| {
-                Self::wrong("driver.mtu", mtu, &format!("strconv.Atoi: parsing {mtu:?}: invalid syntax"))
+                Self::invalid_option("driver.mtu", mtu, &format!("strconv.Atoi: parsing {mtu:?}: invalid syntax"))
             })?;
             // Docker treats 0 as the default. The range is the kernel's limit for IPv4 links.
             match u32::try_from(number) {
@@ -312,7 +314,7 @@ impl Options<'_> {
         if let Some(ip) = self.get("bridge.host_binding_ipv4").filter(|ip| !ip.is_empty())
             && ip.parse::<std::net::Ipv4Addr>().is_err()
         {
-            return Err(Self::wrong("bridge.host_binding_ipv4", ip, "nil ip"));
+            return Err(Self::invalid_option("bridge.host_binding_ipv4", ip, "nil ip"));
         }
         Ok(())
     }
@@ -353,7 +355,7 @@ mod tests {
         Definition::read(spec, id)?.complete(chosen, "1234567890abcdef", others)
     }
 
-    fn refusal(spec: NetworkSpec) -> String {
+    fn error_message(spec: NetworkSpec) -> String {
         define(spec, &[]).unwrap_err().message
     }
 
@@ -391,10 +393,10 @@ mod tests {
                 "invalid gateway 10.0.1.1: parent subnet 10.0.0.0/24 doesn't contain this address",
             ),
         ] {
-            assert_eq!(refusal(spec(&[config])), format!("invalid network config:\n{message}"));
+            assert_eq!(error_message(spec(&[config])), format!("invalid network config:\n{message}"));
         }
         let two = spec(&[("10.0.0.0/24", "", ""), ("10.0.1.0/24", "", "")]);
-        assert_eq!(refusal(two), "bridge driver doesn't support multiple subnets");
+        assert_eq!(error_message(two), "bridge driver doesn't support multiple subnets");
     }
 
     #[test]
@@ -439,10 +441,10 @@ mod tests {
                 "failed to parse com.docker.network.bridge.host_binding_ipv4 value: x (nil ip)",
             ),
         ] {
-            assert_eq!(refusal(with(key, value)), message);
+            assert_eq!(error_message(with(key, value)), message);
         }
-        assert!(refusal(with("bridge.name", "a-name-that-is-too-long")).starts_with("invalid bridge name"));
-        assert!(refusal(with("bridge.gateway_mode_ipv4", "routed")).contains("not supported by this engine"));
+        assert!(error_message(with("bridge.name", "a-name-that-is-too-long")).starts_with("invalid bridge name"));
+        assert!(error_message(with("bridge.gateway_mode_ipv4", "routed")).contains("not supported by this engine"));
     }
 
     #[test]

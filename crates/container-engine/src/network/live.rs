@@ -164,9 +164,9 @@ impl Engine {
             record.attachments = Some(kept.collect());
             // The `docker_gwbridge` endpoint is only needed while the container is on an overlay network.
             let orphaned = !record.endpoints.iter().any(Endpoint::is_swarm);
-            let had = record.endpoints.len();
+            let count_before = record.endpoints.len();
             record.endpoints.retain(|one| !(orphaned && one.is_added_gateway()));
-            record.endpoints.len() < had
+            record.endpoints.len() < count_before
         };
         if orphaned {
             self.inner.networks.gateway_detach(id.as_str()).await;

@@ -39,9 +39,9 @@ impl Engine {
             }
             other => return Err(Error::new(Kind::NotFound, format!("plugin \"{other}\" not found"))),
         }
-        let asked = spec.ipam.as_ref().map(|ipam| ipam.configs.clone()).unwrap_or_default();
+        let requested = spec.ipam.as_ref().map(|ipam| ipam.configs.clone()).unwrap_or_default();
         let definition = Definition::read(spec, random_id()?)?;
-        Ok(self.inner.networks.make(definition, &name, &asked).await?.id)
+        Ok(self.inner.networks.make(definition, &name, &requested).await?.id)
     }
 
     /// Removes a network. Fails if a running container is connected to it.
@@ -82,7 +82,7 @@ impl Networks {
     }
 
     /// Creates a network. Holding the driver's lock ensures that no two networks get the same name or subnet.
-    async fn make(&self, definition: Definition, name: &str, asked: &[IpamConfig]) -> Result<LocalNetwork> {
+    async fn make(&self, definition: Definition, name: &str, requested: &[IpamConfig]) -> Result<LocalNetwork> {
         let mut driver = self.driver.lock().await;
         let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
         if lock(&self.registry).by_name(name).is_some() {
@@ -101,7 +101,7 @@ impl Networks {
             false => None,
         };
         let network = definition.complete(chosen, &random_id()?, &others)?;
-        let network = Definition::with_asked(network, asked);
+        let network = Definition::with_requested_ipam(network, requested);
         if let Some(bridge) = &network.bridge {
             // Persist the network before creating the bridge, so that a crash can't leave an untracked bridge.
             lock(&self.registry).insert(network.clone())?;
@@ -137,7 +137,7 @@ impl Networks {
             Err(error) if error.kind == Kind::Conflict => {
                 lock(&self.registry).by_name(GATEWAY_BRIDGE).cloned().ok_or(error)
             }
-            made => made,
+            result => result,
         }
     }
 }

@@ -112,10 +112,10 @@ impl Networks {
 /// The stored networks are kept, so that the next daemon can recreate them.
 pub async fn clear(state_dir: &Path) -> Result<()> {
     let registry = Registry::open(&state_dir.join("networks"))?;
-    let here = NetNamespace::current().map_err(of_net)?;
-    let rules = here.remove_node_rules().await;
+    let namespace = NetNamespace::current().map_err(of_net)?;
+    let rules = namespace.remove_node_rules().await;
     for bridge in registry.all().into_iter().filter_map(|network| network.bridge) {
-        here.delete_bridge(&bridge.bridge).await.map_err(of_net)?;
+        namespace.delete_bridge(&bridge.bridge).await.map_err(of_net)?;
     }
     rules.map_err(of_net)
 }

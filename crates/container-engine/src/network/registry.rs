@@ -187,14 +187,14 @@ mod tests {
     fn networks_survive_a_restart_and_are_found_by_id_name_and_prefix() {
         let dir = tempfile::tempdir().unwrap();
         let mut registry = Registry::open(dir.path()).unwrap();
-        let mut own = LocalNetwork::predefined("own", "bridge", None);
-        own.id = format!("abc{}", "0".repeat(61));
-        registry.insert(own.clone()).unwrap();
+        let mut custom = LocalNetwork::predefined("own", "bridge", None);
+        custom.id = format!("abc{}", "0".repeat(61));
+        registry.insert(custom.clone()).unwrap();
         let registry = Registry::open(dir.path()).unwrap();
         let names: Vec<String> = registry.all().into_iter().map(|network| network.name).collect();
         assert_eq!(names, ["bridge", "host", "none", "own"]);
-        for term in ["own", "abc", own.id.as_str()] {
-            assert_eq!(registry.find(term).unwrap(), Some(&own), "{term}");
+        for term in ["own", "abc", custom.id.as_str()] {
+            assert_eq!(registry.find(term).unwrap(), Some(&custom), "{term}");
         }
         assert_eq!(registry.find("nope").unwrap(), None);
         assert_eq!(registry.find("").unwrap(), None);
@@ -205,9 +205,9 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let mut registry = Registry::open(dir.path()).unwrap();
         for digit in ["1", "2"] {
-            let mut own = LocalNetwork::predefined(digit, "bridge", None);
-            own.id = format!("abc{}", digit.repeat(61));
-            registry.insert(own).unwrap();
+            let mut custom = LocalNetwork::predefined(digit, "bridge", None);
+            custom.id = format!("abc{}", digit.repeat(61));
+            registry.insert(custom).unwrap();
         }
         assert!(registry.find("abc").unwrap_err().message.contains("is ambiguous (2 matches"));
         std::fs::write(dir.path().join(format!("abc{}.network", "1".repeat(61))), "damaged").unwrap();

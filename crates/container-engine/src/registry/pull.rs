@@ -47,8 +47,8 @@ impl Engine {
     /// the error.
     pub async fn pull_for_task(&self, image: &str, login: Option<Login>) {
         let Ok(image) = ImageReference::tagged(image) else { return };
-        let there = || image.digest.is_some() && self.runtime().images().resolve(&image.to_string()).is_ok();
-        if image.domain == DOCKER_HUB || there() {
+        let is_local = || image.digest.is_some() && self.runtime().images().resolve(&image.to_string()).is_ok();
+        if image.domain == DOCKER_HUB || is_local() {
             return;
         }
         if let Err(error) = self.pull(&image, login, "", &Progress::default()).await {
@@ -109,9 +109,9 @@ impl Engine {
         )?;
         let mut missing: Vec<(&Descriptor, &String)> = Vec::new();
         for (layer, diff_id) in layers.iter().zip(&parsed.diff_ids) {
-            let here = images.has_layer(diff_id) || missing.iter().any(|(_, other)| *other == diff_id);
-            progress.step(&short(&layer.digest), if here { "Already exists" } else { "Pulling fs layer" }).await;
-            if !here {
+            let exists = images.has_layer(diff_id) || missing.iter().any(|(_, other)| *other == diff_id);
+            progress.step(&short(&layer.digest), if exists { "Already exists" } else { "Pulling fs layer" }).await;
+            if !exists {
                 missing.push((layer, diff_id));
             }
         }

@@ -115,16 +115,17 @@ impl Push<'_> {
     /// Ensures that the registry has a layer, and returns the blob's digest and size.
     async fn layer(&self, diff_id: &str) -> Result<(String, u64)> {
         let id = short(diff_id);
-        let mut asked = BTreeSet::new();
+        let mut checked = BTreeSet::new();
         for blob in self.engine.runtime().images().blobs(diff_id) {
             let Some((registry, path)) = blob.repository.split_once('/') else { continue };
-            if asked.insert(blob.digest.clone()) && self.repository.has(&blob.digest).await.map_err(refused)?.is_some()
+            if checked.insert(blob.digest.clone())
+                && self.repository.has(&blob.digest).await.map_err(refused)?.is_some()
             {
                 self.progress.step(&id, "Layer already exists").await;
                 return Ok((blob.digest, blob.size));
             }
-            let near = registry == self.image.domain && path != self.image.path;
-            if near && self.repository.mount(&blob.digest, path).await.map_err(refused)? {
+            let can_mount = registry == self.image.domain && path != self.image.path;
+            if can_mount && self.repository.mount(&blob.digest, path).await.map_err(refused)? {
                 self.progress.step(&id, &format!("Mounted from {path}")).await;
                 return Ok((blob.digest, blob.size));
             }

@@ -38,19 +38,19 @@ struct Settings {
 
 /// Loads the trust settings for a registry. This function blocks.
 pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Result<Trust> {
-    let (own, machine, settings) = on_host(host, || {
+    let (registry_roots, machine, settings) = on_host(host, || {
         let machine = SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path)));
-        (own(&Path::new(CERTS_DIR).join(registry)), machine, read(Path::new(SETTINGS)))
+        (read_registry_roots(&Path::new(CERTS_DIR).join(registry)), machine, read(Path::new(SETTINGS)))
     })?;
     let settings: Settings = settings.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
     let insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
     // A registry that has its own certificates always uses TLS.
-    let plain = own.is_none() && (Trust::by_name(registry).plain || insecure);
-    Ok(Trust { roots: own.into_iter().flatten().chain(machine).collect(), plain })
+    let plain = registry_roots.is_none() && (Trust::by_name(registry).plain || insecure);
+    Ok(Trust { roots: registry_roots.into_iter().flatten().chain(machine).collect(), plain })
 }
 
 /// Reads the `*.crt` files from a registry's directory in `certs.d`.
-fn own(folder: &Path) -> Option<Vec<Vec<u8>>> {
+fn read_registry_roots(folder: &Path) -> Option<Vec<Vec<u8>>> {
     let files = std::fs::read_dir(folder).ok()?.flatten().map(|file| file.path());
     let files: Vec<PathBuf> =
         files.filter(|path| path.extension().is_some_and(|end| end == "crt")).take(MAX_CERT_FILES).collect();

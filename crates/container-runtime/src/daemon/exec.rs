@@ -167,8 +167,8 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub async fn exec_wait(&self, id: &str) -> Result<i32> {
         let exec = self.exec(id)?;
         let mut state = exec.state.subscribe();
-        let gone = || Error::not_found(format!("No such exec instance: {id}"));
-        state.wait_for(|p| p.code.is_some()).await.map_err(|_| gone())?.code.ok_or_else(gone)
+        let not_found = || Error::not_found(format!("No such exec instance: {id}"));
+        state.wait_for(|p| p.code.is_some()).await.map_err(|_| not_found())?.code.ok_or_else(not_found)
     }
 
     fn exec(&self, id: &str) -> Result<Arc<Exec>> {

@@ -107,11 +107,11 @@ impl<K: ContainerMetadata> Runtime<K> {
         };
         if let Some((donor, pid)) = &donor {
             plan.network_path = Some(format!("/proc/{}/ns/net", self.known_as(*pid)).into());
-            let (own, theirs) = (format!("HOSTNAME={}", plan.hostname), donor.record().hostname());
-            if let Some(entry) = plan.env.iter_mut().find(|entry| **entry == own) {
-                *entry = format!("HOSTNAME={theirs}");
+            let (hostname_var, donor_hostname) = (format!("HOSTNAME={}", plan.hostname), donor.record().hostname());
+            if let Some(entry) = plan.env.iter_mut().find(|entry| **entry == hostname_var) {
+                *entry = format!("HOSTNAME={donor_hostname}");
             }
-            plan.hostname = theirs;
+            plan.hostname = donor_hostname;
         }
         for old in [Paths::EXIT, Paths::RUN, Paths::SOCKET] {
             let _ = std::fs::remove_file(entry.dir.join(old));
@@ -266,10 +266,10 @@ impl<K: ContainerMetadata> Runtime<K> {
         let entry = self.entry(id)?;
         let mut state = entry.state.subscribe();
         let seen = state.borrow().finished_at;
-        let gone = || Error::not_found(format!("No such container: {id}"));
+        let not_found = || Error::not_found(format!("No such container: {id}"));
         let ended = |s: &State| s.status == Status::Exited && (!next || s.finished_at != seen);
         drop(entry);
-        state.wait_for(ended).await.map(|s| s.clone()).map_err(|_| gone())
+        state.wait_for(ended).await.map(|s| s.clone()).map_err(|_| not_found())
     }
 
     /// Removes a container and its writable layer. If it is running, this fails unless `force` is set, which kills it.
@@ -320,9 +320,9 @@ impl<K: ContainerMetadata> Runtime<K> {
     /// Adds the container's own addresses to its `/etc/hosts`, replacing the entries from any earlier call.
     ///
     /// The change is immediately visible in the container.
-    pub fn set_hosts(&self, id: &ContainerId, own: &[HostEntry]) -> Result<()> {
+    pub fn set_hosts(&self, id: &ContainerId, entries: &[HostEntry]) -> Result<()> {
         let entry = self.entry(id)?;
-        let text = hosts(&entry.record(), own);
+        let text = hosts(&entry.record(), entries);
         overwrite(&entry.dir.join("etc/hosts"), &text)
     }
 
@@ -353,9 +353,9 @@ impl<K: ContainerMetadata> Runtime<K> {
     /// Every start resets the file to the default for the network mode: the host's own configuration, or
     /// [`NameService::Direct`] without IPv6.
     pub fn set_name_service(&self, id: &ContainerId, service: NameService) -> Result<Resolution> {
-        let made = self.resolution(id, service)?;
-        overwrite(&self.entry(id)?.dir.join("etc/resolv.conf"), &made.resolv_conf)?;
-        Ok(made)
+        let resolved = self.resolution(id, service)?;
+        overwrite(&self.entry(id)?.dir.join("etc/resolv.conf"), &resolved.resolv_conf)?;
+        Ok(resolved)
     }
 
     /// Sets the size of a container's terminal.
@@ -409,9 +409,9 @@ fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -
     std::fs::create_dir_all(&etc).context(|| format!("creating {}", etc.display()))?;
     if let Some(donor) = donor {
         for name in ["hosts", "resolv.conf"] {
-            let (theirs, own) = (donor.dir.join("etc").join(name), etc.join(name));
-            let _ = std::fs::remove_file(&own);
-            std::fs::hard_link(&theirs, &own).context(|| format!("sharing {}", theirs.display()))?;
+            let (donor_file, link) = (donor.dir.join("etc").join(name), etc.join(name));
+            let _ = std::fs::remove_file(&link);
+            std::fs::hard_link(&donor_file, &link).context(|| format!("sharing {}", donor_file.display()))?;
         }
         return overwrite(&etc.join("hostname"), &format!("{}\n", donor.record().hostname()));
     }
@@ -422,12 +422,12 @@ fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -
         Network::Host => NameService::Machine,
         Network::New | Network::Container(_) => NameService::Direct { ipv6: false },
     };
-    let made = resolution(&host_resolv_conf(service), &record.config.dns, service);
-    overwrite(&etc.join("resolv.conf"), &made.resolv_conf)
+    let resolved = resolution(&host_resolv_conf(service), &record.config.dns, service);
+    overwrite(&etc.join("resolv.conf"), &resolved.resolv_conf)
 }
 
 /// Builds the contents of `/etc/hosts`. As in Docker, host networking starts from the node's own file.
-fn hosts(record: &Record, own: &[HostEntry]) -> String {
+fn hosts(record: &Record, entries: &[HostEntry]) -> String {
     const MAX_BYTES: u64 = 256 * 1024;
     let nodes = || {
         let mut text = String::new();
@@ -438,7 +438,7 @@ fn hosts(record: &Record, own: &[HostEntry]) -> String {
         "127.0.0.1\tlocalhost\n::1\tlocalhost ip6-localhost ip6-loopback\nfe00::\tip6-localnet\nff00::\tip6-mcastprefix\n\
          ff02::1\tip6-allnodes\nff02::2\tip6-allrouters\n",
     ));
-    for h in record.config.extra_hosts.iter().chain(own) {
+    for h in record.config.extra_hosts.iter().chain(entries) {
         text.push_str(&format!("{}\t{}\n", h.address, h.names.join(" ")));
     }
     text

@@ -267,8 +267,8 @@ fn sysctls(config: &ContainerConfig, privilege: Privilege) -> BTreeMap<String, S
 }
 
 // The container's health check overrides the image's field by field. Unset fields are inherited.
-fn merge_health(own: Option<&Healthcheck>, image: Option<&Healthcheck>) -> Option<Healthcheck> {
-    let mut merged = match (own, image) {
+fn merge_health(container: Option<&Healthcheck>, image: Option<&Healthcheck>) -> Option<Healthcheck> {
+    let mut merged = match (container, image) {
         (Some(o), Some(i)) => Healthcheck {
             test: if o.test.is_empty() { i.test.clone() } else { o.test.clone() },
             interval: o.interval.or(i.interval),

@@ -39,15 +39,15 @@ pub struct Change {
 }
 
 /// Compares a container's writable layer with the layers below it.
-pub(super) fn compare(own: &Root, below: &Root) -> Result<Vec<Change>> {
+pub(super) fn compare(upper: &Root, below: &Root) -> Result<Vec<Change>> {
     let mut comparison = Comparison { below, changes: Vec::new() };
-    let own = own.open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| reading(Path::new("/")))?;
-    comparison.folder(&own, Path::new("/"), 0)?;
+    let upper = upper.open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| reading(Path::new("/")))?;
+    comparison.folder(&upper, Path::new("/"), 0)?;
     Ok(comparison.changes)
 }
 
 /// Archives the changes as an image layer.
-pub(super) fn pack<W: Write>(own: &Root, changes: &[Change], packer: &mut Packer<W>) -> Result<()> {
+pub(super) fn pack<W: Write>(upper: &Root, changes: &[Change], packer: &mut Packer<W>) -> Result<()> {
     for change in changes {
         let path = change.path.as_os_str().as_bytes();
         let path = std::str::from_utf8(path).ok().and_then(|path| path.strip_prefix('/'));
@@ -60,7 +60,7 @@ pub(super) fn pack<W: Write>(own: &Root, changes: &[Change], packer: &mut Packer
             packer.mark(format!("{parent}{slash}.wh.{name}").as_bytes())?;
             continue;
         }
-        let folder = own.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).context(|| reading(&change.path))?;
+        let folder = upper.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY).context(|| reading(&change.path))?;
         let stat = fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW).context(|| reading(&change.path))?;
         packer.one(&folder, OsStr::new(name), path.as_bytes(), &stat)?;
         if kind(&stat) == SFlag::S_IFDIR {

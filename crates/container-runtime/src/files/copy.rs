@@ -332,7 +332,7 @@ fn one(pattern: &[u8], byte: u8) -> Option<usize> {
             ((set.contains(&byte) || set.windows(3).any(in_range)) != negated, end + 2)
         }
         [b'\\', escaped, ..] => (*escaped == byte, 2),
-        [own, ..] => (*own == byte, 1),
+        [literal, ..] => (*literal == byte, 1),
         [] => (false, 0),
     };
     fits.then_some(length)

@@ -175,12 +175,12 @@ impl<K: ContainerMetadata> Runtime<K> {
         let task = move || {
             let _busy = entry.busy.blocking_lock();
             let plan = entry.record().plan(&this.inner.setup)?;
-            let own = entry.dir.join("upper");
+            let upper = entry.dir.join("upper");
             // The layer doesn't exist until the first start.
-            std::fs::create_dir_all(&own).context(|| format!("creating {}", own.display()))?;
-            let own = Root::open(&own)?;
-            let changes = changes::compare(&own, &tree::below(&plan)?)?;
-            work(&own, changes)
+            std::fs::create_dir_all(&upper).context(|| format!("creating {}", upper.display()))?;
+            let upper = Root::open(&upper)?;
+            let changes = changes::compare(&upper, &tree::below(&plan)?)?;
+            work(&upper, changes)
         };
         blocking(task).await
     }

@@ -35,11 +35,11 @@ pub(crate) fn open(plan: &Plan, dir: &Path, shim: Option<i32>, scope: Scope) -> 
         Scope::Mounted => mounts(plan, dir)?,
         Scope::Layers => Vec::new(),
     };
-    let made = std::thread::scope(|threads| {
+    let result = std::thread::scope(|threads| {
         // Use a separate thread, so that the temporary mount namespace goes away when it exits.
         threads.spawn(|| assemble(plan, dir, shim, submounts)).join()
     });
-    made.map_err(|_| Error::internal("the thread mounting the container's files panicked"))?
+    result.map_err(|_| Error::internal("the thread mounting the container's files panicked"))?
 }
 
 /// Returns the image layers of a container as one read-only tree.
@@ -63,8 +63,9 @@ pub(crate) fn below(plan: &Plan) -> Result<Root> {
         let _ = umount2(mount_point, MntFlags::MNT_DETACH);
         tree.context(what)
     };
-    let made = std::thread::scope(|threads| threads.spawn(stack).join());
-    made.map_err(|_| Error::internal("the thread mounting the image's files panicked"))?
+    let result = std::thread::scope(|threads| threads.spawn(stack).join());
+    result
+        .map_err(|_| Error::internal("the thread mounting the image's files panicked"))?
         .map(|tree| Root::at(OwnedFd::from(tree)))
 }
 
@@ -73,9 +74,9 @@ fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, 
     let mount_point = match shim {
         None => mount_overlay(plan, dir)?,
         Some(shim) => {
-            let theirs = File::open(format!("/proc/{shim}/ns/mnt")).context(what)?;
+            let shim_namespace = File::open(format!("/proc/{shim}/ns/mnt")).context(what)?;
             unshare(CloneFlags::CLONE_FS).context(what)?;
-            setns(theirs, CloneFlags::CLONE_NEWNS).context(what)?;
+            setns(shim_namespace, CloneFlags::CLONE_NEWNS).context(what)?;
             unshare(CloneFlags::CLONE_NEWNS).context(what)?;
             let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
             mount(None::<&str>, "/", None::<&str>, private, None::<&str>).context(what)?;
@@ -107,7 +108,7 @@ fn attach_submounts(mount_point: &Path, submounts: &[(String, Tree)], read_only:
 
 /// Returns the mounts that go on top of the layers, in mount order.
 fn mounts(plan: &Plan, dir: &Path) -> Result<Vec<(String, Tree)>> {
-    let own = |path: &Path, read_only: bool| -> Result<Tree> {
+    let bind_tree = |path: &Path, read_only: bool| -> Result<Tree> {
         let what = || format!("bind-mounting {}", path.display());
         let tree = Tree::copy(path).context(what)?;
         if read_only {
@@ -118,7 +119,7 @@ fn mounts(plan: &Plan, dir: &Path) -> Result<Vec<(String, Tree)>> {
     let mut all = Vec::new();
     if plan.machine_userland {
         for path in builtin::machine_binds() {
-            all.push((path.to_owned(), own(Path::new(path), true)?));
+            all.push((path.to_owned(), bind_tree(Path::new(path), true)?));
         }
     }
     let mut configured: Vec<_> = plan.mounts.iter().collect();
@@ -144,7 +145,7 @@ fn mounts(plan: &Plan, dir: &Path) -> Result<Vec<(String, Tree)>> {
         let (target, file) = (format!("/etc/{name}"), dir.join("etc").join(name));
         // These files don't exist until the first start.
         if file.exists() && plan.mounts.iter().all(|mount| mount.target != target) {
-            all.push((target, own(&file, plan.read_only)?));
+            all.push((target, bind_tree(&file, plan.read_only)?));
         }
     }
     Ok(all)

@@ -28,13 +28,13 @@ impl<K: ContainerMetadata> Runtime<K> {
         mut import: ImageImport,
         latest: Option<i64>,
     ) -> Result<(ImageImport, Option<Layer>)> {
-        self.with_writable_layer(id, move |own, changes| {
+        self.with_writable_layer(id, move |upper, changes| {
             if changes.is_empty() {
                 return Ok((import, None));
             }
             let mut packer = Packer::new(BufWriter::new(scratch(import.dir())?));
             packer.latest = latest;
-            changes::pack(own, &changes, &mut packer)?;
+            changes::pack(upper, &changes, &mut packer)?;
             let mut file = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
             if let Ok(file) = &mut file {
                 file.rewind().context(|| "rewinding the layer archive".into())?;

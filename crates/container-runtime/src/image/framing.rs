@@ -81,8 +81,8 @@ impl Recorder {
         if self.whole.replace(true) {
             return Ok(());
         }
-        let fuller = self.path.with_extension("whole");
-        let before = std::mem::replace(&mut *self.out.borrow_mut(), create(&fuller)?);
+        let full_path = self.path.with_extension("whole");
+        let before = std::mem::replace(&mut *self.out.borrow_mut(), create(&full_path)?);
         before.finish()?.flush()?;
         let mut so_far = Archive::open(&self.path, layer.try_clone()?, None)?;
         let mut buffer = vec![0; 64 << 10];
@@ -92,7 +92,7 @@ impl Recorder {
                 count => bytes(&mut self.out.borrow_mut(), &buffer[..count])?,
             }
         }
-        std::fs::rename(&fuller, &self.path)
+        std::fs::rename(&full_path, &self.path)
     }
 
     pub(super) fn finish(self) -> io::Result<()> {

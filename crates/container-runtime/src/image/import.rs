@@ -196,9 +196,9 @@ impl Store {
                 next.tags.insert(name.clone(), image.id.clone());
             }
             loaded.push(Loaded { id: image.id.clone(), names: names.iter().map(|n| familiar(n)).collect() });
-            let there = next.images.entry(image.id.clone()).or_insert_with(|| Arc::new(image.clone()));
-            if !image.digests.is_subset(&there.digests) {
-                Arc::make_mut(there).digests.extend(image.digests);
+            let existing = next.images.entry(image.id.clone()).or_insert_with(|| Arc::new(image.clone()));
+            if !image.digests.is_subset(&existing.digests) {
+                Arc::make_mut(existing).digests.extend(image.digests);
             }
         }
         // Store the layers before the index, so that a crash in between only leaves unreferenced files.

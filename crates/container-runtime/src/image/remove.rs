@@ -49,9 +49,9 @@ impl Store {
             )));
         }
         let mut removed = Vec::new();
-        for gone in untagged.iter().chain(&digests) {
-            next.tags.remove(gone);
-            removed.push(Removed::Untagged(familiar(gone)));
+        for tag_name in untagged.iter().chain(&digests) {
+            next.tags.remove(tag_name);
+            removed.push(Removed::Untagged(familiar(tag_name)));
         }
         // An image in use keeps its files and ID. Only its names are removed.
         let delete = last && !used.contains_key(&image.id);

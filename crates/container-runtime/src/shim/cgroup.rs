@@ -91,8 +91,8 @@ pub(crate) fn join(group: Vec<File>) -> Result<()> {
 pub(crate) fn limit(path: &str, resources: &Resources) -> Result<()> {
     let dirs = directories(path);
     let set = |what: &str, files: [(&str, String); 2]| {
-        let there = |(file, value)| Some((dirs.iter().map(|dir| dir.join(file)).find(|file| file.exists())?, value));
-        let Some((file, value)) = files.into_iter().find_map(there) else {
+        let existing = |(file, value)| Some((dirs.iter().map(|dir| dir.join(file)).find(|file| file.exists())?, value));
+        let Some((file, value)) = files.into_iter().find_map(existing) else {
             let message = format!(
                 "cannot limit {what}: the cgroup controller is missing from the kernel or not delegated to this node"
             );

@@ -131,13 +131,13 @@ fn start_init(
     let (ours, theirs) = streams(plan.tty, plan.open_stdin)?;
     *init = ours;
     let child_link = launch::create(plan, dir, program, theirs)?;
-    let gone = || Error::internal("the container's process exited before it was started");
-    let ready = child_link.receive()?.ok_or_else(gone)?;
+    let exited_early = || Error::internal("the container's process exited before it was started");
+    let ready = child_link.receive()?.ok_or_else(exited_early)?;
     init.set_ready(ready)?;
     let listener = listen(dir, Paths::SOCKET)?;
     let run = RunState {
-        shim: ProcessId::of(std::process::id() as i32).ok_or_else(gone)?,
-        init: ProcessId::of(init.pid).ok_or_else(gone)?,
+        shim: ProcessId::of(std::process::id() as i32).ok_or_else(exited_early)?,
+        init: ProcessId::of(init.pid).ok_or_else(exited_early)?,
         started_at: None,
     };
     durable::write(&dir.join(Paths::RUN), &run)?;

@@ -269,8 +269,8 @@ impl Shim {
         }
         // Discard the exit codes of intermediate forks, unless an exec is still starting and may claim one.
         if self.execs.values().all(|e| e.starting.is_none()) {
-            let mine: Vec<i32> = self.execs.values().map(|e| e.process.pid).collect();
-            self.reaped.retain(|pid, _| mine.contains(pid));
+            let exec_pids: Vec<i32> = self.execs.values().map(|e| e.process.pid).collect();
+            self.reaped.retain(|pid, _| exec_pids.contains(pid));
         }
     }
 

@@ -128,10 +128,10 @@ fn read(args: Vec<String>) -> Result<Options, String> {
 /// Runs one transfer and abandons it after `--max-time`. Output written before the timeout is kept.
 fn run(options: &Options, url: &str, output: Option<String>) -> (Transfer, Result<(), CurlError>) {
     let (done, result) = mpsc::channel();
-    let (own, url) = (options.clone(), url.to_owned());
+    let (thread_options, url) = (options.clone(), url.to_owned());
     let work = move || {
         let mut transfer = Transfer::default();
-        let result = transmit(&own, &url, output.as_deref(), &mut transfer);
+        let result = transmit(&thread_options, &url, output.as_deref(), &mut transfer);
         let _ = done.send((transfer, result));
     };
     std::thread::spawn(work);

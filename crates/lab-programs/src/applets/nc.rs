@@ -193,11 +193,11 @@ mod tests {
         assert!(options.udp && options.verbose && options.host == "web" && options.port == 80);
         assert_eq!((options.timeout, options.replies), (Duration::from_secs(2), Some(1)));
         assert!(!parse("-zv manager1 2377").unwrap().udp);
-        for wrong in ["-u web", "-u web 0", "-u web 80 81", "-u web 70000", "web 80", "-uz web 80", "-ul web 80"] {
-            assert!(parse(wrong).is_err(), "{wrong}");
+        for invalid in ["-u web", "-u web 0", "-u web 80 81", "-u web 70000", "web 80", "-uz web 80", "-ul web 80"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
-        for wrong in ["-u -w 0 web 80", "-u -w x web 80", "-u -W 0 web 80", "-u -w"] {
-            assert!(parse(wrong).is_err(), "{wrong}");
+        for invalid in ["-u -w 0 web 80", "-u -w x web 80", "-u -W 0 web 80", "-u -w"] {
+            assert!(parse(invalid).is_err(), "{invalid}");
         }
     }
 

@@ -134,11 +134,11 @@ impl Tally {
             "\n--- {host} ping statistics ---\n{} packets transmitted, {received} packets received, {lost}% packet loss\n",
             self.sent
         );
-        if let (Some(least), Some(most)) = (self.times.iter().min(), self.times.iter().max()) {
+        if let (Some(min), Some(max)) = (self.times.iter().min(), self.times.iter().max()) {
             let all: Duration = self.times.iter().sum();
             let average = all / u32::try_from(received).unwrap_or(u32::MAX);
-            let [least, average, most] = [*least, average, *most].map(milliseconds);
-            _ = writeln!(text, "round-trip min/avg/max = {least}/{average}/{most} ms");
+            let [min, average, max] = [*min, average, *max].map(milliseconds);
+            _ = writeln!(text, "round-trip min/avg/max = {min}/{average}/{max} ms");
         }
         text
     }

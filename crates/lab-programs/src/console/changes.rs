@@ -73,8 +73,9 @@ impl Change {
                 Request { method: "POST", target: "/services/create".to_owned(), body }
             }
             Self::Scale { service, version, replicas } => {
-                let how = spec.pointer_mut("/Mode/Replicated").ok_or("only replicated services can be scaled")?;
-                *how = json!({ "Replicas": replicas });
+                let replicated =
+                    spec.pointer_mut("/Mode/Replicated").ok_or("only replicated services can be scaled")?;
+                *replicated = json!({ "Replicas": replicas });
                 update(&service, version, "", spec)
             }
             Self::Update { service, version, image } => {

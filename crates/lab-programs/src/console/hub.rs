@@ -184,9 +184,9 @@ impl Hub {
             state.stale.extend(stale);
             state.engine += 1;
         }
-        let words = api_error.map_or(Value::Null, |api_error| json!(api_error.to_string()));
+        let error_text = api_error.map_or(Value::Null, |api_error| json!(api_error.to_string()));
         let was_fresh = std::mem::replace(&mut state.fresh, true);
-        if state.board.set("trouble", words) || !was_fresh {
+        if state.board.set("trouble", error_text) || !was_fresh {
             self.changed.notify_all();
         }
     }
@@ -243,8 +243,9 @@ impl Hub {
             *last = now;
         }
         let all = engine.bytes("/tasks", TIMEOUT)?;
-        let wrong = |error| ApiError { status: 0, message: format!("failed to parse the engine's task list: {error}") };
-        let all: Vec<Task> = serde_json::from_slice(&all).map_err(wrong)?;
+        let parse_error =
+            |error| ApiError { status: 0, message: format!("failed to parse the engine's task list: {error}") };
+        let all: Vec<Task> = serde_json::from_slice(&all).map_err(parse_error)?;
         let changed = self.show("task:", all.iter().map(Task::part).collect());
         Ok(changed || all.iter().any(Task::is_changing))
     }

@@ -152,9 +152,9 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
     let reading = std::thread::Builder::new().stack_size(1 << 20).spawn(move || {
         let mut lines = Lines::default();
         let _ = http::copy(&mut reply.reader, reply.body, |bytes| {
-            let mut gone = false;
-            lines.take(bytes, |line| gone |= send.send(line).is_err())?;
-            if gone { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
+            let mut disconnected = false;
+            lines.take(bytes, |line| disconnected |= send.send(line).is_err())?;
+            if disconnected { Err(io::ErrorKind::BrokenPipe.into()) } else { Ok(()) }
         });
     })?;
     let sent = loop {
@@ -193,18 +193,18 @@ fn pin(engine: &Docker, image: &mut String) {
 
 /// Applies a change request. Returns the status and body of the response.
 fn change(state: &AppState, request: &Request, host: &str) -> (u16, Value) {
-    let no = |status, why: String| (status, json!({ "trouble": why }));
-    let own =
+    let reject = |status, why: String| (status, json!({ "trouble": why }));
+    let same_origin =
         request.head.header("origin").and_then(|origin| origin.split_once("://")).is_some_and(|(_, from)| from == host);
-    if !own {
-        return no(403, "cross-origin requests are not allowed to make changes".to_owned());
+    if !same_origin {
+        return reject(403, "cross-origin requests are not allowed to make changes".to_owned());
     }
     if !state.changes {
-        return no(403, "this console is read-only; start it with --allow-changes to make changes".to_owned());
+        return reject(403, "this console is read-only; start it with --allow-changes to make changes".to_owned());
     }
     let mut change: Change = match serde_json::from_slice(&request.body) {
         Ok(change) => change,
-        Err(error) => return no(400, format!("invalid change request: {error}")),
+        Err(error) => return reject(400, format!("invalid change request: {error}")),
     };
     let engine = state.hub.engine();
     if let Some(image) = change.image() {
@@ -213,13 +213,13 @@ fn change(state: &AppState, request: &Request, host: &str) -> (u16, Value) {
     let current = change.reads().map_or(Ok(Value::Null), |target| engine.get(&target, TIMEOUT));
     let api_request = match current.map(|current| change.request(&current)) {
         Ok(Ok(api_request)) => api_request,
-        Ok(Err(why)) => return no(400, why),
-        Err(api_error) => return no(502, api_error.to_string()),
+        Ok(Err(why)) => return reject(400, why),
+        Err(api_error) => return reject(502, api_error.to_string()),
     };
     let done = engine.change(api_request.method, &api_request.target, &[], &api_request.body, TIMEOUT);
     state.hub.refresh();
     match done {
         Ok(answer) => (200, json!({ "warnings": answer["Warnings"] })),
-        Err(api_error) => no(502, api_error.to_string()),
+        Err(api_error) => reject(502, api_error.to_string()),
     }
 }

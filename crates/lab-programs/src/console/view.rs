@@ -98,13 +98,13 @@ fn labels(of: &Value) -> Value {
 
 /// Returns the board entry for a node.
 pub fn node(node: &Value) -> Value {
-    let (spec, about) = (&node["Spec"], &node["Description"]);
-    let resources = &about["Resources"];
+    let (spec, description) = (&node["Spec"], &node["Description"]);
+    let resources = &description["Resources"];
     json!({
-        "name": text(&about["Hostname"]), "role": text(&spec["Role"]), "leader": node["ManagerStatus"]["Leader"] == true,
+        "name": text(&description["Hostname"]), "role": text(&spec["Role"]), "leader": node["ManagerStatus"]["Leader"] == true,
         "state": text(&node["Status"]["State"]), "why": text(&node["Status"]["Message"]),
         "availability": text(&spec["Availability"]), "address": text(&node["Status"]["Addr"]),
-        "engine": text(&about["Engine"]["EngineVersion"]), "labels": labels(&spec["Labels"]),
+        "engine": text(&description["Engine"]["EngineVersion"]), "labels": labels(&spec["Labels"]),
         "reachability": text(&node["ManagerStatus"]["Reachability"]), "version": node["Version"]["Index"],
         "cpus": resources["NanoCPUs"].as_f64().unwrap_or_default() / 1e9, "memory": resources["MemoryBytes"],
     })
@@ -114,11 +114,11 @@ pub fn node(node: &Value) -> Value {
 pub fn service(service: &Value) -> Value {
     let spec = &service["Spec"];
     let task = &spec["TaskTemplate"];
-    let mode = spec["Mode"].as_object().and_then(|mode| mode.iter().find(|(_, how)| !how.is_null()));
-    let (mode, how) = mode.map_or(("", &Value::Null), |(mode, how)| (mode.as_str(), how));
+    let mode = spec["Mode"].as_object().and_then(|mode| mode.iter().find(|(_, options)| !options.is_null()));
+    let (mode, options) = mode.map_or(("", &Value::Null), |(mode, options)| (mode.as_str(), options));
     let wanted = match mode {
-        "Replicated" => how["Replicas"].as_u64().or(Some(1)),
-        "ReplicatedJob" => how["TotalCompletions"].as_u64().or(Some(1)),
+        "Replicated" => options["Replicas"].as_u64().or(Some(1)),
+        "ReplicatedJob" => options["TotalCompletions"].as_u64().or(Some(1)),
         // A global service has one task per eligible node, so there is no fixed count.
         _ => None,
     };
@@ -150,21 +150,21 @@ pub fn network(network: &Value) -> Value {
 
 /// Returns the board entry for one event from `/events`.
 pub fn event(event: &Value) -> Value {
-    let about = &event["Actor"]["Attributes"];
+    let attributes = &event["Actor"]["Attributes"];
     // Keep only the changed attributes. A container's labels are the same in every event.
-    let changes = about.as_object().into_iter().flatten().filter_map(|(name, value)| {
+    let changes = attributes.as_object().into_iter().flatten().filter_map(|(name, value)| {
         let what = name.strip_suffix(".new")?;
-        let old = text(&about[&format!("{what}.old")]);
+        let old = text(&attributes[&format!("{what}.old")]);
         let from = if old.is_empty() { old } else { format!("{old} → ") };
         Some(format!("{}: {from}{}", short(&what.replace("updatestate", "update")), text(value)))
     });
-    let name = about["name"].as_str().or_else(|| event["Actor"]["ID"].as_str()).unwrap_or_default();
+    let name = attributes["name"].as_str().or_else(|| event["Actor"]["ID"].as_str()).unwrap_or_default();
     // Strip the task ID from a container's name, and also the node ID for a global service.
     let name = ["com.docker.swarm.task.id", "com.docker.swarm.node.id"].iter().fold(name, |name, id| {
-        let id = about[*id].as_str().unwrap_or_default();
+        let id = attributes[*id].as_str().unwrap_or_default();
         name.strip_suffix(id).and_then(|name| name.strip_suffix('.')).unwrap_or(name)
     });
-    let code = about["exitCode"].as_str().map(|code| format!("exit code {}", short(code)));
+    let code = attributes["exitCode"].as_str().map(|code| format!("exit code {}", short(code)));
     json!({
         "at": event["time"], "kind": text(&event["Type"]), "did": text(&event["Action"]), "name": short(name),
         "what": changes.chain(code).collect::<Vec<_>>().join(", "),

@@ -171,8 +171,8 @@ impl TryFrom<String> for AnchoredRegex {
     type Error = String;
 
     fn try_from(text: String) -> Result<Self, String> {
-        let whole = Regex::new(&format!("^(?s:{text})$")).map_err(|error| error.to_string())?;
-        Ok(Self(whole))
+        let anchored = Regex::new(&format!("^(?s:{text})$")).map_err(|error| error.to_string())?;
+        Ok(Self(anchored))
     }
 }
 
@@ -232,31 +232,31 @@ impl Config {
     /// Reads and validates a configuration file.
     pub fn read(path: &Path) -> Result<Self, String> {
         let config: Self = yaml(path)?;
-        let wrong = |what: String| Err(format!("{}: {what}", path.display()));
+        let invalid = |what: String| Err(format!("{}: {what}", path.display()));
         let spans = [config.global.scrape_interval, config.global.evaluation_interval];
         if spans
             .iter()
             .chain(config.scrape_configs.iter().flat_map(|job| &job.scrape_interval))
             .any(|one| one.0 < MIN_INTERVAL)
         {
-            return wrong("intervals must be at least 500ms".to_owned());
+            return invalid("intervals must be at least 500ms".to_owned());
         }
         for (at, job) in config.scrape_configs.iter().enumerate() {
             let name = &job.job_name;
             if config.scrape_configs[..at].iter().any(|other| other.job_name == *name) {
-                return wrong(format!("found multiple scrape configs with job name {name:?}"));
+                return invalid(format!("found multiple scrape configs with job name {name:?}"));
             }
             if let Some(dns) =
                 job.dns_sd_configs.iter().find(|dns| dns.kind.as_deref() != Some("A") || dns.port.is_none())
             {
-                return wrong(format!(
+                return invalid(format!(
                     "dns_sd_configs of {}: the lab's monitor supports only `type: A` with a `port`",
                     dns.names.join(", ")
                 ));
             }
-            let nowhere = |one: &Relabel| one.action == Action::Replace && one.target_label.is_none();
-            if job.relabel_configs.iter().any(nowhere) {
-                return wrong(format!(
+            let lacks_target = |one: &Relabel| one.action == Action::Replace && one.target_label.is_none();
+            if job.relabel_configs.iter().any(lacks_target) {
+                return invalid(format!(
                     "job {name:?}: relabel configuration for replace action requires 'target_label' value"
                 ));
             }
@@ -266,8 +266,8 @@ impl Config {
 
     /// Returns the scrape interval of a job.
     pub fn interval(&self, job: usize) -> Duration {
-        let own = self.scrape_configs.get(job).and_then(|job| job.scrape_interval);
-        own.unwrap_or(self.global.scrape_interval).0
+        let job_interval = self.scrape_configs.get(job).and_then(|job| job.scrape_interval);
+        job_interval.unwrap_or(self.global.scrape_interval).0
     }
 }
 
@@ -280,8 +280,8 @@ mod tests {
     fn durations_need_a_unit() {
         assert_eq!(span("1m30s"), Some(Duration::from_secs(90)));
         assert_eq!(span("500ms"), Some(Duration::from_millis(500)));
-        for wrong in ["", "5", "s", "5 s", "1y", "99999999999999999999s"] {
-            assert_eq!(span(wrong), None, "{wrong}");
+        for invalid in ["", "5", "s", "5 s", "1y", "99999999999999999999s"] {
+            assert_eq!(span(invalid), None, "{invalid}");
         }
     }
 

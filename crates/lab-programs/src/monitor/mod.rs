@@ -86,12 +86,12 @@ fn begin(args: Vec<String>) -> Result<(), String> {
         let monitor = monitor.clone();
         std::thread::spawn(move || scrape::scrape_forever(&monitor, job));
     }
-    let ruling = monitor.clone();
+    let evaluator = monitor.clone();
     std::thread::spawn(move || {
         loop {
-            std::thread::sleep(ruling.config.global.evaluation_interval.0);
-            let mut store = ruling.store.write().unwrap_or_else(PoisonError::into_inner);
-            for line in lock(&ruling.rules).evaluate(&mut store, now()) {
+            std::thread::sleep(evaluator.config.global.evaluation_interval.0);
+            let mut store = evaluator.store.write().unwrap_or_else(PoisonError::into_inner);
+            for line in lock(&evaluator.rules).evaluate(&mut store, now()) {
                 println!("{line}");
             }
         }

@@ -77,11 +77,11 @@ impl Rules {
             let path = config_path.parent().unwrap_or(Path::new("/")).join(name);
             let file: File = yaml(&path)?;
             for rule in file.groups.into_iter().flat_map(|group| group.rules) {
-                let wrong = |what: &str| format!("{}: {}: {what}", path.display(), rule.expr);
+                let invalid = |what: &str| format!("{}: {}: {what}", path.display(), rule.expr);
                 if rule.alert.is_some() == rule.record.is_some() {
-                    return Err(wrong("a rule must have exactly one of `alert` or `record`"));
+                    return Err(invalid("a rule must have exactly one of `alert` or `record`"));
                 }
-                let query = Query::parse(&rule.expr).map_err(|error| wrong(&error))?;
+                let query = Query::parse(&rule.expr).map_err(|error| invalid(&error))?;
                 all.push((rule, query));
             }
         }
@@ -141,7 +141,7 @@ impl Rules {
             lines.push(format!("RESOLVED {}", alert.labels));
         }
         let written: BTreeSet<Labels> = series.iter().map(|(labels, _)| labels.clone()).collect();
-        self.written.difference(&written).for_each(|gone| store.end(gone, now));
+        self.written.difference(&written).for_each(|stale| store.end(stale, now));
         for (labels, value) in series {
             store.add(&labels, now, value);
         }

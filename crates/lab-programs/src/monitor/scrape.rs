@@ -30,8 +30,8 @@ pub fn scrape_forever(monitor: &Monitor, job: usize) {
         // Mark the series of targets that have disappeared as stale.
         let at = now();
         let mut store = monitor.store.write().unwrap_or_else(PoisonError::into_inner);
-        for gone in monitor.targets.replace(job, found) {
-            gone.series.iter().for_each(|labels| store.end(labels, at));
+        for stale in monitor.targets.replace(job, found) {
+            stale.series.iter().for_each(|labels| store.end(labels, at));
         }
         store.forget(at);
         drop(store);
@@ -53,8 +53,8 @@ fn scrape(monitor: &Monitor, target: &mut Target, limit: Duration) {
     let mut add = |mut labels: Labels, value: f64| {
         for (name, value) in &target.labels.0 {
             // Target labels override scraped ones, so that a target can't impersonate another.
-            if let Some(own) = labels.0.insert(name.clone(), value.clone()) {
-                labels.set(&format!("exported_{name}"), own);
+            if let Some(exported) = labels.0.insert(name.clone(), value.clone()) {
+                labels.set(&format!("exported_{name}"), exported);
             }
         }
         if store.add(&labels, at, value) {
@@ -71,8 +71,8 @@ fn scrape(monitor: &Monitor, target: &mut Target, limit: Duration) {
         }
         Err(error) => Some(error),
     };
-    for gone in target.series.difference(&seen) {
-        store.end(gone, at);
+    for stale in target.series.difference(&seen) {
+        store.end(stale, at);
     }
     (target.series, target.scraped, target.took) = (seen, at, took);
 }
@@ -145,8 +145,8 @@ mod tests {
         assert_eq!(all[1], (Labels::of(&[(NAME, "b"), ("x", "1"), ("y", "a \"b\" }\n")]), f64::INFINITY));
         assert_eq!(all[2], (Labels::of(&[(NAME, "c")]), 1500.0));
         assert!(all[3].1.is_nan());
-        for wrong in ["a", "{x=\"1\"} 1", "a{x=1} 1", "a{x=\"1} 1", "a b", "<html>"] {
-            assert!(read(wrong).is_err(), "{wrong}");
+        for invalid in ["a", "{x=\"1\"} 1", "a{x=1} 1", "a{x=\"1} 1", "a b", "<html>"] {
+            assert!(read(invalid).is_err(), "{invalid}");
         }
     }
 

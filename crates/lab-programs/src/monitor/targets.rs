@@ -67,9 +67,9 @@ impl Targets {
     /// Replaces a job's targets. Returns those that are gone.
     pub fn replace(&self, job: usize, targets: Vec<Target>) -> Vec<Target> {
         let Some(known) = self.0.get(job) else { return Vec::new() };
-        let stays: BTreeSet<Labels> = targets.iter().map(|target| target.labels.clone()).collect();
+        let current: BTreeSet<Labels> = targets.iter().map(|target| target.labels.clone()).collect();
         let before = std::mem::replace(&mut *lock(known), targets);
-        before.into_iter().filter(|old| !stays.contains(&old.labels)).collect()
+        before.into_iter().filter(|old| !current.contains(&old.labels)).collect()
     }
 }
 
@@ -185,8 +185,8 @@ fn text(value: &Value) -> String {
 }
 
 /// Copies Docker labels under `prefix`, replacing the characters that Prometheus doesn't allow in label names.
-fn own_labels(labels: &mut Labels, prefix: &str, own: &Value) {
-    for (name, value) in own.as_object().into_iter().flatten() {
+fn own_labels(labels: &mut Labels, prefix: &str, object: &Value) {
+    for (name, value) in object.as_object().into_iter().flatten() {
         let name: String = name.chars().map(|c| if c.is_ascii_alphanumeric() { c } else { '_' }).collect();
         labels.set(&format!("{SWARM}{prefix}{name}"), text(value));
     }

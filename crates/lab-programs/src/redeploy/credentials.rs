@@ -49,8 +49,8 @@ impl Credentials {
             key.split('/').next().is_some_and(|host| host == registry)
         };
         let (key, entry) = self.0["auths"].as_object()?.iter().find(|(key, _)| host(key))?;
-        let words = BASE64_STANDARD.decode(entry["auth"].as_str()?).ok()?;
-        let (name, password) = std::str::from_utf8(&words).ok()?.split_once(':')?;
+        let decoded = BASE64_STANDARD.decode(entry["auth"].as_str()?).ok()?;
+        let (name, password) = std::str::from_utf8(&decoded).ok()?.split_once(':')?;
         let mut auth = json!({ "username": name, "password": password, "serveraddress": key });
         if let Some(token) = entry["identitytoken"].as_str() {
             auth = json!({ "identitytoken": token, "serveraddress": key });
@@ -67,8 +67,8 @@ mod tests {
     #[test]
     fn an_image_uses_the_credentials_of_its_registry() {
         let hub = json!({ "auth": BASE64_STANDARD.encode("carol:hub") });
-        let own = json!({ "auth": BASE64_STANDARD.encode("alice:a:b") });
-        let all = Credentials(json!({ "auths": { "https://index.docker.io/v1/": hub, "registry:5000": own } }));
+        let private = json!({ "auth": BASE64_STANDARD.encode("alice:a:b") });
+        let all = Credentials(json!({ "auths": { "https://index.docker.io/v1/": hub, "registry:5000": private } }));
         let password = |image: &str| {
             let header = all.header(image)?;
             let auth = BASE64_URL_SAFE.decode(header.strip_prefix("X-Registry-Auth: ")?).ok()?;

@@ -100,7 +100,7 @@ impl Followed {
     /// allows an image that was rolled back. `moved` means that the tag was seen moving to `now`. That is deliberate,
     /// so it overrides the service's history.
     pub fn step(&self, now: &str, tasks: &Tasks, back: bool, moved: bool) -> Step {
-        let had = tasks.digests.contains(now);
+        let ran_before = tasks.digests.contains(now);
         match self.update.as_str() {
             "updating" | "rollback_started" => Step::Wait,
             _ if self.digest.as_deref() == Some(now) => match tasks.running.iter().any(|running| running != now) {
@@ -110,8 +110,8 @@ impl Followed {
                 false => Step::Nothing,
             },
             _ if moved => Step::Update,
-            rolled if had && rolled.starts_with("rollback_") => Step::RolledBack,
-            _ if had && !back => Step::Older,
+            rolled if ran_before && rolled.starts_with("rollback_") => Step::RolledBack,
+            _ if ran_before && !back => Step::Older,
             _ => Step::Update,
         }
     }

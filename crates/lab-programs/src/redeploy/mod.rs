@@ -132,10 +132,10 @@ struct Redeploy {
 }
 
 impl Redeploy {
-    fn log(&mut self, about: &str, what: String) {
-        if self.last_logged.get(about) != Some(&what) {
-            println!("{}: {what}", printable(about));
-            self.last_logged.insert(about.to_owned(), what);
+    fn log(&mut self, subject: &str, message: String) {
+        if self.last_logged.get(subject) != Some(&message) {
+            println!("{}: {message}", printable(subject));
+            self.last_logged.insert(subject.to_owned(), message);
         }
     }
 
@@ -259,23 +259,23 @@ impl Redeploy {
         let short = now.get(..SHORT_DIGEST_LENGTH).unwrap_or(now);
         let (before, moved) = self.last_digests.remove(name).unwrap_or_else(|| (now.to_owned(), false));
         let mut moved = moved || before != now;
-        let (what, outcome) = match service.step(now, &tasks, self.back, moved) {
+        let (message, outcome) = match service.step(now, &tasks, self.back, moved) {
             Step::Nothing => (format!("runs {image} and is up to date ({short})"), Outcome::Done),
             Step::Wait => ("an update is in progress".to_owned(), Outcome::InProgress),
             Step::Stuck => {
-                let what = format!("the update to {short} is paused; run `docker service ps {name}` for details");
-                (what, Outcome::Failed)
+                let message = format!("the update to {short} is paused; run `docker service ps {name}` for details");
+                (message, Outcome::Failed)
             }
             Step::RolledBack => {
-                let what =
+                let message =
                     format!("was rolled back from {short}, which {image} still points to; waiting for a new image");
-                (what, Outcome::Failed)
+                (message, Outcome::Failed)
             }
             Step::Older => {
-                let what = format!(
+                let message = format!(
                     "{image} points to {short}, which the service ran before; not updating (pass --back to allow this)"
                 );
-                (what, Outcome::Failed)
+                (message, Outcome::Failed)
             }
             Step::Update => match self.update(service, now, credentials) {
                 Ok(()) => {
@@ -288,7 +288,7 @@ impl Redeploy {
             },
         };
         self.last_digests.insert(name.clone(), (now.to_owned(), moved));
-        self.log(name, what);
+        self.log(name, message);
         outcome
     }
 

@@ -21,7 +21,7 @@ pub struct Store {
 /// Converts a "not found" error to `None`.
 fn found<T>(result: io::Result<T>) -> io::Result<Option<T>> {
     match result {
-        Ok(there) => Ok(Some(there)),
+        Ok(value) => Ok(Some(value)),
         Err(error) if matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory) => Ok(None),
         Err(error) => Err(error),
     }

@@ -101,20 +101,20 @@ fn begin(args: &[String]) -> Result<(), String> {
 }
 
 fn tls_config(certificate: &Path, key: &Path) -> Result<Arc<ServerConfig>, String> {
-    let wrong = |path: &Path, why: String| format!("failed to load {}: {why}", path.display());
+    let load_failed = |path: &Path, why: String| format!("failed to load {}: {why}", path.display());
     let chain = CertificateDer::pem_file_iter(certificate).and_then(Iterator::collect);
-    let chain: Vec<CertificateDer<'_>> = chain.map_err(|error| wrong(certificate, error.to_string()))?;
-    let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| wrong(key, error.to_string()))?;
+    let chain: Vec<CertificateDer<'_>> = chain.map_err(|error| load_failed(certificate, error.to_string()))?;
+    let secret = PrivateKeyDer::from_pem_file(key).map_err(|error| load_failed(key, error.to_string()))?;
     let config = ServerConfig::builder_with_provider(rustls::crypto::ring::default_provider().into());
     let config = config.with_safe_default_protocol_versions().map_err(|error| error.to_string())?;
     let config = config.with_no_client_auth().with_single_cert(chain, secret);
-    config.map(Arc::new).map_err(|error| wrong(certificate, error.to_string()))
+    config.map(Arc::new).map_err(|error| load_failed(certificate, error.to_string()))
 }
 
 fn listen(address: &str) -> io::Result<TcpListener> {
     let (host, port) = host_and_port(address);
-    let wrong = || io::Error::new(io::ErrorKind::InvalidInput, "expected HOST:PORT or :PORT");
-    let port = port.and_then(|port| port.parse().ok()).ok_or_else(wrong)?;
+    let invalid = || io::Error::new(io::ErrorKind::InvalidInput, "expected HOST:PORT or :PORT");
+    let port = port.and_then(|port| port.parse().ok()).ok_or_else(invalid)?;
     match host.trim_matches(['[', ']']) {
         "" => server::listen(port),
         host => TcpListener::bind((host, port)),

@@ -28,7 +28,7 @@ pub struct Payload<'a> {
 impl<'a> Payload<'a> {
     /// Returns `None` if the headers that determine the body's length are invalid.
     pub fn new(head: &Head, reader: &'a mut dyn BufRead) -> Option<Self> {
-        let chunked = head.header("transfer-encoding").is_some_and(|how| how.eq_ignore_ascii_case("chunked"));
+        let chunked = head.header("transfer-encoding").is_some_and(|encoding| encoding.eq_ignore_ascii_case("chunked"));
         let body = match (chunked, head.header("content-length")) {
             (true, None) => Body::Chunks,
             (false, length) if head.header("transfer-encoding").is_none() => {
@@ -122,8 +122,8 @@ pub fn handle(registry: &Registry, head: &Head, payload: &mut Payload<'_>) -> Re
         }
         (_, [name @ .., "blobs", digest]) => {
             let name = named(name)?;
-            let wrong = || Code::DigestInvalid.about(json!({ "digest": digest }));
-            let digest = Digest::new(digest).ok_or_else(wrong)?;
+            let invalid = || Code::DigestInvalid.about(json!({ "digest": digest }));
+            let digest = Digest::new(digest).ok_or_else(invalid)?;
             match method {
                 "GET" | "HEAD" => blob(registry, head, &name, &digest),
                 "DELETE" if registry.deletes => match registry.store.remove_blob(&name, &digest)? {
@@ -153,8 +153,8 @@ fn parameter(head: &Head, name: &str) -> Option<String> {
 fn page(head: &Head, all: Vec<String>, follows: impl Fn(&str, &str) -> bool) -> Result<(Vec<String>, Option<String>)> {
     let size = match parameter(head, "n") {
         Some(text) => {
-            let wrong = || Code::PageInvalid.about(json!({ "n": text }));
-            text.parse().ok().filter(|n| *n <= MAX_PAGE_SIZE).ok_or_else(wrong)?
+            let invalid = || Code::PageInvalid.about(json!({ "n": text }));
+            text.parse().ok().filter(|n| *n <= MAX_PAGE_SIZE).ok_or_else(invalid)?
         }
         None => DEFAULT_PAGE_SIZE,
     };

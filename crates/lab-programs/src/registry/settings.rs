@@ -37,7 +37,7 @@ impl Settings {
     pub fn read(variables: impl IntoIterator<Item = (String, String)>) -> Result<Self, String> {
         let all: Vec<(String, String)> =
             variables.into_iter().filter(|(name, value)| name.starts_with("REGISTRY_") && !value.is_empty()).collect();
-        let of = |name: &str| all.iter().find(|(own, _)| own == name).map(|(_, value)| value.clone());
+        let of = |name: &str| all.iter().find(|(key, _)| key == name).map(|(_, value)| value.clone());
         let both = |first: &str, second: &str| match (of(first), of(second)) {
             (Some(a), Some(b)) => Ok(Some((a, b))),
             (None, None) => Ok(None),

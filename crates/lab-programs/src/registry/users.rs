@@ -49,7 +49,7 @@ impl Users {
     pub fn admits(&self, authorization: Option<&str>) -> io::Result<bool> {
         let Some((name, password)) = authorization.and_then(credentials) else { return Ok(false) };
         let text = self.read()?;
-        let line = text.lines().map(str::trim).filter_map(|line| line.split_once(':')).find(|(own, _)| *own == name);
+        let line = text.lines().map(str::trim).filter_map(|line| line.split_once(':')).find(|(user, _)| *user == name);
         let hash = line.map(|(_, hash)| hash);
         let entry = Digest::of(format!("{name}\n{password}\n{}", hash.unwrap_or_default()).as_bytes());
         let known = || self.known.lock().unwrap_or_else(PoisonError::into_inner);
@@ -71,9 +71,9 @@ impl Users {
 
 /// Parses the username and password of a `Basic` authorization header (RFC 7617).
 fn credentials(authorization: &str) -> Option<(String, String)> {
-    let (scheme, words) = authorization.split_once(' ')?;
-    let words = BASE64_STANDARD.decode(words.trim()).ok()?;
-    let (name, password) = std::str::from_utf8(&words).ok()?.split_once(':')?;
+    let (scheme, credentials) = authorization.split_once(' ')?;
+    let credentials = BASE64_STANDARD.decode(credentials.trim()).ok()?;
+    let (name, password) = std::str::from_utf8(&credentials).ok()?.split_once(':')?;
     let fits = scheme.eq_ignore_ascii_case("basic")
         && name.len() <= MAX_CREDENTIAL_LENGTH
         && password.len() <= MAX_CREDENTIAL_LENGTH;
@@ -85,11 +85,11 @@ fn credentials(authorization: &str) -> Option<(String, String)> {
 pub fn htpasswd(args: Vec<String>) -> ExitCode {
     const USAGE: &str =
         "usage: htpasswd -nbB NAME PASSWORD, or htpasswd -niB NAME (the password is read from standard input)";
-    let (flags, words): (Vec<&String>, Vec<&String>) = args.iter().partition(|arg| arg.starts_with('-'));
+    let (flags, positional): (Vec<&String>, Vec<&String>) = args.iter().partition(|arg| arg.starts_with('-'));
     let flags: String = flags.into_iter().map(|flag| flag.trim_start_matches('-')).collect();
     let fits = flags.contains('n') && flags.contains('B') && flags.chars().all(|flag| "nbiB".contains(flag));
     let mut typed = String::new();
-    let (name, password) = match (&words[..], flags.contains('b'), flags.contains('i')) {
+    let (name, password) = match (&positional[..], flags.contains('b'), flags.contains('i')) {
         ([name, password], true, false) if fits => (name, password.as_str()),
         ([name], false, true) if fits && io::stdin().read_line(&mut typed).is_ok() => {
             (name, typed.trim_end_matches('\n'))
@@ -126,12 +126,12 @@ mod tests {
     fn changes_to_the_htpasswd_file_apply_immediately() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("htpasswd");
-        let basic = |words: &str| Some(format!("Basic {}", BASE64_STANDARD.encode(words)));
+        let basic = |credentials: &str| Some(format!("Basic {}", BASE64_STANDARD.encode(credentials)));
         // Build an entry like the one that Apache's `htpasswd -nbB alice secret` writes.
         let line = |password| format!("alice:{}\n", bcrypt::hash(password, 4).unwrap());
         fs::write(&path, line("secret")).unwrap();
         let users = Users::new("lab".into(), path.clone()).unwrap();
-        let admits = |words: &str| users.admits(basic(words).as_deref()).unwrap();
+        let admits = |credentials: &str| users.admits(basic(credentials).as_deref()).unwrap();
         assert!(admits("alice:secret") && admits("alice:secret"));
         assert!(!admits("alice:Secret") && !admits("bob:secret") && !admits("alice"));
         assert!(!users.admits(None).unwrap() && !users.admits(Some("Bearer x")).unwrap());

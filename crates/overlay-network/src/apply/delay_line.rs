@@ -164,8 +164,8 @@ impl DelayLine {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(io("wait for packets")(errno.into())),
         }
-        let gone = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
-        if ends.iter().any(|end| end.revents().is_some_and(|events| events.intersects(gone))) {
+        let closed = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
+        if ends.iter().any(|end| end.revents().is_some_and(|events| events.intersects(closed))) {
             return Err(NetError::Invalid("a TAP device of the delay line was removed".into()));
         }
         Ok(())

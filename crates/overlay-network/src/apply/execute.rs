@@ -90,8 +90,8 @@ impl NetNamespace {
             LinkKind::Bridge => self.socket.execute(&route::create_bridge(&link.name)),
             LinkKind::Veth { peer, peer_mac, peer_namespace } => {
                 let of_peer = route::of_link(link.mtu, peer_mac.map(|mac| mac.0));
-                let pair = |there: Attributes| {
-                    self.socket.execute(&route::create_pair(&link.name, common(), peer, of_peer.and(there)))
+                let pair = |peer_location: Attributes| {
+                    self.socket.execute(&route::create_pair(&link.name, common(), peer, of_peer.and(peer_location)))
                 };
                 match peer_namespace {
                     Namespace::Pid(pid) => pair(route::in_namespace_of(*pid)),
@@ -135,9 +135,9 @@ mod tests {
 
     #[test]
     fn a_next_hop_of_the_other_family_is_refused() {
-        let here = NetNamespace::current().unwrap();
+        let namespace = NetNamespace::current().unwrap();
         let via = Some(IpAddr::from([10, 0, 0, 1]));
         let route = RoutePlan { destination: Cidr::ALL_IPV6, via, dev: "lo".into() };
-        assert!(matches!(here.add_route(&route), Err(NetError::Invalid(_))));
+        assert!(matches!(namespace.add_route(&route), Err(NetError::Invalid(_))));
     }
 }

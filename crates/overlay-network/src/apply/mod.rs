@@ -170,8 +170,8 @@ impl NetNamespace {
     /// drops packets until then. That can take a long time on a busy machine.
     pub(crate) async fn wait_operational(&self, links: &[&str], addresses: &[Cidr]) -> Result<(), NetError> {
         for name in links {
-            let operates = || self.socket.link(name).map(|link| link.operates);
-            wait_until(&format!("link {name} is operational"), operates).await?;
+            let is_operational = || self.socket.link(name).map(|link| link.operates);
+            wait_until(&format!("link {name} is operational"), is_operational).await?;
         }
         for ip in addresses.iter().map(|cidr| cidr.address).filter(IpAddr::is_ipv6) {
             wait_until(&format!("{ip} receives packets"), || self.socket.receives(ip)).await?;
@@ -182,12 +182,12 @@ impl NetNamespace {
     /// Moves a link into another namespace, where it arrives down and without addresses.
     pub async fn move_link(&self, name: &str, into: &NetNamespace) -> Result<(), NetError> {
         let what = format!("move {name} into another network namespace");
-        let own;
+        let current_namespace;
         let file = match &into.file {
             Some(file) => file,
             None => {
-                own = File::open("/proc/thread-self/ns/net").map_err(io(&what))?;
-                &own
+                current_namespace = File::open("/proc/thread-self/ns/net").map_err(io(&what))?;
+                &current_namespace
             }
         };
         self.socket.execute(&route::move_link(name, file.as_fd())).map_err(netlink(what))

@@ -92,8 +92,8 @@ impl Leases {
                 gateways.push(pool.pool().gateway);
             }
         }
-        let own = addresses.first().map(|cidr: &Cidr| Mac::of_ip(cidr.address));
-        let mac = self.state.macs.get(endpoint).copied().or(own)?;
+        let derived = addresses.first().map(|cidr: &Cidr| Mac::of_ip(cidr.address));
+        let mac = self.state.macs.get(endpoint).copied().or(derived)?;
         Some(EndpointInfo { addresses, gateways, mac })
     }
 

@@ -111,13 +111,13 @@ impl BridgeDriver {
     }
 
     /// Removes the leases and veth pairs of endpoints for which `lives(network, endpoint)` returns `false`.
-    pub async fn reconcile(&mut self, lives: impl Fn(&str, &str) -> bool) -> Result<(), NetError> {
+    pub async fn reconcile(&mut self, is_alive: impl Fn(&str, &str) -> bool) -> Result<(), NetError> {
         let mut dead = Vec::new();
         for (id, known) in &self.networks {
             dead.extend(known.leases.owners().into_iter().map(|owner| (id.clone(), owner)));
         }
         for (network, endpoint) in dead {
-            if endpoint != INGRESS_ENDPOINT && !lives(&network, &endpoint) {
+            if endpoint != INGRESS_ENDPOINT && !is_alive(&network, &endpoint) {
                 self.detach(&network, &endpoint).await?;
             }
         }
@@ -151,30 +151,30 @@ impl BridgeDriver {
         let info = self.reserve(network, endpoint, request)?;
         let known = self.networks.get(network).ok_or_else(|| unknown(network))?;
         let inside = NetNamespace::of_pid(pid)?;
-        let here = veth_name(network, endpoint);
+        let host_veth = veth_name(network, endpoint);
         if !inside.observe(&NetPlan::default()).await?.links.contains_key(interface) {
             // Delete any stale veth whose peer belonged to a previous process of this container.
-            self.namespace.delete_link(&here).await?;
+            self.namespace.delete_link(&host_veth).await?;
         }
         let kind =
             LinkKind::Veth { peer: interface.into(), peer_mac: Some(info.mac), peer_namespace: Namespace::Pid(pid) };
-        let mut veth = LinkPlan::new(&here, kind);
+        let mut veth = LinkPlan::new(&host_veth, kind);
         veth.mtu = Some(known.network.mtu);
         veth.master = Some(known.network.bridge.clone());
         veth.port.isolated = !known.network.icc;
         self.namespace.apply(&NetPlan { links: vec![veth], ..NetPlan::default() }).await?;
-        let mut far = LinkPlan::new(interface, LinkKind::Existing);
-        far.mac = Some(info.mac);
-        far.mtu = Some(known.network.mtu);
-        far.addresses = info.addresses.clone();
-        let links = vec![LinkPlan::new("lo", LinkKind::Existing), far];
+        let mut container_link = LinkPlan::new(interface, LinkKind::Existing);
+        container_link.mac = Some(info.mac);
+        container_link.mtu = Some(known.network.mtu);
+        container_link.addresses = info.addresses.clone();
+        let links = vec![LinkPlan::new("lo", LinkKind::Existing), container_link];
         // Like Docker, disable IPv6 if the endpoint has no IPv6 address. Otherwise it would respond on an address that
         // `inspect` doesn't show.
         let off = if info.ipv6().is_some() { "0" } else { "1" };
         let sysctls_if_present = vec![(format!("net/ipv6/conf/{interface}/disable_ipv6"), off.to_owned())];
         inside.apply(&NetPlan { links, sysctls_if_present, ..NetPlan::default() }).await?;
         inside.wait_operational(&[interface], &info.addresses).await?;
-        self.namespace.wait_operational(&[&here, &known.network.bridge], &[]).await?;
+        self.namespace.wait_operational(&[&host_veth, &known.network.bridge], &[]).await?;
         Ok(info)
     }
 

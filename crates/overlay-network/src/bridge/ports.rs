@@ -126,7 +126,7 @@ impl PortAllocator {
         };
         let count = u32::from(last.saturating_sub(first)) + 1;
         let start = ports.last.get(&(first, last)).map_or(0, |given| u32::from(given.saturating_sub(first)) + 1);
-        let mut refusal = PortError::Exhausted;
+        let mut last_error = PortError::Exhausted;
         for step in 0..count {
             let offset = u16::try_from((start + step) % count).unwrap_or(0);
             let port = first.saturating_add(offset);
@@ -139,11 +139,11 @@ impl PortAllocator {
                     // The error isn't specific to this port, so trying others won't help.
                     return Err(PortError::Bind { why, address, protocol });
                 }
-                Err(error) if first == last => refusal = error,
+                Err(error) if first == last => last_error = error,
                 Err(_) => {}
             }
         }
-        Err(refusal)
+        Err(last_error)
     }
 
     /// Starts proxying from the owner's sockets on this port to `target`. Must be called within a tokio runtime.

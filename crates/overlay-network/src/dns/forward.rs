@@ -23,10 +23,12 @@ const MAX_SERVERS: usize = 3;
 
 /// Returns whether `reply` answers `query`, which was sent with this ID.
 fn is_reply_to(reply: &[u8], query: &[u8], id: [u8; 2]) -> bool {
-    let (Some(header), Some((asked, kind))) = (reply.first_chunk::<HEADER>(), question(query)) else { return false };
+    let (Some(header), Some((query_name, kind))) = (reply.first_chunk::<HEADER>(), question(query)) else {
+        return false;
+    };
     let is_reply = header[2] & 0x80 != 0;
     let same_question = match question(reply) {
-        Some((name, theirs)) => name.eq_ignore_ascii_case(asked) && theirs == kind,
+        Some((name, reply_kind)) => name.eq_ignore_ascii_case(query_name) && reply_kind == kind,
         // Some servers omit the question from error replies.
         None => header[4..6] == [0, 0] && header[3] & 0xf != 0,
     };
@@ -51,8 +53,8 @@ pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[Socke
                 if code == ResponseCode::ServFail.low() || code == ResponseCode::Refused.low() {
                     continue;
                 }
-                if let (Some(id), Some(own)) = (query.get(..2), reply.get_mut(..2)) {
-                    own.copy_from_slice(id);
+                if let (Some(id), Some(reply_id)) = (query.get(..2), reply.get_mut(..2)) {
+                    reply_id.copy_from_slice(id);
                 }
                 return Some(reply);
             }
@@ -142,8 +144,8 @@ mod tests {
             let free = [UdpSocket::bind(("127.0.0.1", 0)).await.unwrap().local_addr().unwrap()];
             // A raw A query for `nosuch`.
             let query = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x06nosuch\0\0\x01\0\x01";
-            let asked = tokio::time::timeout(TIMEOUT / 2, forward(query, Transport::Udp, &free));
-            asked.await.expect("a closed port should fail before the timeout")
+            let forwarding = tokio::time::timeout(TIMEOUT / 2, forward(query, Transport::Udp, &free));
+            forwarding.await.expect("a closed port should fail before the timeout")
         });
         assert_eq!(reply.unwrap()[3] & 0xf, ResponseCode::ServFail.low());
     }

@@ -146,9 +146,9 @@ impl DnsServers {
 
     fn take_stopping(&self, container: &str) -> Vec<JoinHandle<()>> {
         let mut stopping = lock(&self.shared.stopping);
-        let (mine, others) = std::mem::take(&mut *stopping).into_iter().partition(|(owner, _)| owner == container);
+        let (matching, others) = std::mem::take(&mut *stopping).into_iter().partition(|(owner, _)| owner == container);
         *stopping = others;
-        mine.into_iter().map(|(_, task): (String, _)| task).collect()
+        matching.into_iter().map(|(_, task): (String, _)| task).collect()
     }
 }
 

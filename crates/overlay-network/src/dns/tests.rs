@@ -136,8 +136,8 @@ fn unknown_names_fail_when_forwarding_is_impossible() {
     let internal = DnsView { forward: false, ..view() };
     assert_eq!(ask_as(&internal, "example.com.", A), "ServFail");
     assert_eq!(ask_as(&internal, "web.", A), "NoError 10.0.1.2");
-    let alone = DnsView { upstream: vec![], ..view() };
-    assert_eq!(ask_as(&alone, "example.com.", A), "ServFail");
+    let no_upstream = DnsView { upstream: vec![], ..view() };
+    assert_eq!(ask_as(&no_upstream, "example.com.", A), "ServFail");
 }
 
 #[test]

@@ -26,7 +26,7 @@ const MAX_INCOMING: usize = 64;
 /// The security associations between this node and all others.
 pub(super) struct Associations {
     /// This node's address.
-    own: IpAddr,
+    local: IpAddr,
     /// The shared secrets. The first is used for encryption.
     secrets: Vec<SecretBytes>,
     random: SystemRandom,
@@ -49,8 +49,8 @@ struct Incoming {
 }
 
 impl Associations {
-    pub fn new(own: IpAddr, secrets: Vec<SecretBytes>) -> Self {
-        Self { own, secrets, random: SystemRandom::new(), to: BTreeMap::new(), from: BTreeMap::new() }
+    pub fn new(local: IpAddr, secrets: Vec<SecretBytes>) -> Self {
+        Self { local, secrets, random: SystemRandom::new(), to: BTreeMap::new(), from: BTreeMap::new() }
     }
 
     /// Replaces the secrets. Packets encrypted with a removed secret are rejected from then on.
@@ -89,7 +89,7 @@ impl Associations {
                 break spi;
             }
         };
-        let association = derive(secret, self.own, to, spi)?;
+        let association = derive(secret, self.local, to, spi)?;
         Some(Outgoing { association, sequence: 0, iv: u64::from_be_bytes(*drawn.last_chunk()?) })
     }
 
@@ -110,7 +110,7 @@ impl Associations {
         // An unknown SPI means that the sender restarted or switched secrets, so try each secret. Decrypt a copy,
         // because a wrong key destroys the data.
         let (opened, incoming, right) = self.secrets.iter().find_map(|secret| {
-            let association = derive(secret, from, self.own, spi)?;
+            let association = derive(secret, from, self.local, spi)?;
             let mut tried = packet.to_vec();
             let opened = association.open(&mut tried)?;
             Some((opened, (association, secret.clone()), tried))

@@ -110,9 +110,9 @@ impl Headers {
 
     /// Updates the lengths and checksums in the headers for a payload of `payload` bytes.
     fn fit(self, head: &mut [u8], payload: usize) {
-        let whole = self.end + payload;
-        put(head, LENGTH, whole as u16);
-        let (at, length) = if self.ipv6 { (IP + 4, whole - IP - 40) } else { (IP + 2, whole - IP) };
+        let total = self.end + payload;
+        put(head, LENGTH, total as u16);
+        let (at, length) = if self.ipv6 { (IP + 4, total - IP - 40) } else { (IP + 2, total - IP) };
         let before = self.change(head, at, length as u16);
         // The TCP pseudo-header sum includes the length, so adjust it by the same amount.
         let sum = number(head, self.tcp + TCP_CHECKSUM).unwrap_or(0);
@@ -168,21 +168,21 @@ pub(super) fn split(datagram: &mut [u8], offload: Offload, mut each: impl FnMut(
         return each(if at == 0 { UDP } else { PARTIAL_CHECKSUM }, datagram, &[]);
     }
     let Some(head) = Headers::read(datagram, at) else { return };
-    let (whole, payload) = datagram.split_at(head.end);
-    let (first, last) = (head.sequence(whole), payload.len().saturating_sub(1) / offload.segment);
+    let (headers, payload) = datagram.split_at(head.end);
+    let (first, last) = (head.sequence(headers), payload.len().saturating_sub(1) / offload.segment);
     for (index, piece) in payload.chunks(offload.segment).enumerate() {
-        let mut own = whole.to_vec();
-        head.fit(&mut own, piece.len());
+        let mut segment_headers = headers.to_vec();
+        head.fit(&mut segment_headers, piece.len());
         if !head.ipv6 {
-            let id = number(whole, IP + 4).unwrap_or(0);
-            head.change(&mut own, IP + 4, id.wrapping_add(index as u16));
+            let id = number(headers, IP + 4).unwrap_or(0);
+            head.change(&mut segment_headers, IP + 4, id.wrapping_add(index as u16));
         }
         let sequence = first.wrapping_add((index * offload.segment) as u32);
-        own[head.tcp + 4..head.tcp + 8].copy_from_slice(&sequence.to_be_bytes());
+        segment_headers[head.tcp + 4..head.tcp + 8].copy_from_slice(&sequence.to_be_bytes());
         let later = if index > 0 { WINDOW_REDUCED } else { 0 };
         let earlier = if index < last { FIN | PUSH } else { 0 };
-        own[head.tcp + FLAGS] &= !(later | earlier);
-        each(PARTIAL_CHECKSUM, &own, piece);
+        segment_headers[head.tcp + FLAGS] &= !(later | earlier);
+        each(PARTIAL_CHECKSUM, &segment_headers, piece);
     }
 }
 
@@ -235,13 +235,13 @@ impl Coalescer {
         let (Some(head), Some((first, common_fields, next))) = (head, &mut self.open) else { return false };
         let payload = &datagram[head.end..];
         let segment = if self.offload.segment > 0 { self.offload.segment } else { self.length - first.end };
-        let belongs = self.from == Some(from)
+        let continues = self.from == Some(from)
             && head == *first
             && head.sequence(datagram) == *next
             && payload.len() <= segment
             && self.length + payload.len() <= MAX_DATAGRAM
             && head.common_fields(&datagram[..head.end]) == *common_fields;
-        if !belongs {
+        if !continues {
             return false;
         }
         let end = self.room + self.length;
@@ -349,18 +349,18 @@ mod tests {
             for (index, (piece, part)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
                 // The segment must equal a kernel-built one, apart from the sequence number, the IP ID and the
                 // pending-checksum marker.
-                let (mut own, _) = datagram(ipv6, options, part, if index + 1 < count { 0x10 } else { flags });
+                let (mut expected, _) = datagram(ipv6, options, part, if index + 1 < count { 0x10 } else { flags });
                 let tcp = offload.sum.unwrap().0;
                 let sequence = 0xffff_ff00_u32.wrapping_add((index * segment) as u32);
-                own[tcp + 4..tcp + 8].copy_from_slice(&sequence.to_be_bytes());
-                own[UDP_CHECKSUM..UDP_CHECKSUM + 2].copy_from_slice(&piece[UDP_CHECKSUM..UDP_CHECKSUM + 2]);
+                expected[tcp + 4..tcp + 8].copy_from_slice(&sequence.to_be_bytes());
+                expected[UDP_CHECKSUM..UDP_CHECKSUM + 2].copy_from_slice(&piece[UDP_CHECKSUM..UDP_CHECKSUM + 2]);
                 if !ipv6 {
-                    put(&mut own, IP + 4, 0x1ff + index as u16);
-                    put(&mut own, IP + 10, 0);
-                    let sum = !folded(&own[IP..IP + 20]);
-                    put(&mut own, IP + 10, sum);
+                    put(&mut expected, IP + 4, 0x1ff + index as u16);
+                    put(&mut expected, IP + 10, 0);
+                    let sum = !folded(&expected[IP..IP + 20]);
+                    put(&mut expected, IP + 10, sum);
                 }
-                prop_assert_eq!(piece, &own);
+                prop_assert_eq!(piece, &expected);
                 prop_assert!(coalescer.take(FROM, PARTIAL_CHECKSUM, piece), "{}", index);
             }
             let (from, length, back) = coalescer.finish().unwrap();

@@ -35,7 +35,7 @@ const RECEIVE_BUFFER_SIZE: usize = 4 << 20;
 pub(crate) struct EspTunnel {
     namespace: Arc<NetNamespace>,
     pin: PathBuf,
-    own: IpAddr,
+    local: IpAddr,
     /// Sends new secrets to the thread. Only `None` during `drop`.
     secrets: Option<Sender<Vec<SecretBytes>>>,
     wake: Arc<EventFd>,
@@ -73,7 +73,7 @@ impl EspTunnel {
     }
 
     async fn try_start(
-        own: IpAddr,
+        local: IpAddr,
         pin: &Path,
         node: &NetNamespace,
         secrets: Vec<SecretBytes>,
@@ -82,18 +82,18 @@ impl EspTunnel {
         // not enter this.
         let namespace = Arc::new(NetNamespace::pinned(pin, None)?);
         let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(unsupported)?;
-        let socket = node.within(|| esp_socket(own))?.map_err(io(format!("open a socket for ESP at {own}")))?;
+        let socket = node.within(|| esp_socket(local))?.map_err(io(format!("open a socket for ESP at {local}")))?;
         let wake = EventFd::from_flags(EfdFlags::EFD_CLOEXEC | EfdFlags::EFD_NONBLOCK);
         let wake = Arc::new(wake.map_err(|errno| io("create an eventfd")(errno.into()))?);
         let (sender, rotations) = channel();
-        let worker = Worker::new(own, tun, socket, secrets, rotations, Arc::clone(&wake));
+        let worker = Worker::new(local, tun, socket, secrets, rotations, Arc::clone(&wake));
         let run = || {
             if let Err(error) = worker.run() {
                 tracing::warn!("traffic on encrypted networks has stopped: {error}");
             }
         };
         let thread = std::thread::Builder::new().name("esp".into()).spawn(run).map_err(io("start a thread"))?;
-        let tunnel = Self { namespace, pin: pin.to_owned(), own, secrets: Some(sender), wake, thread: Some(thread) };
+        let tunnel = Self { namespace, pin: pin.to_owned(), local, secrets: Some(sender), wake, thread: Some(thread) };
         tunnel.settle().await?;
         Ok(tunnel)
     }
@@ -101,9 +101,9 @@ impl EspTunnel {
     /// Configures the namespace with this node's address and a default route through the TUN device.
     pub async fn settle(&self) -> Result<(), NetError> {
         let mut device = LinkPlan::new(DEVICE, LinkKind::Existing);
-        device.addresses = vec![Cidr::host(self.own)];
+        device.addresses = vec![Cidr::host(self.local)];
         device.mtu = Some(DEVICE_MTU);
-        let destination = if self.own.is_ipv4() { Cidr::ALL_IPV4 } else { Cidr::ALL_IPV6 };
+        let destination = if self.local.is_ipv4() { Cidr::ALL_IPV4 } else { Cidr::ALL_IPV6 };
         let routes = vec![RoutePlan { destination, via: None, dev: DEVICE.into() }];
         let links = vec![LinkPlan::new("lo", LinkKind::Existing), device];
         self.namespace.apply(&NetPlan { links, routes, ..NetPlan::default() }).await.map(drop)
@@ -143,15 +143,15 @@ impl Drop for EspTunnel {
 }
 
 /// Opens a raw socket for ESP packets (IP protocol 50), bound to `own`.
-fn esp_socket(own: IpAddr) -> std::io::Result<UdpSocket> {
-    let family = if own.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
+fn esp_socket(local: IpAddr) -> std::io::Result<UdpSocket> {
+    let family = if local.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
     let kind = libc::SOCK_RAW | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
     // SAFETY: The call takes no pointers.
     let file = Errno::result(unsafe { libc::socket(family, kind, libc::IPPROTO_ESP) })?;
     // SAFETY: The descriptor was just created, and nothing else owns it.
     let file = unsafe { OwnedFd::from_raw_fd(file) };
     // As with plain VXLAN, fragment packets that exceed the MTU instead of rejecting them.
-    let (level, option, never) = match own {
+    let (level, option, never) = match local {
         IpAddr::V4(_) => (libc::IPPROTO_IP, libc::IP_MTU_DISCOVER, libc::IP_PMTUDISC_DONT),
         IpAddr::V6(_) => (libc::IPPROTO_IPV6, libc::IPV6_MTU_DISCOVER, libc::IPV6_PMTUDISC_DONT),
     };
@@ -163,7 +163,7 @@ fn esp_socket(own: IpAddr) -> std::io::Result<UdpSocket> {
     // Forcing the size requires privileges. Without them, settle for the system's limit.
     let _ = setsockopt(&file, sockopt::RcvBufForce, &RECEIVE_BUFFER_SIZE)
         .or_else(|_| setsockopt(&file, sockopt::RcvBuf, &RECEIVE_BUFFER_SIZE));
-    nix::sys::socket::bind(file.as_raw_fd(), &nix::sys::socket::SockaddrStorage::from(SocketAddr::new(own, 0)))?;
+    nix::sys::socket::bind(file.as_raw_fd(), &nix::sys::socket::SockaddrStorage::from(SocketAddr::new(local, 0)))?;
     // This isn't a UDP socket, but it uses the same send and receive calls.
     Ok(UdpSocket::from(file))
 }

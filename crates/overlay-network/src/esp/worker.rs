@@ -33,7 +33,7 @@ const OFFSETS: [usize; 2] = [0, 14];
 
 /// The state of the worker thread.
 pub(super) struct Worker {
-    own: IpAddr,
+    local: IpAddr,
     tun: File,
     socket: UdpSocket,
     associations: Associations,
@@ -48,7 +48,7 @@ impl Worker {
     /// Creates a worker between the TUN device and the ESP socket bound to `own`. The first secret encrypts and all
     /// secrets decrypt. New secrets arrive on `rotations`, and `woken` signals their arrival.
     pub fn new(
-        own: IpAddr,
+        local: IpAddr,
         tun: File,
         socket: UdpSocket,
         secrets: Vec<SecretBytes>,
@@ -56,10 +56,10 @@ impl Worker {
         woken: Arc<EventFd>,
     ) -> Self {
         // Offload is IPv4-only, because VXLAN over IPv6 must have a UDP checksum.
-        let coalesce = own.is_ipv4() && netlink::carry_unfinished(&tun).is_ok();
-        let associations = Associations::new(own, secrets);
+        let coalesce = local.is_ipv4() && netlink::carry_unfinished(&tun).is_ok();
+        let associations = Associations::new(local, secrets);
         Self {
-            own,
+            local,
             tun,
             socket,
             associations,
@@ -115,8 +115,8 @@ impl Worker {
             Ok(_) | Err(Errno::EINTR) => {}
             Err(errno) => return Err(io("wait for packets")(errno.into())),
         }
-        let gone = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
-        if ends[0].revents().is_some_and(|events| events.intersects(gone)) {
+        let closed = PollFlags::POLLERR | PollFlags::POLLHUP | PollFlags::POLLNVAL;
+        if ends[0].revents().is_some_and(|events| events.intersects(closed)) {
             return Err(NetError::Invalid(format!("the tun device {DEVICE} was removed")));
         }
         if ends[2].any() == Some(true) {
@@ -162,7 +162,7 @@ impl Worker {
         let Some((from, length, offload)) = self.coalescer.finish() else { return Ok(()) };
         let start = VNET_HEADER_SIZE + HEADROOM;
         let buffer = &mut self.coalescer.buffer;
-        let Some(packet) = datagram::write(from, self.own, buffer, start..start + length) else { return Ok(()) };
+        let Some(packet) = datagram::write(from, self.local, buffer, start..start + length) else { return Ok(()) };
         let with_header = packet.start - VNET_HEADER_SIZE..packet.end;
         while let Some(more) = self.offsets.first() {
             let vnet_header = offload.vnet_header(start - packet.start, *more, &buffer[start..packet.end]);

@@ -55,9 +55,9 @@ impl NetNamespace {
             let (Some(mac), remote) = (entry.mac, entry.ip) else { continue };
             // Skip multicast addresses and the ports' own addresses, which the kernel marks as permanent.
             let permanent = entry.state & libc::NUD_PERMANENT != 0;
-            let own = remote.is_none() && permanent;
+            let is_local = remote.is_none() && permanent;
             let multicast = mac[0] & 1 == 1;
-            let Some(dev) = name(entry.index).filter(|_| !own && !multicast) else { continue };
+            let Some(dev) = name(entry.index).filter(|_| !is_local && !multicast) else { continue };
             let state = if permanent || entry.state == libc::NUD_NOARP { "static" } else { "learned" };
             let bridge = entry.bridge.and_then(name).filter(|_| remote.is_none());
             all.insert(Forwarding { dev, bridge, mac: Mac(mac).to_string(), remote, state });

@@ -117,8 +117,8 @@ impl Joined {
             self.desired.services.iter().flatten().flat_map(|service| service.backends.iter().copied()).collect();
         let peers = self.desired.peers.iter().flatten().flat_map(|peer| peer.addresses.iter().copied());
         let ports = self.desired.ports.values().flat_map(|port| &port.addresses).map(|cidr| cidr.address);
-        let there: BTreeSet<IpAddr> = peers.chain(ports).chain(serving.iter().copied()).collect();
-        let gone: BTreeSet<IpAddr> = self.backends.difference(&there).copied().collect();
+        let current: BTreeSet<IpAddr> = peers.chain(ports).chain(serving.iter().copied()).collect();
+        let gone: BTreeSet<IpAddr> = self.backends.difference(&current).copied().collect();
         self.namespace.flush_backends(&[Protocol::Tcp, Protocol::Sctp], &gone).await.map_err(self.context())?;
         self.backends.retain(|backend| !gone.contains(backend));
         self.backends.extend(serving);

@@ -92,14 +92,14 @@ impl NetNamespace {
         self.within(|| {
             for (key, value) in settings {
                 let path = Path::new("/proc/sys").join(key);
-                let wrong = |error| crate::apply::io(format!("set {key} to {value}"))(error);
+                let set_failed = |error| crate::apply::io(format!("set {key} to {value}"))(error);
                 match std::fs::read_to_string(&path) {
                     Ok(now) if now.trim() == value => {}
-                    Ok(_) => std::fs::write(&path, value).map_err(wrong)?,
+                    Ok(_) => std::fs::write(&path, value).map_err(set_failed)?,
                     Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
                         tracing::debug!(%key, "skipping a sysctl that does not exist");
                     }
-                    Err(error) => return Err(wrong(error)),
+                    Err(error) => return Err(set_failed(error)),
                 }
             }
             Ok(())
@@ -119,28 +119,30 @@ impl NetNamespace {
         for last in (0..MAX_ATTEMPTS).map(|tried| tried + 1 == MAX_ATTEMPTS) {
             let tables = socket.tables().map_err(netlink("list nftables tables"))?;
             let find = |name: &str| tables.iter().find(|table| table.family == INET && table.name == name);
-            let (there, left_over) = (find(name), find(&temporary).is_some());
-            let steps = match (there, table) {
-                (there, _) if !left_over && there.map(|there| &there.comment) == table.map(|_| &comment) => {
+            let (existing, left_over) = (find(name), find(&temporary).is_some());
+            let steps = match (existing, table) {
+                (existing, _)
+                    if !left_over && existing.map(|existing| &existing.comment) == table.map(|_| &comment) =>
+                {
                     return Ok(None);
                 }
                 (Some(_), Some(table)) => {
-                    let over = Table { name: temporary.clone(), ..table.clone() };
-                    let mut first = Transaction::create(over);
+                    let staged = Table { name: temporary.clone(), ..table.clone() };
+                    let mut first = Transaction::create(staged);
                     first.delete.extend(left_over.then(|| temporary.clone()));
                     let mut second = Transaction::create(table.clone());
                     second.delete.push(name.to_owned());
                     vec![first, second, Transaction { delete: vec![temporary.clone()], create: None }]
                 }
-                (there, table) => {
-                    let delete = there.iter().map(|_| name.to_owned()).chain(left_over.then(|| temporary.clone()));
+                (existing, table) => {
+                    let delete = existing.iter().map(|_| name.to_owned()).chain(left_over.then(|| temporary.clone()));
                     vec![Transaction { delete: delete.collect(), create: table.cloned() }]
                 }
             };
             let comment = comment.as_deref().unwrap_or_default();
             let steps = steps.iter().map(|step| step.requests(comment)).collect::<Result<Vec<_>, _>>()?;
             match steps.iter().try_for_each(|requests| socket.change_filter(requests)) {
-                Ok(()) => return Ok(Some(there.and_then(|there| there.comment.clone()).unwrap_or_default())),
+                Ok(()) => return Ok(Some(existing.and_then(|existing| existing.comment.clone()).unwrap_or_default())),
                 // Another process created or deleted a table in the meantime, so list the tables again.
                 Err(error) if !last && (error.is_not_found() || error.is_already_exists()) => {}
                 Err(error) => return Err(netlink(what())(error)),

@@ -88,11 +88,11 @@ fn matched(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match, usi
             let protocols = anonymous.get(set)?.iter().map(|member| protocol(&member.key));
             (Match::Transport(protocols.collect::<Option<BTreeSet<_>>>()?), 2)
         }
-        [first, Compare { operator, value, .. }, more @ ..] => match (field(first), *operator) {
+        [first, Compare { operator, value, .. }, remaining @ ..] => match (field(first), *operator) {
             (Some(Field::Interface(side)), EQUAL | UNEQUAL) => {
                 (Match::Interface(side, attributes::text(value), *operator == EQUAL), 2)
             }
-            (Some(Field::Protocol), EQUAL) => port(protocol(value)?, more),
+            (Some(Field::Protocol), EQUAL) => port(protocol(value)?, remaining),
             _ => return network(rest).or_else(|| member(rest)).or_else(|| Some((Match::Family(family(rest)?), 2))),
         },
         _ => return network(rest).or_else(|| member(rest)),

@@ -38,17 +38,17 @@ fn mapped(maps: &str) -> Vec<PathBuf> {
 
 /// Returns all names of a library, because the linker may request it by a symlink (`libc.so.6` for `libc-2.31.so`).
 fn names(file: PathBuf) -> Vec<(String, PathBuf)> {
-    let own = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
-    let stem = own.split(['.', '-']).next().unwrap_or_default();
-    let beside = file.parent().and_then(|folder| fs::read_dir(folder).ok()).into_iter().flatten().flatten();
-    let links = beside.map(|entry| entry.file_name().to_string_lossy().into_owned());
+    let file_name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
+    let stem = file_name.split(['.', '-']).next().unwrap_or_default();
+    let siblings = file.parent().and_then(|folder| fs::read_dir(folder).ok()).into_iter().flatten().flatten();
+    let links = siblings.map(|entry| entry.file_name().to_string_lossy().into_owned());
     let links = links.filter(|name| name.starts_with(stem) && name.contains(".so"));
-    let same = |name: &String| file.parent().is_some_and(|folder| leads_to(&folder.join(name), &file));
-    let all = links.filter(same).chain([own.clone()]).map(|name| (format!("{DIR}/{name}"), file.clone()));
+    let same = |name: &String| file.parent().is_some_and(|folder| resolves_to(&folder.join(name), &file));
+    let all = links.filter(same).chain([file_name.clone()]).map(|name| (format!("{DIR}/{name}"), file.clone()));
     all.collect()
 }
 
-fn leads_to(link: &Path, file: &Path) -> bool {
+fn resolves_to(link: &Path, file: &Path) -> bool {
     fs::canonicalize(link).is_ok_and(|found| found == *file)
 }
 

@@ -86,9 +86,9 @@ pub(super) fn run_exec(plan: &Plan, program: &Program, streams: Streams, shim: &
 /// Detaches the forked process from the shim's descriptors and session, and applies the umask and ulimits.
 fn detach_from_shim(plan: &Plan, streams: &Streams, shim: &ToShim) -> Result<()> {
     die_with_shim();
-    let given = [&streams.stdin, &streams.stdout, &streams.stderr];
-    let given = given.into_iter().flatten().map(AsRawFd::as_raw_fd);
-    close_all_but(&given.chain([0, 1, 2, shim.as_raw_fd()]).collect::<Vec<_>>());
+    let stream_fds = [&streams.stdin, &streams.stdout, &streams.stderr];
+    let stream_fds = stream_fds.into_iter().flatten().map(AsRawFd::as_raw_fd);
+    close_all_but(&stream_fds.chain([0, 1, 2, shim.as_raw_fd()]).collect::<Vec<_>>());
     setsid().context(|| "starting a new session".into())?;
     umask(Mode::from_bits_truncate(0o022));
     plan.ulimits.iter().try_for_each(limit)
@@ -182,10 +182,10 @@ fn prepare_exec(
         }
     };
     drop(streams);
-    let begun = chdir(&*program.cwd);
+    let chdir_result = chdir(&*program.cwd);
     become_user(plan, program)?;
     // The user may be able to enter a directory that root can't, so try again.
-    if begun.is_err()
+    if chdir_result.is_err()
         && let Err(errno) = chdir(&*program.cwd)
     {
         let why = start_program::errno_text(errno);

@@ -126,8 +126,9 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
     let sys = if plan.privileged { DATA } else { DATA | MOUNT_ATTR_RDONLY };
     if plan.network == Network::Host && plan.privilege.is_confined() {
         // Only the owner of a network namespace may mount a new sysfs for it, so bind-mount the existing one.
-        let there = Tree::copy(Path::new("/sys"));
-        let restricted = there.and_then(|tree| restrict(&tree, sys | MOUNT_ATTR_RDONLY, Reach::Below).map(|()| tree));
+        let host_sys = Tree::copy(Path::new("/sys"));
+        let restricted =
+            host_sys.and_then(|tree| restrict(&tree, sys | MOUNT_ATTR_RDONLY, Reach::Below).map(|()| tree));
         put(root, "/sys", restricted)?;
     } else {
         fresh("/sys", c"sysfs", &[], sys)?;
@@ -192,9 +193,9 @@ fn etc_files(plan: &Plan, dir: &Path, root: &Root) -> Result<()> {
 }
 
 fn configured_mounts(plan: &Plan, root: &Root) -> Result<()> {
-    let mut own: Vec<&Mount> = plan.mounts.iter().collect();
-    own.sort_by_key(|mount| mount.target.split('/').filter(|part| !part.is_empty()).count());
-    for mount in own {
+    let mut sorted: Vec<&Mount> = plan.mounts.iter().collect();
+    sorted.sort_by_key(|mount| mount.target.split('/').filter(|part| !part.is_empty()).count());
+    for mount in sorted {
         match &mount.source {
             MountSource::Bind(path) | MountSource::Own(path) | MountSource::Volume { path, .. } => {
                 bind(plan, root, &mount.target, path, mount.read_only)?;

@@ -34,8 +34,12 @@ fn the_users_headers_replace_ours() {
         request("GET", &url, &[]),
         "GET /x HTTP/1.1\r\nHost: web:8080\r\nUser-Agent: curl\r\nAccept: */*\r\nConnection: close\r\n\r\n"
     );
-    let own = request("HEAD", &url, &["host: other".into(), "X-A: b".into()]);
-    assert!(own.starts_with("HEAD /x ") && own.ends_with("\r\nhost: other\r\nX-A: b\r\n\r\n") && !own.contains("Host"));
+    let custom = request("HEAD", &url, &["host: other".into(), "X-A: b".into()]);
+    assert!(
+        custom.starts_with("HEAD /x ")
+            && custom.ends_with("\r\nhost: other\r\nX-A: b\r\n\r\n")
+            && !custom.contains("Host")
+    );
 }
 
 fn fetch(reply: &str, method: &str) -> (u16, Result<String, String>) {
@@ -133,9 +137,9 @@ fn transfers_end_with_curls_codes() {
     assert_eq!(result, Err(CurlError(22, "The requested URL returned error: 503".into())));
     assert_eq!(to_null(&plain, &server("")).1.unwrap_err().0, 52);
     assert_eq!(to_null(&plain, &server("HTTP/1.1 200 OK\r\nContent-Length: 9\r\n\r\n")).1.unwrap_err().0, 18);
-    let nowhere = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
-    let message = format!("Failed to connect to 127.0.0.1 port {}: Connection refused", nowhere.port());
-    assert_eq!(to_null(&plain, &nowhere.to_string()).1, Err(CurlError(7, message)));
+    let closed_port = TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
+    let message = format!("Failed to connect to 127.0.0.1 port {}: Connection refused", closed_port.port());
+    assert_eq!(to_null(&plain, &closed_port.to_string()).1, Err(CurlError(7, message)));
 }
 
 #[test]

@@ -31,9 +31,11 @@ pub fn value(expr: &Expr, store: &Store, at: i64) -> Result<Value, String> {
         Expr::Selector(selector) => select(selector, store, at),
         Expr::Call("time", _) => return Ok(Value::Number(at as f64 / 1000.0)),
         Expr::Call(function, arguments) => call(function, arguments, store, at)?,
-        Expr::Aggregate { how, with, of, by, labels } => {
-            let with = with.as_ref().map(|with| number(with, store, at)).transpose()?;
-            aggregate(how, with.unwrap_or_default(), self::vector(of, store, at)?, |one| one.grouped(*by, labels))
+        Expr::Aggregate { operator, parameter, operand, by, labels } => {
+            let parameter = parameter.as_ref().map(|parameter| number(parameter, store, at)).transpose()?;
+            aggregate(operator, parameter.unwrap_or_default(), self::vector(operand, store, at)?, |one| {
+                one.grouped(*by, labels)
+            })
         }
         Expr::Binary(binary) => return operate(binary, store, at),
     };
@@ -124,17 +126,17 @@ fn extrapolated(samples: &[(i64, f64)], at: i64, length: i64, counter: bool) -> 
     let [(first_at, first), .., (last_at, last)] = samples else { return None };
     let mut rise = last - first;
     if counter {
-        let falls = samples.windows(2).filter(|pair| pair[1].1 < pair[0].1);
-        rise += falls.map(|pair| pair[0].1).sum::<f64>();
+        let resets = samples.windows(2).filter(|pair| pair[1].1 < pair[0].1);
+        rise += resets.map(|pair| pair[0].1).sum::<f64>();
     }
     let sampled = (last_at - first_at) as f64;
     let step = sampled / (samples.len() - 1) as f64;
-    let reach = |gap: f64| if gap >= step * 1.1 { step / 2.0 } else { gap };
-    let mut before = reach((first_at - (at - length)) as f64);
+    let extrapolate = |gap: f64| if gap >= step * 1.1 { step / 2.0 } else { gap };
+    let mut before = extrapolate((first_at - (at - length)) as f64);
     if counter && rise > 0.0 && *first >= 0.0 {
         before = before.min(sampled * (first / rise));
     }
-    let after = reach((at - last_at) as f64);
+    let after = extrapolate((at - last_at) as f64);
     Some(rise * (sampled + before + after) / sampled)
 }
 
@@ -171,24 +173,24 @@ fn quantiles(quantile: f64, vector: Vector) -> Vector {
     histograms.into_iter().filter_map(|(labels, buckets)| Some((labels, of(buckets)?))).collect()
 }
 
-fn aggregate(how: &str, with: f64, vector: Vector, group: impl Fn(&Labels) -> Labels) -> Vector {
+fn aggregate(operator: &str, parameter: f64, vector: Vector, group: impl Fn(&Labels) -> Labels) -> Vector {
     let mut groups: BTreeMap<Labels, Vector> = BTreeMap::new();
     for (labels, value) in vector {
         groups.entry(group(&labels)).or_default().push((labels, value));
     }
-    if matches!(how, "topk" | "bottomk") {
-        let most = if with >= 1.0 { with as usize } else { 0 };
+    if matches!(operator, "topk" | "bottomk") {
+        let limit = if parameter >= 1.0 { parameter as usize } else { 0 };
         let sorted = groups.into_values().flat_map(|mut all| {
-            all.sort_by(|a, b| if how == "topk" { b.1.total_cmp(&a.1) } else { a.1.total_cmp(&b.1) });
-            all.truncate(most);
+            all.sort_by(|a, b| if operator == "topk" { b.1.total_cmp(&a.1) } else { a.1.total_cmp(&b.1) });
+            all.truncate(limit);
             all
         });
         return sorted.collect();
     }
-    let of = |all: Vector| {
+    let reduce = |all: Vector| {
         let count = all.len() as f64;
         let mut values: Vec<f64> = all.into_iter().map(|(_, value)| value).collect();
-        match how {
+        match operator {
             "sum" => values.iter().sum(),
             "avg" => values.iter().sum::<f64>() / count,
             "min" => values.into_iter().reduce(f64::min).unwrap_or(f64::NAN),
@@ -196,13 +198,13 @@ fn aggregate(how: &str, with: f64, vector: Vector, group: impl Fn(&Labels) -> La
             "count" => count,
             _ => {
                 values.sort_by(f64::total_cmp);
-                let rank = with.clamp(0.0, 1.0) * (count - 1.0);
+                let rank = parameter.clamp(0.0, 1.0) * (count - 1.0);
                 let (low, high) = (values[rank.floor() as usize], values[rank.ceil() as usize]);
                 low + (high - low) * rank.fract()
             }
         }
     };
-    groups.into_iter().map(|(labels, all)| (labels, of(all))).collect()
+    groups.into_iter().map(|(labels, all)| (labels, reduce(all))).collect()
 }
 
 fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, String> {
@@ -211,10 +213,10 @@ fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, String> {
     let compares = matches!(*operator, "==" | "!=" | "<" | ">" | "<=" | ">=");
     let group = |one: &Labels| one.grouped(*on, labels);
     // Arithmetic yields its result. A comparison yields 0 or 1 with `bool`, and otherwise filters the element.
-    let result = |a: f64, b: f64, own: f64| match (compares, compute(operator, a, b)) {
+    let result = |a: f64, b: f64, sample_value: f64| match (compares, compute(operator, a, b)) {
         (false, value) => Some(value),
         (true, holds) if *as_number => Some(holds),
-        (true, holds) => (holds == 1.0).then_some(own),
+        (true, holds) => (holds == 1.0).then_some(sample_value),
     };
     let keeps_name = compares && !as_number;
     let named = |labels: Labels| if keeps_name { labels } else { labels.unnamed() };
@@ -267,7 +269,7 @@ fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, String> {
 
 /// Applies a binary operator. Comparisons return 1 if true and 0 if false.
 fn compute(operator: &str, a: f64, b: f64) -> f64 {
-    let truth = |holds: bool| if holds { 1.0 } else { 0.0 };
+    let as_number = |holds: bool| if holds { 1.0 } else { 0.0 };
     match operator {
         "+" => a + b,
         "-" => a - b,
@@ -275,12 +277,12 @@ fn compute(operator: &str, a: f64, b: f64) -> f64 {
         "/" => a / b,
         "%" => a % b,
         "^" => a.powf(b),
-        "==" => truth(a == b),
-        "!=" => truth(a != b),
-        "<" => truth(a < b),
-        ">" => truth(a > b),
-        "<=" => truth(a <= b),
-        ">=" => truth(a >= b),
+        "==" => as_number(a == b),
+        "!=" => as_number(a != b),
+        "<" => as_number(a < b),
+        ">" => as_number(a > b),
+        "<=" => as_number(a <= b),
+        ">=" => as_number(a >= b),
         // `and`, `or` and `unless` are undefined for scalars.
         _ => f64::NAN,
     }

@@ -26,10 +26,10 @@ enum Expr {
     /// A function call, with the function's name and arguments.
     Call(&'static str, Vec<Expr>),
     Aggregate {
-        how: &'static str,
+        operator: &'static str,
         /// The scalar parameter of `topk`, `bottomk` or `quantile`.
-        with: Option<Box<Expr>>,
-        of: Box<Expr>,
+        parameter: Option<Box<Expr>>,
+        operand: Box<Expr>,
         /// `true` for `by (labels)`, and `false` for `without (labels)`.
         by: bool,
         labels: Vec<String>,

@@ -160,10 +160,10 @@ impl<'t> Parser<'t> {
             return self.selector(None);
         }
         let Some(name) = self.name() else { return Err(self.unexpected("a metric, a number or a function")) };
-        if let Some(how) = AGGREGATIONS.iter().find(|how| **how == name)
+        if let Some(operator) = AGGREGATIONS.iter().find(|operator| **operator == name)
             && (self.rest().starts_with('(') || self.rest().starts_with("by") || self.rest().starts_with("without"))
         {
-            return self.aggregate(how);
+            return self.aggregate(operator);
         }
         if self.rest().starts_with('(') {
             let known = FUNCTIONS.iter().find(|(function, _)| *function == name);
@@ -222,17 +222,25 @@ impl<'t> Parser<'t> {
     }
 
     /// Parses `sum by (a) (b)` or `sum (b) by (a)`.
-    fn aggregate(&mut self, how: &'static str) -> Result<Expr, String> {
+    fn aggregate(&mut self, operator: &'static str) -> Result<Expr, String> {
         let mut grouping = self.grouping()?;
         let mut arguments = self.arguments()?;
         if grouping.is_none() {
             grouping = self.grouping()?;
         }
         let (by, labels) = grouping.unwrap_or((true, Vec::new()));
-        let with_number = matches!(how, "topk" | "bottomk" | "quantile");
-        let of = arguments.pop().filter(|_| arguments.len() == usize::from(with_number));
-        let Some(of) = of else { return Err(format!("parse error: wrong number of arguments for {how}")) };
-        Ok(Expr::Aggregate { how, with: arguments.pop().map(Box::new), of: Box::new(of), by, labels })
+        let with_number = matches!(operator, "topk" | "bottomk" | "quantile");
+        let operand = arguments.pop().filter(|_| arguments.len() == usize::from(with_number));
+        let Some(operand) = operand else {
+            return Err(format!("parse error: wrong number of arguments for {operator}"));
+        };
+        Ok(Expr::Aggregate {
+            operator,
+            parameter: arguments.pop().map(Box::new),
+            operand: Box::new(operand),
+            by,
+            labels,
+        })
     }
 
     fn grouping(&mut self) -> Result<Option<(bool, Vec<String>)>, String> {

@@ -101,8 +101,8 @@ fn parse_errors_report_their_position() {
     assert!(ask("rate(up)").contains("expected type range vector"));
     assert!(ask("deriv(up[1m])").contains("the function \"deriv\" is not supported"));
     assert!(ask(&"(".repeat(100)).contains("nested too deeply"));
-    for wrong in ["", "up{", "up{a}", "up{a=\"b}", "up[5]", "up up", "{}", "1 +"] {
-        assert!(ask(wrong).starts_with("error: "), "{wrong}");
+    for invalid in ["", "up{", "up{a}", "up{a=\"b}", "up[5]", "up up", "{}", "1 +"] {
+        assert!(ask(invalid).starts_with("error: "), "{invalid}");
     }
 }
 

@@ -33,9 +33,9 @@ pub fn create(table: &Table, comment: &str) -> Result<Vec<Request>, NetError> {
     for chain in &table.chains {
         requests.push(filter::create_chain(&table.name, &chain.name, chain.base.map(hook).as_ref()));
     }
-    for (set, made) in table.sets.iter().zip(&sets) {
+    for (set, lowered) in table.sets.iter().zip(&sets) {
         let members: Vec<_> = set.elements.iter().map(|(key, target)| (values(key), mapping(target))).collect();
-        requests.extend(members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|some| filter::add_members(made, some)));
+        requests.extend(members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|chunk| filter::add_members(lowered, chunk)));
     }
     let mut anonymous = Anonymous { table: &table.name, requests: Vec::new(), next: FIRST_ANONYMOUS };
     for chain in &table.chains {
@@ -181,7 +181,7 @@ impl Anonymous<'_> {
         let flags = set_flags::ANONYMOUS | set_flags::CONSTANT | if value.is_some() { set_flags::MAP } else { 0 };
         let set = NewSet { table: self.table, name, number, flags, key, value, size: Some(members.len()) };
         self.requests.push(filter::create_set(&set));
-        self.requests.extend(members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|some| filter::add_members(&set, some)));
+        self.requests.extend(members.chunks(MAX_ELEMENTS_PER_MESSAGE).map(|chunk| filter::add_members(&set, chunk)));
         Reference { name, number }
     }
 }
