@@ -85,7 +85,7 @@ crate::flags! {
 impl Command {
     /// Returns the usage error for a flag value that was found to be invalid after parsing, when reading a file.
     pub(crate) fn invalid_flag(&self, path: &str, flag: &str, value: &str, reason: &str) -> CliError {
-        usage_error(EXIT_USAGE, &flags::refusal(flag, value, reason), self, path)
+        usage_error(EXIT_USAGE, &flags::invalid_value_message(flag, value, reason), self, path)
     }
 
     /// Creates a command. `run` receives the parsed flags, whose type declares them, and the positional arguments.

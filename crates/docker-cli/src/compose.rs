@@ -84,14 +84,14 @@ pub const STACK: &str = "com.docker.stack.namespace";
 /// Returns an object's name in the swarm: its explicit `name` if it has one, otherwise `STACK_NAME`.
 fn scoped(stack: &str, name: &str, definition: &Value) -> String {
     match definition["name"].as_str() {
-        Some(own) if !own.is_empty() => own.to_owned(),
+        Some(explicit) if !explicit.is_empty() => explicit.to_owned(),
         _ => format!("{stack}_{name}"),
     }
 }
 
 /// Returns the object's labels plus the stack label.
-fn labels(stack: &str, of: &Value) -> Value {
-    let mut labels = of["labels"].as_object().cloned().unwrap_or_default();
+fn labels(stack: &str, definition: &Value) -> Value {
+    let mut labels = definition["labels"].as_object().cloned().unwrap_or_default();
     labels.insert(STACK.into(), stack.into());
     Value::Object(labels)
 }

@@ -50,14 +50,14 @@ impl Flag {
     }
 
     /// Returns the error message for an invalid value of this flag.
-    fn refusal(&self, value: &str, reason: &str) -> String {
+    fn invalid_value_message(&self, value: &str, reason: &str) -> String {
         let short = self.short.map_or(String::new(), |short| format!("-{short}, "));
-        refusal(&format!("{short}--{}", self.name), value, reason)
+        invalid_value_message(&format!("{short}--{}", self.name), value, reason)
     }
 }
 
 /// Returns the error message for an invalid flag value.
-pub(crate) fn refusal(flag: &str, value: &str, reason: &str) -> String {
+pub(crate) fn invalid_value_message(flag: &str, value: &str, reason: &str) -> String {
     format!("invalid argument {value:?} for {flag:?} flag: {reason}")
 }
 
@@ -253,7 +253,7 @@ impl Parser<'_> {
     }
 
     fn set(&mut self, flag: &Flag, value: &str) -> Result<(), String> {
-        (self.take)(flag, value).map_err(|reason| flag.refusal(value, &reason))
+        (self.take)(flag, value).map_err(|reason| flag.invalid_value_message(value, &reason))
     }
 }
 

@@ -91,7 +91,7 @@ fn engine(global: &Global) -> Result<Endpoint> {
         key: &global.tlskey,
     };
     docker_endpoint::find(&options, &|name| std::env::var(name).ok())
-        .map_err(|why| CliError::new(format!("Failed to initialize: {why}")))
+        .map_err(|reason| CliError::new(format!("Failed to initialize: {reason}")))
 }
 
 /// The Linux host.
@@ -197,7 +197,9 @@ impl Host for Native {
 
     fn list_folder(&self, path: &str) -> std::result::Result<Vec<String>, String> {
         let found = std::fs::read_dir(path).map_err(|e| stdio::reason(&e))?;
-        found.map(|one| Ok(one.map_err(|e| stdio::reason(&e))?.file_name().to_string_lossy().into_owned())).collect()
+        found
+            .map(|entry| Ok(entry.map_err(|e| stdio::reason(&e))?.file_name().to_string_lossy().into_owned()))
+            .collect()
     }
 
     fn remove_folder(&self, path: &str) -> std::result::Result<(), String> {
@@ -209,8 +211,8 @@ impl Host for Native {
 
     fn make_folder(&self, path: &str) -> std::result::Result<(), String> {
         use std::os::unix::fs::DirBuilderExt;
-        let made = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
-        made.map_err(|e| format!("mkdir {path}: {}", stdio::reason(&e)))
+        let result = std::fs::DirBuilder::new().recursive(true).mode(0o700).create(path);
+        result.map_err(|e| format!("mkdir {path}: {}", stdio::reason(&e)))
     }
 
     fn write_file<'a>(&'a self, path: &'a str, content: ByteStream) -> Local<'a, std::result::Result<(), String>> {

@@ -212,12 +212,12 @@ impl Tasks {
 }
 
 /// Returns a message with the task's error, or with its state and a progress bar.
-fn task_message(id: String, task: &Value, steps: u64, only_alive: bool) -> Option<Message> {
+fn task_message(id: String, task: &Value, steps: u64, skip_terminal: bool) -> Option<Message> {
     let error = text(task, "Status.Err");
     if !error.is_empty() {
-        return Some(Message::new(id, shortened(error)));
+        return Some(Message::new(id, truncate_error(error)));
     }
-    if only_alive && (desired(task) > STEPS || observed(task) > STEPS) {
+    if skip_terminal && (desired(task) > STEPS || observed(task) > STEPS) {
         return None;
     }
     let state = format!("{:STATE_WIDTH$}", text(task, "Status.State"));
@@ -225,7 +225,7 @@ fn task_message(id: String, task: &Value, steps: u64, only_alive: bool) -> Optio
 }
 
 /// Flattens an error to one line and truncates it to fit a terminal.
-fn shortened(error: &str) -> String {
+fn truncate_error(error: &str) -> String {
     const MAX: usize = 75;
     let flat = error.replace('\n', " ");
     match flat.chars().count() > MAX {
@@ -290,10 +290,10 @@ mod tests {
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});
         let active = BTreeSet::from(["n1".to_owned()]);
         let mut watch = Watch::new(&service).unwrap();
-        let mut ended = task(1, "complete");
-        ended["DesiredState"] = json!("shutdown");
+        let mut completed = task(1, "complete");
+        completed["DesiredState"] = json!("shutdown");
         for _ in 0..3 {
-            let (messages, done) = watch.update(&service, std::slice::from_ref(&ended), &active, false);
+            let (messages, done) = watch.update(&service, std::slice::from_ref(&completed), &active, false);
             assert_eq!(texts(&messages).last().unwrap(), "overall progress: 0 out of 1 tasks");
             assert!(!done);
         }

@@ -41,17 +41,19 @@ fn compare() -> Result<usize> {
     std::thread::scope(|scope| {
         let slow: Vec<_> = lines(include_str!("official/slow.txt"))
             .flat_map(|line| [(line, false), (line, true)])
-            .map(|(line, own)| {
-                scope.spawn(move || Ok(shown(if own { engine.own(line) } else { engine.official(line) }?)))
+            .map(|(line, use_ours)| {
+                scope.spawn(move || {
+                    Ok(format_output(if use_ours { engine.run_ours(line) } else { engine.official(line) }?))
+                })
             })
             .collect();
         let (mut count, mut differences) = compare_quick(engine)?;
-        let slow = slow.into_iter().map(|one| one.join().map_err(|_| "a thread panicked".to_owned())?);
+        let slow = slow.into_iter().map(|handle| handle.join().map_err(|_| "a thread panicked".to_owned())?);
         let slow: Vec<String> = slow.collect::<Result<_>>()?;
         for (line, pair) in lines(include_str!("official/slow.txt")).zip(slow.chunks(2)) {
             count += 1;
             if pair[0] != pair[1] {
-                differences.push_str(&differing(&format!("docker {line}"), &pair[0], &pair[1]));
+                differences.push_str(&diff_report(&format!("docker {line}"), &pair[0], &pair[1]));
             }
         }
         match differences.is_empty() {
@@ -84,7 +86,7 @@ fn compare_quick(engine: &Engine) -> Result<(usize, String)> {
 }
 
 /// Formats a command's exit code, output and errors for comparison.
-fn shown(output: Output) -> String {
+fn format_output(output: Output) -> String {
     format!("exit {:?}\n{}\nerrors:\n{}", output.status.code(), text(&output.stdout), text(&output.stderr))
 }
 
@@ -146,7 +148,7 @@ impl Engine {
             }
             std::thread::sleep(Duration::from_millis(100));
         }
-        engine.must(
+        engine.run_checked(
             "swarm init --advertise-addr 10.79.0.1 --default-addr-pool 10.90.0.0/16 && \
              for net in net-a net-b net-c; do docker network create -d overlay $net || exit 1; done && \
              tar -C / -ch bin/sh usr/bin/sleep usr/bin/cat usr/bin/echo usr/bin/ls usr/bin/head \
@@ -158,21 +160,21 @@ impl Engine {
 
     /// Creates the services and containers that `commands.txt` refers to.
     fn populate(&self) -> Result {
-        self.must(
+        self.run_checked(
             "service create -d --name web --replicas 2 --no-resolve-image -p 8080:80 --label a=1 --env X=y \
              --constraint node.role==manager --update-delay 2s --limit-memory 64m --health-cmd true fixture:1 \
              sh -c 'i=0; while true; do echo line $i; echo err >&2; i=$((i+1)); sleep 1; done'",
         )?;
-        self.must("service create -d --name bad --no-resolve-image --restart-condition none fixture:1 nope")?;
-        self.must("service create -d --name glob --mode global --no-resolve-image fixture:1 sleep 1000")?;
-        self.must("run -d --name c1 -l x=y -p 9000:90 fixture:1 sleep 1000")?;
-        self.must("create --name c2 fixture:1 ls")?;
+        self.run_checked("service create -d --name bad --no-resolve-image --restart-condition none fixture:1 nope")?;
+        self.run_checked("service create -d --name glob --mode global --no-resolve-image fixture:1 sleep 1000")?;
+        self.run_checked("run -d --name c1 -l x=y -p 9000:90 fixture:1 sleep 1000")?;
+        self.run_checked("create --name c2 fixture:1 ls")?;
         self.official("run --name c3 fixture:1 sh -c 'exit 3'")?;
         // Wait for the services to settle, so that lists don't change during the comparison.
         let deadline = Instant::now() + Duration::from_secs(60);
-        let settled = "service ps bad --format '{{.CurrentState}}'; docker service ls --format '{{.Replicas}}'";
+        let status_command = "service ps bad --format '{{.CurrentState}}'; docker service ls --format '{{.Replicas}}'";
         loop {
-            let state = text(&self.official(settled)?.stdout);
+            let state = text(&self.official(status_command)?.stdout);
             if (state.contains("Rejected") || state.contains("Failed"))
                 && state.contains("2/2")
                 && state.contains("1/1")
@@ -200,11 +202,11 @@ impl Engine {
         self.shell(&format!("docker {line}"))
     }
 
-    fn own(&self, line: &str) -> Result<Output> {
+    fn run_ours(&self, line: &str) -> Result<Output> {
         self.shell(&format!("{} {line}", self.ours.display()))
     }
 
-    fn must(&self, line: &str) -> Result<String> {
+    fn run_checked(&self, line: &str) -> Result<String> {
         let output = self.official(line)?;
         match output.status.success() {
             true => Ok(text(&output.stdout)),
@@ -216,11 +218,11 @@ impl Engine {
         let mut difference = String::new();
         // A relative time may tick over between the two runs, so try up to three times.
         for _ in 0..3 {
-            let (official, own) = (shown(self.official(line)?), shown(self.own(line)?));
-            if official == own {
+            let (official, ours) = (format_output(self.official(line)?), format_output(self.run_ours(line)?));
+            if official == ours {
                 return Ok(String::new());
             }
-            difference = differing(&format!("docker {line}"), &official, &own);
+            difference = diff_report(&format!("docker {line}"), &official, &ours);
         }
         Ok(difference)
     }
@@ -242,25 +244,27 @@ impl Engine {
         }
         match results[0] == results[1] && !results[0].is_empty() {
             true => Ok(String::new()),
-            false => Ok(differing(&format!("service create {line}"), &results[0], &results[1])),
+            false => Ok(diff_report(&format!("service create {line}"), &results[0], &results[1])),
         }
     }
 
     /// Runs a script line by line with each client and compares the results.
     fn compare_script(&self, script: &str) -> Result<String> {
         let run = |program: &str| -> Result<Vec<String>> {
-            let of = |line: &str| {
+            let run_line = |line: &str| {
                 // Don't replace the `--docker` flag of `docker context`.
                 let words = line.replace("--docker ", "--\0 ").replace("docker ", &format!("{program} "));
                 let output = self.shell(&words.replace('\0', "docker"))?;
                 let (out, err) = (text(&output.stdout), text(&output.stderr));
                 Ok(format!("{line}\nexit {:?}\n{}errors:\n{}", output.status.code(), masked(&out), masked(&err)))
             };
-            lines(script).map(of).collect()
+            lines(script).map(run_line).collect()
         };
-        let (official, own) = (run("docker")?, run(&self.ours.display().to_string())?);
-        let differences = official.iter().zip(&own).filter(|(official, own)| official != own);
-        Ok(differences.map(|(official, own)| differing(official.lines().next().unwrap_or(""), official, own)).collect())
+        let (official, ours) = (run("docker")?, run(&self.ours.display().to_string())?);
+        let differences = official.iter().zip(&ours).filter(|(official, ours)| official != ours);
+        Ok(differences
+            .map(|(official, ours)| diff_report(official.lines().next().unwrap_or(""), official, ours))
+            .collect())
     }
 
     /// Compares only the first and last lines of progress output, because the steps in between vary from run to run.
@@ -279,10 +283,10 @@ impl Engine {
         };
         let official = ends(self.official(&line("watched-a").replace("PROGRAM", "docker"))?);
         let program = self.ours.display().to_string();
-        let own = ends(self.own(&line("watched-b").replace("PROGRAM", &program))?);
-        match official == own {
+        let ours = ends(self.run_ours(&line("watched-b").replace("PROGRAM", &program))?);
+        match official == ours {
             true => Ok(String::new()),
-            false => Ok(differing("service scale", &official, &own)),
+            false => Ok(diff_report("service scale", &official, &ours)),
         }
     }
 }
@@ -319,13 +323,13 @@ fn sorted_env(spec: &str) -> String {
 }
 
 /// Reports the lines that differ, each labeled with the client that printed it.
-fn differing(title: &str, official: &str, own: &str) -> String {
+fn diff_report(title: &str, official: &str, ours: &str) -> String {
     let mut out = format!("== {title}\n");
-    let (official_lines, own_lines): (Vec<&str>, Vec<&str>) = (official.lines().collect(), own.lines().collect());
-    for line in official_lines.iter().filter(|line| !own_lines.contains(line)).take(20) {
+    let (official_lines, our_lines): (Vec<&str>, Vec<&str>) = (official.lines().collect(), ours.lines().collect());
+    for line in official_lines.iter().filter(|line| !our_lines.contains(line)).take(20) {
         out.push_str(&format!("docker: {line}\n"));
     }
-    for line in own_lines.iter().filter(|line| !official_lines.contains(line)).take(20) {
+    for line in our_lines.iter().filter(|line| !official_lines.contains(line)).take(20) {
         out.push_str(&format!("ours:   {line}\n"));
     }
     out

@@ -51,7 +51,7 @@ impl Address {
             }
             Some(("ssh", rest)) => login(rest)
                 .map(Self::Ssh)
-                .map_err(|why| format!("ssh host connection is not valid: invalid SSH URL: {why}")),
+                .map_err(|reason| format!("ssh host connection is not valid: invalid SSH URL: {reason}")),
             Some(_) => Err(invalid()),
             None if text.is_empty() => Self::parse(DEFAULT_HOST),
             None if text.starts_with('/') => Err(invalid()),
@@ -75,13 +75,13 @@ fn login(text: &str) -> Result<Login, String> {
             return Err(format!("{what} not allowed: {more:?}"));
         }
     }
-    let (machine, path) = text.find('/').map_or((text, ""), |at| text.split_at(at));
-    let (user, machine) = match machine.rsplit_once('@') {
+    let (authority, path) = text.find('/').map_or((text, ""), |at| text.split_at(at));
+    let (user, authority) = match authority.rsplit_once('@') {
         Some((user, _)) if user.contains(':') => return Err("plain-text password is not supported".into()),
-        Some((user, machine)) => (Some(user.to_owned()), machine),
-        None => (None, machine),
+        Some((user, authority)) => (Some(user.to_owned()), authority),
+        None => (None, authority),
     };
-    let (host, port) = split(machine).ok_or_else(|| format!("invalid port in {machine:?}"))?;
+    let (host, port) = split(authority).ok_or_else(|| format!("invalid port in {authority:?}"))?;
     let host = host.trim_matches(['[', ']']).to_owned();
     if host.is_empty() {
         return Err("hostname is empty".into());
@@ -121,8 +121,8 @@ mod tests {
         ] {
             assert_eq!(Address::parse(text).unwrap().to_string(), read, "{text}");
         }
-        let far = Login { host: "::1".into(), port: Some(22), ..Login::default() };
-        assert_eq!(Address::parse("ssh://[::1]:22"), Ok(Address::Ssh(far)));
+        let ipv6_login = Login { host: "::1".into(), port: Some(22), ..Login::default() };
+        assert_eq!(Address::parse("ssh://[::1]:22"), Ok(Address::Ssh(ipv6_login)));
     }
 
     #[test]
@@ -136,8 +136,8 @@ mod tests {
             ("ssh://a:pw@b", "invalid SSH URL: plain-text password is not supported"),
             ("ssh://a?x", "invalid SSH URL: query parameters are not allowed: \"x\""),
         ] {
-            let why = Address::parse(text).unwrap_err();
-            assert!(why.ends_with(expected), "{text}: {why}");
+            let reason = Address::parse(text).unwrap_err();
+            assert!(reason.ends_with(expected), "{text}: {reason}");
         }
     }
 }

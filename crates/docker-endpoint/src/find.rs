@@ -61,7 +61,7 @@ pub fn find(options: &ConnectOptions<'_>, variable: &dyn Fn(&str) -> Option<Stri
     });
     match context {
         Some(name) if name != "default" => from_context(&folder, &name)
-            .map_err(|why| format!("unable to resolve docker endpoint: context {name:?}: {why}")),
+            .map_err(|reason| format!("unable to resolve docker endpoint: context {name:?}: {reason}")),
         _ => from_host(options, host, &folder, &set),
     }
 }
@@ -90,7 +90,7 @@ fn from_host(
         let (certificate, key) = (optional(options.certificate, "cert.pem")?, optional(options.key, "key.pem")?);
         Ok(Files { authority, certificate, key })
     };
-    let files = files().map_err(|(_, why): ReadError| format!("unable to resolve docker endpoint: {why}"))?;
+    let files = files().map_err(|(_, reason): ReadError| format!("unable to resolve docker endpoint: {reason}"))?;
     let address = Address::parse(&host.unwrap_or_else(|| DEFAULT_TLS_HOST.into()))?;
     Ok(Endpoint { address, tls: Some(tls::config(&files, verify)?) })
 }
@@ -100,16 +100,16 @@ fn from_context(folder: &Path, name: &str) -> Result<Endpoint, String> {
     let digest = format!("{:x}", Sha256::digest(name));
     let folder = folder.join("contexts");
     let metadata = json(&folder.join("meta").join(&digest).join("meta.json"));
-    let metadata = metadata.map_err(|(kind, why)| match kind {
-        ErrorKind::NotFound => format!("context not found: {why}"),
-        _ => why,
+    let metadata = metadata.map_err(|(kind, reason)| match kind {
+        ErrorKind::NotFound => format!("context not found: {reason}"),
+        _ => reason,
     })?;
     let engine = &metadata["Endpoints"]["docker"];
     let address = Address::parse(engine["Host"].as_str().unwrap_or_default())?;
     let files = folder.join("tls").join(digest).join("docker");
     let file = |name: &str| match read(&files.join(name)) {
         Err((ErrorKind::NotFound, _)) => Ok(None),
-        read => read.map(Some).map_err(|(_, why)| why),
+        read => read.map(Some).map_err(|(_, reason)| reason),
     };
     let files = Files { authority: file("ca.pem")?, certificate: file("cert.pem")?, key: file("key.pem")? };
     let verify = engine["SkipTLSVerify"] != true;
@@ -130,9 +130,9 @@ fn read(path: &Path) -> Result<Vec<u8>, ReadError> {
     let mut text = Vec::new();
     let read = File::open(path).and_then(|file| file.take(MAX_FILE_SIZE).read_to_end(&mut text));
     read.map_err(|error| {
-        let why = error.to_string().to_lowercase();
-        let why = why.split(" (os error").next().unwrap_or_default();
-        (error.kind(), format!("open {}: {why}", path.display()))
+        let reason = error.to_string().to_lowercase();
+        let reason = reason.split(" (os error").next().unwrap_or_default();
+        (error.kind(), format!("open {}: {reason}", path.display()))
     })?;
     Ok(text)
 }
@@ -144,15 +144,15 @@ mod tests {
     use crate::DEFAULT_HOST;
 
     /// The metadata directory of the `mine` context, named after the SHA-256 digest of `mine`.
-    const MINE: &str = "contexts/meta/3fd30542fe3f61b14bd4a4b2dc0b6fb30fa6f63ebce52dd1778aaa8c4dc02cff";
+    const CONTEXT_DIR: &str = "contexts/meta/3fd30542fe3f61b14bd4a4b2dc0b6fb30fa6f63ebce52dd1778aaa8c4dc02cff";
 
     #[test]
     fn endpoint_precedence_matches_docker() {
         let home = tempfile::tempdir().unwrap();
         let docker = home.path().join(".docker");
-        std::fs::create_dir_all(docker.join(MINE)).unwrap();
+        std::fs::create_dir_all(docker.join(CONTEXT_DIR)).unwrap();
         let metadata = r#"{"Endpoints":{"docker":{"Host":"unix:///mine.sock"}}}"#;
-        std::fs::write(docker.join(MINE).join("meta.json"), metadata).unwrap();
+        std::fs::write(docker.join(CONTEXT_DIR).join("meta.json"), metadata).unwrap();
         let with = |hosts: &[&str], context: &str, set: &[(&str, &str)]| {
             let hosts: Vec<String> = hosts.iter().map(|&host| host.to_owned()).collect();
             let all = [set, &[("HOME", home.path().to_str().unwrap())]].concat();
@@ -172,10 +172,10 @@ mod tests {
         assert_eq!(with(&[], "default", &[host]), is("tcp://a:1"));
         assert_eq!(with(&[], "mine", &[host]), is("unix:///mine.sock"));
         assert_eq!(with(&["unix:///x"], "", &[host, mine]), is("unix:///x"));
-        let why = with(&[], "other", &[]).unwrap_err();
-        assert!(why.contains("context \"other\": context not found: open "), "{why}");
-        assert!(why.ends_with("/meta.json: no such file or directory"), "{why}");
-        let why = with(&[], "", &[host, ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", "/none")]).unwrap_err();
-        assert_eq!(why, "unable to resolve docker endpoint: open /none/ca.pem: no such file or directory");
+        let reason = with(&[], "other", &[]).unwrap_err();
+        assert!(reason.contains("context \"other\": context not found: open "), "{reason}");
+        assert!(reason.ends_with("/meta.json: no such file or directory"), "{reason}");
+        let reason = with(&[], "", &[host, ("DOCKER_TLS_VERIFY", "1"), ("DOCKER_CERT_PATH", "/none")]).unwrap_err();
+        assert_eq!(reason, "unable to resolve docker endpoint: open /none/ca.pem: no such file or directory");
     }
 }

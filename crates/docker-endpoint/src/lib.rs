@@ -92,7 +92,7 @@ impl fmt::Display for ConnectError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Unreached(error) => error.fmt(f),
-            Self::Refused(why) => why.fmt(f),
+            Self::Refused(reason) => reason.fmt(f),
         }
     }
 }

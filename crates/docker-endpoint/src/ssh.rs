@@ -58,10 +58,10 @@ impl Session {
             String::from_utf8_lossy(&stderr_output).trim().to_owned()
         });
         let end = async move {
-            let ended = child.wait().await.map_or_else(|error| error.to_string(), |status| status.to_string());
+            let status = child.wait().await.map_or_else(|error| error.to_string(), |status| status.to_string());
             let stderr_output = stderr_task.await.unwrap_or_default();
             format!(
-                "command [ssh {}] has ended with {ended}: make sure that the address is right and that docker is installed \
+                "command [ssh {}] has ended with {status}: make sure that the address is right and that docker is installed \
                  there: stderr={stderr_output}",
                 arguments.join(" ")
             )
@@ -80,9 +80,9 @@ impl AsyncRead for Session {
                 return Poll::Ready(Ok(()));
             }
             // EOF before any data means that the connection failed, so report why ssh exited.
-            let why = ready!(self.end.as_mut().poll(cx));
+            let reason = ready!(self.end.as_mut().poll(cx));
             self.received = true;
-            return Poll::Ready(Err(io::Error::other(why)));
+            return Poll::Ready(Err(io::Error::other(reason)));
         }
         Pin::new(&mut self.stream).poll_read(cx, buf)
     }

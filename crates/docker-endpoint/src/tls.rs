@@ -22,7 +22,7 @@ pub(crate) struct Files {
 
 /// Builds the client TLS configuration. With `verify`, the server's certificate must be signed by the given CA.
 pub(crate) fn config(files: &Files, verify: bool) -> Result<Arc<ClientConfig>, String> {
-    let failed = |why: String| format!("failed to retrieve context tls info: {why}");
+    let failed = |reason: String| format!("failed to retrieve context tls info: {reason}");
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(
         CertificateDer::pem_slice_iter(files.authority.as_deref().unwrap_or_default()).flatten(),

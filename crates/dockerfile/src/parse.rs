@@ -128,12 +128,12 @@ pub fn parse(text: &str, name: &str) -> Result<Dockerfile, Error> {
         return Err(Error::Whole(format!("failed to parse {name}: file with no instructions")));
     }
     let mut steps = Vec::new();
-    let mut begun = false;
+    let mut seen_from = false;
     for line in lines {
         let at = |message| Error::At(line.number, message);
         let command = instruction(&line, escape).map_err(at)?;
-        begun |= matches!(command, Command::From { .. });
-        if !begun && !matches!(command, Command::Arg(_)) {
+        seen_from |= matches!(command, Command::From { .. });
+        if !seen_from && !matches!(command, Command::Arg(_)) {
             return Err(Error::Whole("no build stage in current context".into()));
         }
         steps.push(Step { line: line.number, text: line.text.trim_end().to_owned(), command });
@@ -210,7 +210,7 @@ fn instruction(line: &Line, escape: char) -> Result<Command, String> {
         return Err(format!("here-documents require BuildKit, which this engine does not have: {instead}"));
     }
     let list = || json(rest).unwrap_or_else(|| split(rest, escape));
-    let one = |wanted: &str| match rest {
+    let single_arg = |wanted: &str| match rest {
         "" => Err(format!("{wanted} requires exactly one argument")),
         rest => Ok(rest.to_owned()),
     };
@@ -249,10 +249,10 @@ fn instruction(line: &Line, escape: char) -> Result<Command, String> {
         "RUN" => call(rest).ok_or_else(|| "RUN requires at least one argument".to_owned()).map(Command::Run),
         "CMD" => Ok(Command::Cmd(call(rest).unwrap_or(Call::Program(Vec::new())))),
         "ENTRYPOINT" => Ok(Command::Entrypoint(call(rest).unwrap_or(Call::Program(Vec::new())))),
-        "WORKDIR" => one("WORKDIR").map(Command::Workdir),
-        "USER" => one("USER").map(Command::User),
-        "STOPSIGNAL" => one("STOPSIGNAL").map(Command::StopSignal),
-        "MAINTAINER" => one("MAINTAINER").map(Command::Maintainer),
+        "WORKDIR" => single_arg("WORKDIR").map(Command::Workdir),
+        "USER" => single_arg("USER").map(Command::User),
+        "STOPSIGNAL" => single_arg("STOPSIGNAL").map(Command::StopSignal),
+        "MAINTAINER" => single_arg("MAINTAINER").map(Command::Maintainer),
         "EXPOSE" => some("EXPOSE").map(Command::Expose),
         "VOLUME" => some("VOLUME").map(Command::Volume),
         "SHELL" => match json(rest) {
@@ -273,12 +273,12 @@ fn is_heredoc(word: &str) -> bool {
 fn distance(a: &str, b: &str) -> usize {
     let mut row: Vec<usize> = (0..=b.len()).collect();
     for (i, x) in a.bytes().enumerate() {
-        let mut corner = row[0];
+        let mut diagonal = row[0];
         row[0] = i + 1;
         for (j, y) in b.bytes().enumerate() {
-            let cost = corner + usize::from(x != y);
-            corner = row[j + 1];
-            row[j + 1] = cost.min(corner + 1).min(row[j] + 1);
+            let cost = diagonal + usize::from(x != y);
+            diagonal = row[j + 1];
+            row[j + 1] = cost.min(diagonal + 1).min(row[j] + 1);
         }
     }
     row[b.len()]
@@ -421,8 +421,8 @@ mod tests {
     #[test]
     fn a_file_parses_into_steps() {
         let text = "ARG V=1\nFROM a:$V AS Base\nRUN --x\nCOPY --from=Base --chown=1:2 a b /c/\nADD [\"a b\", \"/c\"]\nCMD [\"x\"]\nENV A b  c\n";
-        let refused_flag = parse_error(text);
-        assert_eq!(refused_flag, "dockerfile parse error on line 3: unknown flag: x");
+        let flag_error = parse_error(text);
+        assert_eq!(flag_error, "dockerfile parse error on line 3: unknown flag: x");
         let file = parse(&text.replace("RUN --x", "run echo"), "Dockerfile").unwrap();
         assert_eq!(file.steps[1].command, Command::From { image: "a:$V".into(), name: Some("base".into()) });
         assert_eq!((file.steps[2].line, file.steps[2].text.as_str()), (3, "run echo"));

@@ -45,10 +45,10 @@ impl Settings {
 
     /// Returns the value of an environment variable.
     pub fn variable(&self, name: &str) -> Option<String> {
-        let of = |entry: &String| {
+        let value_of = |entry: &String| {
             entry.split_once('=').filter(|(known, _)| *known == name).map(|(_, value)| value.to_owned())
         };
-        self.texts("Env").iter().find_map(of)
+        self.texts("Env").iter().find_map(value_of)
     }
 
     /// Returns the absolute path of the working directory.

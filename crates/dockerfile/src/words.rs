@@ -79,10 +79,10 @@ impl Expansion<'_> {
             return Err("syntax error: bad substitution".into());
         }
         let known = (self.value)(&name);
-        let counts_empty = chars.next_if_eq(&':').is_some();
-        let is_set = known.as_ref().is_some_and(|value| !counts_empty || !value.is_empty());
+        let empty_is_unset = chars.next_if_eq(&':').is_some();
+        let is_set = known.as_ref().is_some_and(|value| !empty_is_unset || !value.is_empty());
         match chars.next() {
-            Some('}') if !counts_empty => Ok(known.unwrap_or_default()),
+            Some('}') if !empty_is_unset => Ok(known.unwrap_or_default()),
             Some(kind @ ('-' | '+' | '?')) => {
                 self.depth += 1;
                 if self.depth > 32 {

@@ -23,8 +23,8 @@ impl Metrics {
     pub fn of(api: &Arc<Api>) -> Result<Self> {
         let actions = actions()?;
         let clock = actions.clone();
-        api.engine.set_clock(Box::new(move |action, took| {
-            clock.with_label_values(&[action]).observe(took.as_secs_f64());
+        api.engine.set_clock(Box::new(move |action, elapsed| {
+            clock.with_label_values(&[action]).observe(elapsed.as_secs_f64());
         }));
         Ok(Self { api: api.clone(), actions })
     }
@@ -57,20 +57,20 @@ fn actions() -> Result<HistogramVec> {
 struct Scrape(Registry);
 
 impl Scrape {
-    fn one(&self, name: &str, help: &str, value: f64) -> Result<()> {
+    fn gauge(&self, name: &str, help: &str, value: f64) -> Result<()> {
         let gauge = Gauge::new(name, help)?;
         gauge.set(value);
         self.0.register(Box::new(gauge))
     }
 
     /// Records a counter.
-    fn total(&self, name: &str, help: &str, value: f64) -> Result<()> {
+    fn counter(&self, name: &str, help: &str, value: f64) -> Result<()> {
         let counter = Counter::new(name, help)?;
         counter.inc_by(value);
         self.0.register(Box::new(counter))
     }
 
-    fn each<'a>(
+    fn gauge_vec<'a>(
         &self,
         name: &str,
         help: &str,
@@ -78,7 +78,7 @@ impl Scrape {
         values: impl IntoIterator<Item = (&'a str, f64)>,
     ) -> Result<()> {
         let gauges = GaugeVec::new(Opts::new(name, help), &[label])?;
-        values.into_iter().for_each(|(of, value)| gauges.with_label_values(&[of]).set(value));
+        values.into_iter().for_each(|(label_value, value)| gauges.with_label_values(&[label_value]).set(value));
         self.0.register(Box::new(gauges))
     }
 
@@ -104,34 +104,34 @@ async fn scrape(api: &Api, actions: &HistogramVec) -> Result<String> {
 
 fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
     let counts = api.engine.count();
-    let count = |state| counts.iter().filter(|one| **one == state).count() as f64;
+    let count = |state| counts.iter().filter(|other| **other == state).count() as f64;
     let states = [("paused", 0.0), ("running", count(LocalState::Running)), ("stopped", count(LocalState::Stopped))];
-    scrape.each(
+    scrape.gauge_vec(
         "engine_daemon_container_states_containers",
         "The count of containers in various states",
         "state",
         states,
     )?;
     let (events, listeners) = api.engine.events().counts();
-    scrape.total("engine_daemon_events_total", "The number of events logged", events as f64)?;
-    scrape.one(
+    scrape.counter("engine_daemon_events_total", "The number of events logged", events as f64)?;
+    scrape.gauge(
         "engine_daemon_events_subscribers_total",
         "The number of current subscribers to events",
         listeners as f64,
     )?;
     let (checks, failed) = api.engine.runtime().health_checks();
-    scrape.total("engine_daemon_health_checks_total", "The total number of health checks", checks as f64)?;
-    scrape.total(
+    scrape.counter("engine_daemon_health_checks_total", "The total number of health checks", checks as f64)?;
+    scrape.counter(
         "engine_daemon_health_checks_failed_total",
         "The total number of failed health checks",
         failed as f64,
     )?;
-    scrape.one(
+    scrape.gauge(
         "engine_daemon_engine_cpus_cpus",
         "The number of cpus that the host system of the engine has",
         container_engine::processors() as f64,
     )?;
-    scrape.one(
+    scrape.gauge(
         "engine_daemon_engine_memory_bytes",
         "The number of bytes of memory that the host system of the engine has",
         container_engine::memory_bytes() as f64,
@@ -152,14 +152,14 @@ fn engine(scrape: &Scrape, api: &Api) -> Result<()> {
 async fn swarm(scrape: &Scrape, api: &Api) -> Result<()> {
     let info = api.swarm.info().await;
     let manager = if info.control_available { 1.0 } else { 0.0 };
-    scrape.one("swarm_node_manager", "Whether this node is a manager or not", manager)?;
+    scrape.gauge("swarm_node_manager", "Whether this node is a manager or not", manager)?;
     if let Some(node) = info.node_id {
         let swarm = info.cluster.map(|cluster| cluster.id.to_string()).unwrap_or_default();
         let labels = [("node_id", &*node.to_string()), ("swarm_id", &*swarm)];
         scrape.info("swarm_node_info", "Information related to the swarm", &labels)?;
     }
     let counts = api.swarm.counts().await.unwrap_or_default();
-    scrape.one(
+    scrape.gauge(
         "swarm_manager_leader",
         "Indicates if this manager node is a leader",
         if counts.leads { 1.0 } else { 0.0 },
@@ -171,12 +171,12 @@ async fn swarm(scrape: &Scrape, api: &Api) -> Result<()> {
         ("configs", counts.configs),
     ] {
         let help = format!("The number of {name} in the cluster object store");
-        scrape.one(&format!("swarm_manager_{name}_total"), &help, count as f64)?;
+        scrape.gauge(&format!("swarm_manager_{name}_total"), &help, count as f64)?;
     }
     let nodes = counts.nodes.iter().map(|(state, count)| (state.as_str(), *count as f64));
-    scrape.each("swarm_manager_nodes", "The number of nodes", "state", nodes)?;
+    scrape.gauge_vec("swarm_manager_nodes", "The number of nodes", "state", nodes)?;
     let tasks = counts.tasks.iter().map(|(state, count)| (state.as_str(), *count as f64));
-    scrape.each("swarm_manager_tasks_total", "The number of tasks in the cluster object store", "state", tasks)
+    scrape.gauge_vec("swarm_manager_tasks_total", "The number of tasks in the cluster object store", "state", tasks)
 }
 
 /// Records the standard process metrics that Prometheus client libraries export.
@@ -190,12 +190,12 @@ fn process(scrape: &Scrape) -> Result<()> {
     let (ticks, page) = unsafe {
         (nix::libc::sysconf(nix::libc::_SC_CLK_TCK) as f64, nix::libc::sysconf(nix::libc::_SC_PAGESIZE) as f64)
     };
-    scrape.total(
+    scrape.counter(
         "process_cpu_seconds_total",
         "Total user and system CPU time spent in seconds.",
         (field(14) + field(15)) / ticks,
     )?;
-    scrape.one("process_resident_memory_bytes", "Resident memory size in bytes.", field(24) * page)?;
+    scrape.gauge("process_resident_memory_bytes", "Resident memory size in bytes.", field(24) * page)?;
     let open = std::fs::read_dir("/proc/self/fd").map_or(0, |all| all.count());
-    scrape.one("process_open_fds", "Number of open file descriptors.", open as f64)
+    scrape.gauge("process_open_fds", "Number of open file descriptors.", open as f64)
 }

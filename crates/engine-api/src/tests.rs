@@ -57,10 +57,10 @@ async fn engine(dir: &Path) -> Engine {
 impl Node {
     /// Starts a node that isn't in a swarm.
     async fn start() -> Self {
-        Self::of(FakeSwarm::default()).await
+        Self::with_swarm(FakeSwarm::default()).await
     }
 
-    async fn of(swarm: FakeSwarm) -> Self {
+    async fn with_swarm(swarm: FakeSwarm) -> Self {
         // When running as root, create `docker0` in a private network namespace instead of on the host.
         let _ = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET);
         let dir = tempfile::tempdir().unwrap();
@@ -315,15 +315,15 @@ async fn a_damaged_image_archive_changes_nothing() {
     let answer = node.send(Method::POST, "/images/load?quiet=1", "application/x-tar", "no archive").await;
     assert!(answer.status.is_client_error(), "{} {}", answer.status, answer.body);
     assert_eq!(node.get("/images/json").await.json(), before);
-    let gone = node.get("/images/library/nope:9/json").await;
-    assert_eq!((gone.status.as_u16(), gone.message().as_str()), (404, "No such image: nope:9"));
+    let missing = node.get("/images/library/nope:9/json").await;
+    assert_eq!((missing.status.as_u16(), missing.message().as_str()), (404, "No such image: nope:9"));
 }
 
 #[tokio::test]
 async fn predefined_networks_exist_and_cannot_be_removed() {
     let node = Node::start().await;
     let names: Vec<Value> =
-        node.get("/networks").await.json().as_array().unwrap().iter().map(|one| one["Name"].clone()).collect();
+        node.get("/networks").await.json().as_array().unwrap().iter().map(|network| network["Name"].clone()).collect();
     assert_eq!(names, ["bridge", "host", "none"]);
     let answer = node.delete("/networks/bridge").await;
     assert_eq!(

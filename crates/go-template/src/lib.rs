@@ -51,7 +51,7 @@ impl Language<'_> {
     }
 
     /// Inserts the template's name into an error message.
-    fn named(&self, error: String) -> String {
+    fn with_name(&self, error: String) -> String {
         match error.strip_prefix("template: :") {
             Some(rest) if !self.name.is_empty() => {
                 let executing = format!("executing {:?}", self.name);
@@ -64,8 +64,8 @@ impl Language<'_> {
 
 /// Parses and executes a template. Error messages match Go's.
 pub fn expand(text: &str, data: &Value, absent: Absent, language: &Language<'_>) -> Result<String, String> {
-    let template = Template::read(text, language).map_err(|error| language.named(error))?;
-    exec::execute(&template.nodes, data, absent, false, language).map_err(|error| language.named(error))
+    let template = Template::read(text, language).map_err(|error| language.with_name(error))?;
+    exec::execute(&template.nodes, data, absent, false, language).map_err(|error| language.with_name(error))
 }
 
 /// A parsed `--format` template.

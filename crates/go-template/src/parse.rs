@@ -116,7 +116,7 @@ impl Parser<'_> {
         }
     }
 
-    fn deeper(&mut self) -> Result<(), String> {
+    fn enter_nesting(&mut self) -> Result<(), String> {
         self.depth += 1;
         match self.depth > MAX_DEPTH {
             true => Err(self.error(format!("nesting deeper than {MAX_DEPTH}"))),
@@ -177,7 +177,7 @@ impl Parser<'_> {
     }
 
     fn control(&mut self, word: &str) -> Result<Node, String> {
-        self.deeper()?;
+        self.enter_nesting()?;
         let scope = self.variables.len();
         let pipe = self.pipe(&Kind::Close, word)?;
         self.ranges += usize::from(word == "range");
@@ -186,7 +186,7 @@ impl Parser<'_> {
         let otherwise = match end {
             End::Eof => return Err(self.error("unexpected EOF")),
             End::Closed => Vec::new(),
-            End::Else => self.otherwise(word)?,
+            End::Else => self.else_branch(word)?,
         };
         self.variables.truncate(scope);
         self.depth -= 1;
@@ -198,7 +198,7 @@ impl Parser<'_> {
     }
 
     /// Parses the branch after `else`: `if ...`, `with ...`, or a list of nodes up to `end`.
-    fn otherwise(&mut self, word: &str) -> Result<Vec<Node>, String> {
+    fn else_branch(&mut self, word: &str) -> Result<Vec<Node>, String> {
         self.skip_space();
         if let Some(Kind::Word(next)) = self.peek()
             && next == word
@@ -217,7 +217,7 @@ impl Parser<'_> {
 
     /// Parses a pipeline, including its closing token.
     fn pipe(&mut self, close: &Kind, context: &str) -> Result<Pipe, String> {
-        self.deeper()?;
+        self.enter_nesting()?;
         let (variables, assigns) = self.declaration(context)?;
         let mut commands = Vec::new();
         loop {

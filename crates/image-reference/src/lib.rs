@@ -53,10 +53,10 @@ impl ImageReference {
 
     /// Returns the whole reference in familiar form, such as `nginx:1.27`.
     pub fn familiar(&self) -> String {
-        self.suffixed(self.familiar_name())
+        self.with_tag_and_digest(self.familiar_name())
     }
 
-    fn suffixed(&self, mut name: String) -> String {
+    fn with_tag_and_digest(&self, mut name: String) -> String {
         if let Some(tag) = &self.tag {
             name.push(':');
             name.push_str(tag);
@@ -77,7 +77,7 @@ pub fn familiar(text: &str) -> String {
 /// Formats the normalized reference, such as `docker.io/library/nginx:1.27`.
 impl fmt::Display for ImageReference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.suffixed(self.repository()))
+        f.write_str(&self.with_tag_and_digest(self.repository()))
     }
 }
 

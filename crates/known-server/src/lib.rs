@@ -11,24 +11,24 @@ use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signat
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::{DigitallySignedStruct, Error, SignatureScheme};
 
-/// Returns a verifier that delegates to `judge`, which gets the arguments of
+/// Returns a verifier that delegates to `verify`, which gets the arguments of
 /// [`ServerCertVerifier::verify_server_cert`].
 pub fn judged_by(
     provider: Arc<CryptoProvider>,
-    judge: impl Fn(&CertificateDer<'_>, &[CertificateDer<'_>], &ServerName<'_>, &[u8], UnixTime) -> Result<(), Error>
+    verify: impl Fn(&CertificateDer<'_>, &[CertificateDer<'_>], &ServerName<'_>, &[u8], UnixTime) -> Result<(), Error>
     + Send
     + Sync
     + 'static,
 ) -> Arc<dyn ServerCertVerifier> {
-    Arc::new(Judged { provider, judge })
+    Arc::new(FnVerifier { provider, verify })
 }
 
-/// Returns a verifier that accepts any certificate that `knows` accepts, regardless of name, issuer or expiry.
+/// Returns a verifier that accepts any certificate that `check` accepts, regardless of name, issuer or expiry.
 pub fn by_certificate(
     provider: Arc<CryptoProvider>,
-    knows: impl Fn(&CertificateDer<'_>) -> Result<(), Error> + Send + Sync + 'static,
+    check: impl Fn(&CertificateDer<'_>) -> Result<(), Error> + Send + Sync + 'static,
 ) -> Arc<dyn ServerCertVerifier> {
-    judged_by(provider, move |certificate, _, _, _, _| knows(certificate))
+    judged_by(provider, move |certificate, _, _, _, _| check(certificate))
 }
 
 /// Returns a verifier that accepts any server. Use it only if the response isn't secret and is either verified another
@@ -37,18 +37,18 @@ pub fn anyone(provider: Arc<CryptoProvider>) -> Arc<dyn ServerCertVerifier> {
     by_certificate(provider, |_| Ok(()))
 }
 
-struct Judged<F> {
+struct FnVerifier<F> {
     provider: Arc<CryptoProvider>,
-    judge: F,
+    verify: F,
 }
 
-impl<F> fmt::Debug for Judged<F> {
+impl<F> fmt::Debug for FnVerifier<F> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Judged").finish_non_exhaustive()
+        f.debug_struct("FnVerifier").finish_non_exhaustive()
     }
 }
 
-impl<F> ServerCertVerifier for Judged<F>
+impl<F> ServerCertVerifier for FnVerifier<F>
 where
     F: Fn(&CertificateDer<'_>, &[CertificateDer<'_>], &ServerName<'_>, &[u8], UnixTime) -> Result<(), Error>
         + Send
@@ -62,7 +62,7 @@ where
         ocsp: &[u8],
         now: UnixTime,
     ) -> Result<ServerCertVerified, Error> {
-        (self.judge)(end_entity, intermediates, name, ocsp, now).map(|()| ServerCertVerified::assertion())
+        (self.verify)(end_entity, intermediates, name, ocsp, now).map(|()| ServerCertVerified::assertion())
     }
 
     fn verify_tls12_signature(

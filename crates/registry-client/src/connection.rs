@@ -64,8 +64,8 @@ impl Request {
         format!("{method} \"{scheme}://{}{path}\"", self.uri.authority().map_or("", |authority| authority.as_str()))
     }
 
-    pub fn failed(&self, why: impl ToString) -> Error {
-        Error::Failed { request: self.describe(), why: why.to_string() }
+    pub fn failed(&self, reason: impl ToString) -> Error {
+        Error::Failed { request: self.describe(), why: reason.to_string() }
     }
 }
 
@@ -145,7 +145,7 @@ where
         Body::File(path, length, progress) => {
             let file = tokio::fs::File::open(path).await;
             let file = file.map_err(|error| Error::Here(format!("opening the file to upload: {error}")))?;
-            StreamBody::new(pieces(file.take(*length), progress.clone()).map(|piece| piece.map(Frame::data)))
+            StreamBody::new(file_chunks(file.take(*length), progress.clone()).map(|piece| piece.map(Frame::data)))
                 .boxed_unsync()
         }
     };
@@ -163,7 +163,7 @@ fn full(bytes: Bytes) -> UnsyncBoxBody<Bytes, io::Error> {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 
-fn pieces(
+fn file_chunks(
     reader: impl AsyncRead + Unpin + Send + 'static,
     progress: ProgressFn,
 ) -> impl Stream<Item = io::Result<Bytes>> + Send {

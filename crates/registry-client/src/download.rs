@@ -31,12 +31,12 @@ impl Repository {
     pub async fn blob(&self, blob: &Descriptor, to: &Path, progress: &ProgressFn) -> Result<()> {
         let file = File::create_new(to).map_err(|error| local_error(blob, &error))?;
         let mut part = Part { blob, file, hash: Sha256::new(), received: 0 };
-        let (mut failures, mut furthest) = (0, 0);
+        let (mut failures, mut max_received) = (0, 0);
         while let Err(error) = part.fetch_rest(self, progress).await {
             match error {
                 // Keep retrying as long as each attempt makes progress.
-                Error::Failed { .. } if part.received > furthest => (failures, furthest) = (0, part.received),
-                Error::Failed { .. } if failures + 1 < MAX_ATTEMPTS && furthest > 0 => failures += 1,
+                Error::Failed { .. } if part.received > max_received => (failures, max_received) = (0, part.received),
+                Error::Failed { .. } if failures + 1 < MAX_ATTEMPTS && max_received > 0 => failures += 1,
                 // The registry has nothing past this offset, so the data received so far may be wrong. Start over.
                 Error::Refused { status: 416, .. } if failures + 1 < MAX_ATTEMPTS && part.received > 0 => {
                     failures += 1;
@@ -73,7 +73,7 @@ impl Part<'_> {
 
     /// Downloads the remaining bytes over one connection.
     async fn fetch_rest(&mut self, repository: &Repository, progress: &ProgressFn) -> Result<()> {
-        let mut request = repository.of("blobs", &self.blob.digest)?;
+        let mut request = repository.get_request("blobs", &self.blob.digest)?;
         if self.received > 0 {
             let range = format!("bytes={}-", self.received).try_into().map_err(|error| request.failed(error))?;
             request.headers.insert(RANGE, range);

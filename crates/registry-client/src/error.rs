@@ -9,7 +9,7 @@ pub type Result<T> = std::result::Result<T, Error>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The registry rejected the request. `code` and `message` are empty if it only sent a status.
-    #[error("{}", refusal(*status, code, message))]
+    #[error("{}", rejection_message(*status, code, message))]
     Refused {
         /// HTTP status.
         status: u16,
@@ -52,7 +52,7 @@ impl Error {
     }
 }
 
-fn refusal(status: u16, code: &str, message: &str) -> String {
+fn rejection_message(status: u16, code: &str, message: &str) -> String {
     if code.is_empty() && message.is_empty() {
         let reason = StatusCode::from_u16(status).ok().and_then(|status| status.canonical_reason()).unwrap_or_default();
         return format!("received unexpected HTTP status: {status} {reason}").trim_end().to_owned();

@@ -77,11 +77,11 @@ impl Challenge {
         for value in values.filter(|value| value.len() <= MAX_CHALLENGE_LEN) {
             let (scheme, rest) = value.trim().split_once(' ').unwrap_or((value.trim(), ""));
             if scheme.eq_ignore_ascii_case("bearer") {
-                let of = |name: &str| parameter(rest, name).unwrap_or_default();
+                let param = |name: &str| parameter(rest, name).unwrap_or_default();
                 return Some(Self::Bearer {
                     realm: parameter(rest, "realm")?,
-                    service: of("service"),
-                    scope: of("scope"),
+                    service: param("service"),
+                    scope: param("scope"),
                 });
             }
             if scheme.eq_ignore_ascii_case("basic") {
@@ -120,8 +120,8 @@ mod tests {
         let (realm, scope) = ("https://auth.example/token".to_owned(), "repository:a/b:pull,push".to_owned());
         assert_eq!(read, Challenge::Bearer { realm, service: "reg".into(), scope });
         assert_eq!(Challenge::read(["basic realm=x"].into_iter()), Some(Challenge::Basic));
-        for useless in ["", "Bearer", "Bearer realm", "Bearer realm=\"x", "Digest realm=\"x\""] {
-            assert_eq!(Challenge::read([useless].into_iter()), None, "{useless}");
+        for invalid in ["", "Bearer", "Bearer realm", "Bearer realm=\"x", "Digest realm=\"x\""] {
+            assert_eq!(Challenge::read([invalid].into_iter()), None, "{invalid}");
         }
     }
 
@@ -133,8 +133,8 @@ mod tests {
             assert_eq!(Login::from_header(&value), Some(login.clone()));
         }
         assert_eq!(Login::from_header(&STANDARD.encode(r#"{"auth":"YW5uOnA/Pz4+dw=="}"#)), Some(login.clone()));
-        for nobody in ["", "e30=", "nonsense", "%%"] {
-            assert_eq!(Login::from_header(nobody), None);
+        for header in ["", "e30=", "nonsense", "%%"] {
+            assert_eq!(Login::from_header(header), None);
         }
         assert!(!format!("{login:?}").contains("p??"));
     }

@@ -78,7 +78,7 @@ impl Manifest {
     /// # Errors
     /// Fails if it isn't a valid manifest or index, or uses Docker's schema 1, which was retired in 2019.
     pub fn read(&self) -> Result<Document> {
-        let damaged = |why: &str| Error::Damaged(format!("invalid manifest {}: {why}", self.digest));
+        let damaged = |reason: &str| Error::Damaged(format!("invalid manifest {}: {reason}", self.digest));
         let fields: Fields = serde_json::from_slice(&self.bytes).map_err(|error| damaged(&error.to_string()))?;
         match fields {
             Fields { manifests: Some(manifests), .. } => Ok(Document::Index(manifests)),
@@ -96,8 +96,8 @@ impl Manifest {
 /// # Errors
 /// Fails if no image matches.
 pub fn choose<'a>(index: &'a [Descriptor], wanted: &Platform) -> Result<&'a Descriptor> {
-    let fits = |one: &&Descriptor| {
-        one.platform.as_ref().is_some_and(|platform| {
+    let fits = |descriptor: &&Descriptor| {
+        descriptor.platform.as_ref().is_some_and(|platform| {
             (&platform.os, &platform.architecture) == (&wanted.os, &wanted.architecture)
                 && (wanted.variant.is_empty() || platform.variant.is_empty() || platform.variant == wanted.variant)
         })

@@ -70,7 +70,7 @@ impl Repository {
     /// # Errors
     /// Fails if the manifest doesn't exist or doesn't match the requested digest.
     pub async fn manifest(&self, reference: &str) -> Result<Manifest> {
-        let mut request = self.of("manifests", reference)?;
+        let mut request = self.get_request("manifests", reference)?;
         request.headers.insert(ACCEPT, HeaderValue::from_static(ACCEPTED));
         let (request, response) = self.send_checked(request).await?;
         let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
@@ -91,7 +91,7 @@ impl Repository {
                 blob.digest, blob.size
             )));
         }
-        let (request, response) = self.send_checked(self.of("blobs", &blob.digest)?).await?;
+        let (request, response) = self.send_checked(self.get_request("blobs", &blob.digest)?).await?;
         let bytes = read_body(&request, response.into_body(), blob.size as usize).await?.to_vec();
         match digest(Sha256::digest(&bytes).as_slice()) == blob.digest {
             true => Ok(bytes),
@@ -101,7 +101,7 @@ impl Repository {
 
     /// Returns the size of a blob, or `None` if the repository doesn't have it.
     pub async fn has(&self, blob: &str) -> Result<Option<u64>> {
-        let request = Request { method: Method::HEAD, ..self.of("blobs", blob)? };
+        let request = Request { method: Method::HEAD, ..self.get_request("blobs", blob)? };
         match self.send_checked(request).await {
             Ok((_, response)) => {
                 let length =
@@ -152,7 +152,7 @@ impl Repository {
 
     /// Uploads a manifest under a tag or its digest.
     pub async fn put_manifest(&self, reference: &str, media_type: &str, bytes: Vec<u8>) -> Result<()> {
-        let mut request = Request { method: Method::PUT, ..self.of("manifests", reference)? };
+        let mut request = Request { method: Method::PUT, ..self.get_request("manifests", reference)? };
         let kind = HeaderValue::try_from(media_type).map_err(|error| request.failed(error))?;
         request.headers.insert(CONTENT_TYPE, kind);
         request.body = Body::Bytes(bytes.into());
@@ -166,7 +166,7 @@ impl Repository {
             tags: Option<Vec<String>>,
         }
         let mut tags = Vec::new();
-        let mut next = Some(self.of("tags", "list")?);
+        let mut next = Some(self.get_request("tags", "list")?);
         for _ in 0..MAX_TAG_PAGES {
             let Some(request) = next.take() else { break };
             let (request, response) = self.send_checked(request).await?;
@@ -188,7 +188,7 @@ impl Repository {
         Ok(Request::new(method, uri.map_err(|error| Error::Here(format!("{text} is not a valid URL: {error}")))?))
     }
 
-    pub(crate) fn of(&self, what: &str, reference: &str) -> Result<Request> {
+    pub(crate) fn get_request(&self, what: &str, reference: &str) -> Result<Request> {
         self.request(Method::GET, &format!("/v2/{}/{what}/{reference}", self.name))
     }
 
@@ -200,24 +200,25 @@ impl Repository {
         if response.status().as_u16() < 400 {
             return Ok((original, response));
         }
-        Err(refusal(&original, response).await)
+        Err(response_error(&original, response).await)
     }
 
     /// Sends a request, following redirects and answering authentication challenges.
     async fn send(&self, mut request: Request) -> Result<Response<Incoming>> {
         let mut logged_in = false;
         for _ in 0..MAX_REQUESTS {
-            let own = request.uri.scheme_str() == Some(self.server.scheme())
+            let is_registry = request.uri.scheme_str() == Some(self.server.scheme())
                 && request.uri.authority().is_some_and(|authority| authority.as_str() == self.server.authority);
             request.headers.remove(AUTHORIZATION);
             // Only send credentials to the registry itself, never to a redirect target.
-            let known = self.authorization.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| own);
-            if let Some(known) = known {
-                request.headers.insert(AUTHORIZATION, known);
+            let cached =
+                self.authorization.lock().unwrap_or_else(PoisonError::into_inner).clone().filter(|_| is_registry);
+            if let Some(cached) = cached {
+                request.headers.insert(AUTHORIZATION, cached);
             }
             let response = exchange(&request, self.server.tls.as_ref()).await?;
             let status = response.status();
-            if status == StatusCode::UNAUTHORIZED && own && !logged_in {
+            if status == StatusCode::UNAUTHORIZED && is_registry && !logged_in {
                 logged_in = true;
                 let authorization = self.authorize(&request, response).await?;
                 *self.authorization.lock().unwrap_or_else(PoisonError::into_inner) = Some(authorization);
@@ -241,7 +242,7 @@ impl Repository {
             Ok(value)
         };
         let (realm, service, scope) = match challenge {
-            None => return Err(refusal(request, response).await),
+            None => return Err(response_error(request, response).await),
             Some(Challenge::Basic) => {
                 let login = self.login.as_ref().ok_or_else(|| Error::NoLogin { request: request.describe() })?;
                 return secret(login.basic());
@@ -253,8 +254,8 @@ impl Repository {
         let mark = if realm.contains('?') { '&' } else { '?' };
         let mut token_request = Request::new(Method::GET, parse(request, &format!("{realm}{mark}{}", query))?);
         let issuer = token_request.uri.authority().map_or("", |authority| authority.as_str());
-        let near = self.server.scheme() == "http" && (is_loopback(issuer) || issuer == self.server.authority);
-        if token_request.uri.scheme_str() != Some("https") && !near {
+        let allow_http = self.server.scheme() == "http" && (is_loopback(issuer) || issuer == self.server.authority);
+        if token_request.uri.scheme_str() != Some("https") && !allow_http {
             return Err(token_request.failed("refusing to send credentials to a token server that doesn't use HTTPS"));
         }
         if let Some(login) = &self.login {
@@ -262,7 +263,7 @@ impl Repository {
         }
         let response = exchange(&token_request, self.server.tls.as_ref()).await?;
         if !response.status().is_success() {
-            return Err(refusal(&token_request, response).await);
+            return Err(response_error(&token_request, response).await);
         }
         #[derive(Deserialize)]
         struct Issued {
@@ -291,7 +292,7 @@ pub(crate) fn digest(bytes: &[u8]) -> String {
 }
 
 /// Converts an error response into an `Error` with the registry's code and message.
-async fn refusal(request: &Request, response: Response<Incoming>) -> Error {
+async fn response_error(request: &Request, response: Response<Incoming>) -> Error {
     #[derive(Deserialize)]
     struct ErrorResponse {
         errors: Vec<ErrorEntry>,
@@ -324,8 +325,8 @@ fn parse(request: &Request, text: &str) -> Result<Uri> {
 }
 
 fn location(request: &Request, response: &Response<Incoming>) -> Result<Uri> {
-    let there = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
-    parse(request, &absolute(&request.uri, there.unwrap_or_default()))
+    let target = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
+    parse(request, &absolute(&request.uri, target.unwrap_or_default()))
 }
 
 fn absolute(base: &Uri, address: &str) -> String {

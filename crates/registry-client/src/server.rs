@@ -38,7 +38,7 @@ impl Server {
         let tls = match tls(&trust.roots) {
             Ok(config) => Some(Arc::new(config)),
             Err(_) if trust.plain => None,
-            Err(why) => return Err(Error::Here(format!("Get \"https://{name}/v2/\": tls: {why}"))),
+            Err(reason) => return Err(Error::Here(format!("Get \"https://{name}/v2/\": tls: {reason}"))),
         };
         Ok(Self { authority: name.to_owned(), plain: trust.plain, tls })
     }
@@ -88,10 +88,9 @@ mod tests {
         for here in ["127.0.0.1:5000", "127.9.9.9", "localhost", "localhost:5000", "[::1]:5000"] {
             assert!(Trust::by_name(here).plain, "{here}");
         }
-        for elsewhere in
-            ["10.0.0.1:5000", "localhost.example:80", "127.0.0.1.example", "registry:5000", "[fd00::1]:5000"]
+        for remote in ["10.0.0.1:5000", "localhost.example:80", "127.0.0.1.example", "registry:5000", "[fd00::1]:5000"]
         {
-            assert!(!Trust::by_name(elsewhere).plain, "{elsewhere}");
+            assert!(!Trust::by_name(remote).plain, "{remote}");
         }
     }
 }

@@ -116,15 +116,16 @@ async fn answer_once(mut stream: impl AsyncRead + AsyncWrite + Unpin) {
 }
 
 /// Starts a server that answers one request with 200, using TLS if a certificate is given.
-async fn secured(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) -> String {
+async fn serve_once(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) -> String {
     let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
     let name = listener.local_addr().unwrap().to_string();
-    let acceptor = certificate.map(|own| {
+    let acceptor = certificate.map(|certified| {
         let provider = Arc::new(rustls::crypto::ring::default_provider());
-        let key = rustls::pki_types::PrivatePkcs8KeyDer::from(own.signing_key.serialize_der());
+        let key = rustls::pki_types::PrivatePkcs8KeyDer::from(certified.signing_key.serialize_der());
         let config =
             rustls::ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
-        let config = config.with_no_client_auth().with_single_cert(vec![own.cert.der().clone()], key.into()).unwrap();
+        let config =
+            config.with_no_client_auth().with_single_cert(vec![certified.cert.der().clone()], key.into()).unwrap();
         tokio_rustls::TlsAcceptor::from(Arc::new(config))
     });
     tokio::spawn(async move {
@@ -143,17 +144,17 @@ async fn secured(certificate: Option<rcgen::CertifiedKey<rcgen::KeyPair>>) -> St
 
 #[tokio::test]
 async fn https_requires_a_trusted_certificate() {
-    let own = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
-    let (good, other) = (own(), own());
+    let self_signed = || rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let (good, other) = (self_signed(), self_signed());
     let pem = good.cert.pem().into_bytes();
     let reach = async |name: &str| {
         let server = Server::new(name, &Trust { roots: vec![pem.clone()], plain: false }).unwrap();
         Repository::new(server, "a", None).reach().await.map_err(|error| error.to_string())
     };
-    assert_eq!(reach(&secured(Some(good)).await).await, Ok(()));
-    let message = reach(&secured(Some(other)).await).await.unwrap_err();
+    assert_eq!(reach(&serve_once(Some(good)).await).await, Ok(()));
+    let message = reach(&serve_once(Some(other)).await).await.unwrap_err();
     assert!(message.contains("tls: invalid peer certificate"), "{message}");
-    let name = secured(None).await;
+    let name = serve_once(None).await;
     let message = format!("Get \"https://{name}/v2/\": http: server gave HTTP response to HTTPS client");
     assert_eq!(reach(&name).await, Err(message));
 }
@@ -175,8 +176,8 @@ async fn content_must_match_its_digest() {
 #[tokio::test]
 async fn credentials_are_not_sent_to_redirect_targets() {
     let content = b"content";
-    let (elsewhere, seen_elsewhere) = registry(|_, _| http("200 OK", "", content));
-    let target = elsewhere.clone();
+    let (other_host, other_requests) = registry(|_, _| http("200 OK", "", content));
+    let target = other_host.clone();
     let (name, seen) = registry(move |_, head| match head.to_lowercase().contains("authorization: basic") {
         true => http("307 Temporary Redirect", &format!("Location: http://{target}/bucket?key=x\r\n"), b""),
         false => http("401 Unauthorized", "WWW-Authenticate: Basic realm=\"x\"\r\n", b""),
@@ -185,13 +186,13 @@ async fn credentials_are_not_sent_to_redirect_targets() {
     let repository = repository(&name, ann());
     repository.blob(&blob(content), &dir.path().join("blob"), &no_progress()).await.unwrap();
     assert_eq!(seen.lock().unwrap().len(), 2);
-    let seen = seen_elsewhere.lock().unwrap();
+    let seen = other_requests.lock().unwrap();
     assert!(seen.len() == 1 && !seen[0].to_lowercase().contains("authorization"), "{seen:?}");
 }
 
 #[tokio::test]
 async fn token_is_fetched_for_the_challenged_scope() {
-    let (issuer, asked) = registry(|_, _| http("200 OK", "", br#"{"token":"t0ken"}"#));
+    let (issuer, token_requests) = registry(|_, _| http("200 OK", "", br#"{"token":"t0ken"}"#));
     let (name, _) = registry(move |_, head| match head.contains("Bearer t0ken") {
         true => http("200 OK", "", br#"{"tags":["1"]}"#),
         false => {
@@ -201,10 +202,16 @@ async fn token_is_fetched_for_the_challenged_scope() {
         }
     });
     assert_eq!(repository(&name, ann()).tags().await, Ok(vec!["1".to_owned()]));
-    let asked = asked.lock().unwrap().join("");
-    assert!(asked.starts_with("GET /token?account=ann&service=reg&scope=repository%3Aa%2Ftiny%3Apull "), "{asked}");
+    let token_requests = token_requests.lock().unwrap().join("");
+    assert!(
+        token_requests.starts_with("GET /token?account=ann&service=reg&scope=repository%3Aa%2Ftiny%3Apull "),
+        "{token_requests}"
+    );
     let basic = base64::engine::general_purpose::STANDARD.encode("ann:secret");
-    assert!(asked.to_lowercase().contains(&format!("authorization: basic {basic}").to_lowercase()), "{asked}");
+    assert!(
+        token_requests.to_lowercase().contains(&format!("authorization: basic {basic}").to_lowercase()),
+        "{token_requests}"
+    );
 }
 
 #[tokio::test]

@@ -61,8 +61,8 @@ pub fn group() -> Command {
     Command::group("context", "Manage contexts", commands)
 }
 
-fn fail<T>(why: impl Into<String>) -> Result<T> {
-    Err(CliError::new(why.into()))
+fn fail<T>(reason: impl Into<String>) -> Result<T> {
+    Err(CliError::new(reason.into()))
 }
 
 fn host_variable(context: &Context) -> Option<String> {
@@ -98,9 +98,9 @@ fn find(context: &Context, name: &str) -> Result<Value> {
         return Ok(json!({ "Name": name, "Metadata": {}, "Endpoints": { "docker": engine } }));
     }
     let path = format!("{}/meta.json", folders(context, name).0);
-    let read = context.host().read_file(&path, MAX_FILE_SIZE).map_err(|why| {
-        let what = if why == "no such file or directory" { "context not found: " } else { "" };
-        CliError::new(format!("context {name:?}: {what}open {path}: {why}"))
+    let read = context.host().read_file(&path, MAX_FILE_SIZE).map_err(|reason| {
+        let what = if reason == "no such file or directory" { "context not found: " } else { "" };
+        CliError::new(format!("context {name:?}: {what}open {path}: {reason}"))
     })?;
     serde_json::from_slice(&read).map_err(|error| CliError::new(format!("context {name:?}: parsing {path}: {error}")))
 }
@@ -164,7 +164,7 @@ fn endpoint_config(context: &Context, wanted: &Pairs) -> Result<EndpointConfig> 
     }
     let skips = value("skip-tls-verify").map_or(Ok(false), parse_bool);
     engine["SkipTLSVerify"] =
-        skips.map_err(|why| CliError::new(why.replace("strconv.ParseBool", "skip-tls-verify")))?.into();
+        skips.map_err(|reason| CliError::new(reason.replace("strconv.ParseBool", "skip-tls-verify")))?.into();
     let read = |(key, file): (&str, &'static str)| {
         let path = value(key)?;
         Some(
@@ -172,7 +172,7 @@ fn endpoint_config(context: &Context, wanted: &Pairs) -> Result<EndpointConfig> 
                 .host()
                 .read_file(path, MAX_FILE_SIZE)
                 .map(|read| (file, read))
-                .map_err(|why| CliError::new(format!("open {path}: {why}"))),
+                .map_err(|reason| CliError::new(format!("open {path}: {reason}"))),
         )
     };
     Ok(EndpointConfig { engine, files: TLS_FILES.into_iter().filter_map(read).collect::<Result<_>>()? })
@@ -192,11 +192,11 @@ async fn store(context: &Context, metadata: &Value, files: Option<&[(&str, Vec<u
         context.host().make_folder(&folder)?;
         write_file(context, &format!("{folder}/meta.json"), metadata.to_string().into_bytes()).await
     };
-    store.await.map_err(|why: String| CliError::new(why))
+    store.await.map_err(|reason: String| CliError::new(reason))
 }
 
-fn endpoint_error(why: CliError) -> CliError {
-    CliError::new(format!("unable to create docker endpoint config: {why}"))
+fn endpoint_error(reason: CliError) -> CliError {
+    CliError::new(format!("unable to create docker endpoint config: {reason}"))
 }
 
 async fn create(context: &Context, flags: CreateFlags, args: Vec<String>) -> Result {

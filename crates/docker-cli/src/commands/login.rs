@@ -27,12 +27,12 @@ pub fn logout() -> Command {
 
 /// Returns the `X-Registry-Auth` header value for the image's registry.
 pub fn login_for(context: &Context, image: &ImageReference) -> String {
-    credentials::header(&settings_or_none(context), credentials::registry(image))
+    credentials::header(&settings_or_empty(context), credentials::registry(image))
 }
 
 /// Returns the `X-Registry-Config` header value. It holds all credentials, because a build may pull several images.
 pub fn all_logins(context: &Context) -> String {
-    credentials::headers(&settings_or_none(context))
+    credentials::headers(&settings_or_empty(context))
 }
 
 async fn store(context: &Context, settings: &Value) -> Result {
@@ -40,7 +40,7 @@ async fn store(context: &Context, settings: &Value) -> Result {
     written.map_err(|error| CliError::new(format!("Error saving credentials: {error}")))
 }
 
-fn settings_or_none(context: &Context) -> Value {
+fn settings_or_empty(context: &Context) -> Value {
     settings::read(context).unwrap_or_else(|error| {
         context.warn(format_args!("WARNING: {error}"));
         Value::Null

@@ -38,7 +38,7 @@ enum Noun {
 }
 
 impl Noun {
-    fn of(context: &Context) -> Self {
+    fn from_context(context: &Context) -> Self {
         match context.path.split(' ').nth(1) {
             Some("config") => Self::Config,
             _ => Self::Secret,

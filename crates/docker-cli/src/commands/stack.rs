@@ -63,21 +63,21 @@ async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::re
         texts.push(text(context, name).await.map_err(CliError::new)?);
     }
     // Relative paths are resolved against the directory of the first file.
-    let own = host.folder();
+    let cwd = host.folder();
     let folder = match first.rsplit_once('/') {
-        _ if first == "-" => own,
+        _ if first == "-" => cwd,
         Some((folder, _)) if first.starts_with('/') => folder.to_owned(),
-        Some((folder, _)) => format!("{own}/{folder}"),
-        None => own,
+        Some((folder, _)) => format!("{cwd}/{folder}"),
+        None => cwd,
     };
     let variable = |name: &str| host.env(name);
     let warn = |text: &str| context.warn(format!("level=warning msg={text:?}"));
-    let around = Surroundings { variable: &variable, folder: &folder, raw, warn: &warn };
+    let env = Surroundings { variable: &variable, folder: &folder, raw, warn: &warn };
     let open = |path: &str| {
         let bytes = host.read_file(path, MAX_FILE_SIZE).map_err(|error| format!("open {path}: {error}"))?;
         String::from_utf8(bytes).map_err(|_| format!("env file {path} contains invalid utf8 bytes"))
     };
-    Ok(read(&texts, &around, &open))
+    Ok(read(&texts, &env, &open))
 }
 
 async fn text(context: &Context, name: &str) -> std::result::Result<String, String> {

@@ -82,7 +82,8 @@ fn external_cas(context: &Context, given: &[Authority], command: fn() -> Command
     let refused = |authority: &Authority, reason: String| {
         command().invalid_flag(&context.path, "--external-ca", &authority.text, &reason)
     };
-    let authorities = given.iter().map(|one| one.with_certificate(&read).map_err(|reason| refused(one, reason)));
+    let authorities =
+        given.iter().map(|authority| authority.with_certificate(&read).map_err(|reason| refused(authority, reason)));
     Ok(Some(authorities.collect::<Result<Vec<_>>>()?).filter(|authorities| !authorities.is_empty()))
 }
 

@@ -72,13 +72,13 @@ impl From<String> for LoadError {
 /// Loads and merges Compose files. Later files override earlier ones. `open` reads an `env_file`.
 pub fn read(
     texts: &[String],
-    around: &Surroundings<'_>,
+    env: &Surroundings<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<File, LoadError> {
     let parsed: Vec<Value> = texts.iter().map(|text| parse(text)).collect::<Result<_, _>>()?;
     let mut all: Option<File> = None;
     for value in &parsed {
-        let file = one(value, around, open)?;
+        let file = load_file(value, env, open)?;
         match &mut all {
             None => all = Some(file),
             Some(all) if all.version == file.version => all.merge(file),
@@ -118,9 +118,9 @@ fn yaml_error(text: &str, error: &serde_saphyr::Error) -> String {
     }
 }
 
-fn one(
+fn load_file(
     value: &Value,
-    around: &Surroundings<'_>,
+    env: &Surroundings<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<File, LoadError> {
     let version = match &value["version"] {
@@ -134,7 +134,7 @@ fn one(
         value["services"].as_object().into_iter().flat_map(Map::values).filter_map(Value::as_object).collect();
     let has = |name: &str| used.iter().any(|service| service.contains_key(name));
     let messages = |list: &[(&str, &str)]| {
-        let messages = list.iter().filter(|(name, _)| has(name)).map(|(name, why)| format!("{name}: {why}"));
+        let messages = list.iter().filter(|(name, _)| has(name)).map(|(name, reason)| format!("{name}: {reason}"));
         Some(messages.collect::<Vec<_>>().join("\n\n")).filter(|text| !text.is_empty())
     };
     if let Some(forbidden) = messages(&FORBIDDEN) {
@@ -150,7 +150,7 @@ fn one(
             return Err(format!("(root) Additional property {name} is not allowed").into());
         }
     }
-    let section = |name: &str, fields| section(value, name, fields, around);
+    let section = |name: &str, fields| section(value, name, fields, env);
     let mut file = File {
         version,
         services: section("services", shape::SERVICE)?,
@@ -166,18 +166,18 @@ fn one(
     }
     file.notes.extend(messages(&DEPRECATED).map(|messages| format!("Ignoring deprecated options:\n\n{messages}\n")));
     for service in file.services.values_mut() {
-        environment(service, around, open)?;
+        environment(service, env, open)?;
     }
     for (map, what) in [(&mut file.networks, "network"), (&mut file.volumes, "volume")] {
-        for (name, one) in map.iter_mut() {
-            external(one, name, what)?;
+        for (name, definition) in map.iter_mut() {
+            resolve_external(definition, name, what)?;
         }
     }
     for (map, what) in [(&mut file.secrets, "secret"), (&mut file.configs, "config")] {
-        for (name, one) in map.iter_mut() {
-            external(one, name, what)?;
-            if let Some(path) = one["file"].as_str() {
-                one["file"] = around.absolute(path).into();
+        for (name, definition) in map.iter_mut() {
+            resolve_external(definition, name, what)?;
+            if let Some(path) = definition["file"].as_str() {
+                definition["file"] = env.absolute(path).into();
             }
         }
     }
@@ -188,7 +188,7 @@ fn section(
     value: &Value,
     name: &str,
     fields: shape::Fields,
-    around: &Surroundings<'_>,
+    env: &Surroundings<'_>,
 ) -> Result<Map<String, Value>, String> {
     let map = match &value[name] {
         Value::Null => return Ok(Map::new()),
@@ -200,7 +200,7 @@ fn section(
         // A bare key such as `front:` is a valid empty network, but not a valid service.
         let empty = Value::Object(Map::new());
         let value = if value.is_null() && name != "services" { &empty } else { value };
-        out.insert(key.clone(), Value::Object(shape::known(fields, value, &format!("{name}.{key}"), around)?));
+        out.insert(key.clone(), Value::Object(shape::known(fields, value, &format!("{name}.{key}"), env)?));
     }
     out.sort_keys();
     Ok(out)
@@ -210,16 +210,16 @@ fn section(
 /// taken from the caller's environment.
 fn environment(
     service: &mut Value,
-    around: &Surroundings<'_>,
+    env: &Surroundings<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<(), String> {
     let mut all = Map::new();
     let mut put = |name: &str, value: Value| {
-        let own = (around.variable)(name).filter(|_| value.is_null() || value == "");
-        all.insert(name.to_owned(), own.map_or(value, Value::from));
+        let inherited = (env.variable)(name).filter(|_| value.is_null() || value == "");
+        all.insert(name.to_owned(), inherited.map_or(value, Value::from));
     };
     for path in service["env_file"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        for line in env_file(&open(&around.absolute(path))?, around.variable)? {
+        for line in env_file(&open(&env.absolute(path))?, env.variable)? {
             let (name, value) = line.split_once('=').unwrap_or((&line, ""));
             put(name, value.into());
         }
@@ -235,25 +235,25 @@ fn environment(
 }
 
 /// Validates an external object and defaults its name to its key in the file.
-fn external(one: &mut Value, name: &str, what: &str) -> Result<(), String> {
-    let former = one["external"]["name"].as_str().map(str::to_owned);
-    if former.is_none() && !is_external(one) {
+fn resolve_external(definition: &mut Value, name: &str, what: &str) -> Result<(), String> {
+    let legacy_name = definition["external"]["name"].as_str().map(str::to_owned);
+    if legacy_name.is_none() && !is_external(definition) {
         return Ok(());
     }
     if what == "volume" {
         for key in ["driver", "driver_opts", "labels"] {
-            if !one[key].is_null() {
+            if !definition[key].is_null() {
                 return Err(format!("conflicting parameters \"external\" and {key:?} specified for volume {name:?}"));
             }
         }
     }
-    if former.is_some() && one["name"].is_string() {
+    if legacy_name.is_some() && definition["name"].is_string() {
         return Err(format!("{what} {name}: {what}.external.name and {what}.name conflict; only use {what}.name"));
     }
-    if !one["name"].is_string() {
-        one["name"] = former.unwrap_or_else(|| name.to_owned()).into();
+    if !definition["name"].is_string() {
+        definition["name"] = legacy_name.unwrap_or_else(|| name.to_owned()).into();
     }
-    one["external"] = true.into();
+    definition["external"] = true.into();
     Ok(())
 }
 
@@ -309,7 +309,7 @@ fn without_empty(value: &Value) -> Value {
                 Value::Object(map) => !map.is_empty(),
                 _ => true,
             };
-            let kept = map.iter().filter(|(_, value)| is_set(value)).map(|(name, value)| {
+            let entries = map.iter().filter(|(_, value)| is_set(value)).map(|(name, value)| {
                 let value = match value {
                     Value::Object(map) if PAIRS.contains(&name.as_str()) => {
                         sort_like_go(map.iter().map(|(name, value)| (name.clone(), without_empty(value))).collect())
@@ -318,7 +318,7 @@ fn without_empty(value: &Value) -> Value {
                 };
                 (name.clone(), value)
             });
-            Value::Object(kept.collect())
+            Value::Object(entries.collect())
         }
         Value::Array(list) => list.iter().map(without_empty).collect(),
         value => value.clone(),
@@ -333,8 +333,8 @@ mod tests {
     fn file(texts: &[&str]) -> Result<File, LoadError> {
         let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
         let variable = |name: &str| (name == "REPLICAS").then(|| "3".to_owned());
-        let around = Surroundings { variable: &variable, folder: "/work/shop", raw: false, warn: &|_| {} };
-        read(&texts, &around, &|path| Err(format!("{path}: no such file")))
+        let env = Surroundings { variable: &variable, folder: "/work/shop", raw: false, warn: &|_| {} };
+        read(&texts, &env, &|path| Err(format!("{path}: no such file")))
     }
 
     fn load_error(text: &str) -> String {
@@ -370,9 +370,9 @@ configs: {menu: {file: menu.txt}}
     fn a_host_ip_in_a_port_is_ignored_with_a_warning() {
         let (variable, messages) = (|_: &str| None, std::cell::RefCell::new(Vec::new()));
         let warn = |text: &str| messages.borrow_mut().push(text.to_owned());
-        let around = Surroundings { variable: &variable, folder: "/", raw: false, warn: &warn };
+        let env = Surroundings { variable: &variable, folder: "/", raw: false, warn: &warn };
         let text = "services: {web: {image: a, ports: ['127.0.0.1:8080:80']}}".to_owned();
-        let file = read(&[text], &around, &|_| Err(String::new())).unwrap();
+        let file = read(&[text], &env, &|_| Err(String::new())).unwrap();
         let port = json!([{"mode": "ingress", "target": 80, "published": 8080, "protocol": "tcp"}]);
         assert_eq!(file.services["web"]["ports"], port);
         let warning = "ignoring IP-address (127.0.0.1:8080:80/tcp) service will listen on '0.0.0.0'";

@@ -52,7 +52,7 @@ fn add(base: &mut Map<String, Value>, over: Value) {
             }
             (Some(Value::Array(base)), Value::Array(more)) if !REPLACED.contains(&name.as_str()) => {
                 if let Some(key) = key {
-                    base.retain(|one| !more.iter().any(|other| other[key] == one[key]));
+                    base.retain(|entry| !more.iter().any(|other| other[key] == entry[key]));
                 }
                 base.extend(more);
                 if let Some(key) = key {

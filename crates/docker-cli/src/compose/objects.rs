@@ -22,12 +22,12 @@ pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>)
     used.dedup();
     for name in used {
         let definition = file.networks.get(name).unwrap_or(&Value::Null);
-        let own = scoped(stack, name, definition);
+        let scoped_name = scoped(stack, name, definition);
         if is_external(definition) {
-            external.push(own);
+            external.push(scoped_name);
             continue;
         }
-        let mut network = json!({ "Name": own, "Driver": "overlay", "Labels": labels(stack, definition) });
+        let mut network = json!({ "Name": scoped_name, "Driver": "overlay", "Labels": labels(stack, definition) });
         set(&mut network, "Internal", definition["internal"].clone());
         set(&mut network, "Attachable", definition["attachable"].clone());
         set(&mut network, "Options", definition["driver_opts"].clone());
@@ -37,12 +37,12 @@ pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>)
         let ipam = &definition["ipam"];
         if ipam.is_object() {
             let pools = ipam["config"].as_array().into_iter().flatten();
-            let mut own = json!({});
-            set(&mut own, "Driver", ipam["driver"].clone());
-            set(&mut own, "Config", pools.map(|pool| json!({ "Subnet": pool["subnet"] })).collect());
-            set(&mut network, "IPAM", own);
+            let mut ipam_spec = json!({});
+            set(&mut ipam_spec, "Driver", ipam["driver"].clone());
+            set(&mut ipam_spec, "Config", pools.map(|pool| json!({ "Subnet": pool["subnet"] })).collect());
+            set(&mut network, "IPAM", ipam_spec);
         }
-        created.push((own, network));
+        created.push((scoped_name, network));
     }
     (external, created)
 }
@@ -55,8 +55,8 @@ pub fn contents(
 ) -> Result<Vec<(String, Value)>, String> {
     let mut created = Vec::new();
     for (name, definition) in definitions.iter().filter(|(_, definition)| !is_external(definition)) {
-        let own = scoped(stack, name, definition);
-        let mut spec = json!({ "Name": own, "Labels": labels(stack, definition) });
+        let scoped_name = scoped(stack, name, definition);
+        let mut spec = json!({ "Name": scoped_name, "Labels": labels(stack, definition) });
         match definition["driver"].as_str().filter(|driver| !driver.is_empty()) {
             Some(driver) => {
                 spec["Driver"] = json!({ "Name": driver });
@@ -70,7 +70,7 @@ pub fn contents(
         if let Some(driver) = definition["template_driver"].as_str().filter(|driver| !driver.is_empty()) {
             spec["Templating"] = json!({ "Name": driver });
         }
-        created.push((own, spec));
+        created.push((scoped_name, spec));
     }
     Ok(created)
 }

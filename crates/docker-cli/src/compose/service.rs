@@ -17,17 +17,18 @@ type Read<T = Value> = Result<T, String>;
 /// Returns a service's secrets or configs as pairs of swarm name and target file.
 pub fn references(stack: &str, service: &Value, kind: &str, known: &Map<String, Value>) -> Read<Vec<(String, Value)>> {
     let mut out = Vec::new();
-    for one in service[kind].as_array().into_iter().flatten() {
-        let source = one["source"].as_str().unwrap_or("");
+    for reference in service[kind].as_array().into_iter().flatten() {
+        let source = reference["source"].as_str().unwrap_or("");
         let what = kind.trim_end_matches('s');
         let definition = known.get(source).ok_or_else(|| format!("undefined {what} {source:?}"))?;
-        let or =
-            |key: &str, default: &str| one[key].as_str().filter(|own| !own.is_empty()).unwrap_or(default).to_owned();
+        let or = |key: &str, default: &str| {
+            reference[key].as_str().filter(|value| !value.is_empty()).unwrap_or(default).to_owned()
+        };
         let file = json!({
             "Name": or("target", source),
             "UID": or("uid", "0"),
             "GID": or("gid", "0"),
-            "Mode": one["mode"].as_u64().unwrap_or(0o444),
+            "Mode": reference["mode"].as_u64().unwrap_or(0o444),
         });
         out.push((scoped(stack, source, definition), json!({ "File": file })));
     }
@@ -91,15 +92,15 @@ pub fn spec(stack: &str, name: &str, file: &File, secrets: Vec<Value>, configs: 
     let mut placement = json!({});
     set(&mut placement, "Constraints", deploy["placement"]["constraints"].clone());
     let preferences = deploy["placement"]["preferences"].as_array().into_iter().flatten();
-    let spread = |one: &Value| json!({ "Spread": { "SpreadDescriptor": one["spread"] } });
+    let spread = |preference: &Value| json!({ "Spread": { "SpreadDescriptor": preference["spread"] } });
     set(&mut placement, "Preferences", preferences.map(spread).collect());
     set(&mut placement, "MaxReplicas", deploy["placement"]["max_replicas_per_node"].clone());
     object_mut(&mut task).insert("Placement".into(), placement);
     set(&mut task, "Networks", attachments(stack, name, file)?);
     if let Some(driver) = service["logging"].as_object() {
-        let mut own = json!({ "Name": driver.get("driver").and_then(Value::as_str).unwrap_or("") });
-        set(&mut own, "Options", service["logging"]["options"].clone());
-        task["LogDriver"] = own;
+        let mut log_driver = json!({ "Name": driver.get("driver").and_then(Value::as_str).unwrap_or("") });
+        set(&mut log_driver, "Options", service["logging"]["options"].clone());
+        task["LogDriver"] = log_driver;
     }
     object_mut(&mut task).insert("ForceUpdate".into(), 0.into());
 
@@ -202,9 +203,9 @@ fn resources(resources: &Value) -> Read {
             set(&mut out, "MemoryBytes", parse_bytes(memory)?.into());
         }
         set(&mut out, "Pids", side["pids"].clone());
-        let generic = side["generic_resources"].as_array().into_iter().flatten().map(|one| {
-            let one = &one["discrete_resource_spec"];
-            json!({ "DiscreteResourceSpec": { "Kind": one["kind"], "Value": one["value"] } })
+        let generic = side["generic_resources"].as_array().into_iter().flatten().map(|resource| {
+            let resource = &resource["discrete_resource_spec"];
+            json!({ "DiscreteResourceSpec": { "Kind": resource["kind"], "Value": resource["value"] } })
         });
         set(&mut out, "GenericResources", generic.collect());
         Ok(out)
@@ -261,19 +262,19 @@ fn attachments(stack: &str, name: &str, file: &File) -> Read {
     let fallback = Map::from_iter([(DEFAULT.to_owned(), Value::Null)]);
     let networks = file.services[name]["networks"].as_object().filter(|map| !map.is_empty()).unwrap_or(&fallback);
     let mut out: Vec<Value> = Vec::new();
-    for (network, own) in networks {
+    for (network, settings) in networks {
         let definition = file.networks.get(network);
         if definition.is_none() && network != DEFAULT {
             return Err(format!("undefined network {network:?}"));
         }
         let target = scoped(stack, network, definition.unwrap_or(&Value::Null));
-        let mut aliases = strings(own, "aliases");
+        let mut aliases = strings(settings, "aliases");
         if is_user_defined(&target) {
             aliases.push(name.to_owned());
         }
         let mut attachment = json!({ "Target": target });
         set(&mut attachment, "Aliases", aliases.into());
-        set(&mut attachment, "DriverOpts", own["driver_opts"].clone());
+        set(&mut attachment, "DriverOpts", settings["driver_opts"].clone());
         out.push(attachment);
     }
     out.sort_by(|a, b| a["Target"].as_str().cmp(&b["Target"].as_str()));
@@ -291,7 +292,8 @@ fn mount(stack: &str, mount: &Value, file: &File) -> Read {
     if !["volume", "bind", "tmpfs", "image"].contains(&kind) {
         return Err("volume type must be volume, bind, tmpfs, npipe, or cluster".into());
     }
-    let options = ["volume", "bind", "tmpfs", "image"].into_iter().find(|of| *of != kind && mount[*of].is_object());
+    let options =
+        ["volume", "bind", "tmpfs", "image"].into_iter().find(|other| *other != kind && mount[*other].is_object());
     if let Some(options) = options {
         return Err(format!("{options} options are incompatible with type {kind}"));
     }
@@ -305,23 +307,23 @@ fn mount(stack: &str, mount: &Value, file: &File) -> Read {
     set(&mut out, "Target", mount["target"].clone());
     set(&mut out, "ReadOnly", mount["read_only"].clone());
     set(&mut out, "Consistency", mount["consistency"].clone());
-    let mut own = json!({});
+    let mut type_options = json!({});
     match kind {
-        "bind" => set(&mut own, "Propagation", mount["bind"]["propagation"].clone()),
-        "image" => set(&mut own, "Subpath", mount["image"]["subpath"].clone()),
-        "tmpfs" => set(&mut own, "SizeBytes", mount["tmpfs"]["size"].clone()),
+        "bind" => set(&mut type_options, "Propagation", mount["bind"]["propagation"].clone()),
+        "image" => set(&mut type_options, "Subpath", mount["image"]["subpath"].clone()),
+        "tmpfs" => set(&mut type_options, "SizeBytes", mount["tmpfs"]["size"].clone()),
         _ if source.is_empty() => {}
         _ => {
             let definition = file.volumes.get(source).ok_or_else(|| format!("undefined volume {source:?}"))?;
             out["Source"] = scoped(stack, source, definition).into();
-            set(&mut own, "NoCopy", mount["volume"]["nocopy"].clone());
-            set(&mut own, "Subpath", mount["volume"]["subpath"].clone());
+            set(&mut type_options, "NoCopy", mount["volume"]["nocopy"].clone());
+            set(&mut type_options, "Subpath", mount["volume"]["subpath"].clone());
             if !is_external(definition) {
-                object_mut(&mut own).insert("Labels".into(), labels(stack, definition));
+                object_mut(&mut type_options).insert("Labels".into(), labels(stack, definition));
                 let mut driver = json!({});
                 set(&mut driver, "Name", definition["driver"].clone());
                 set(&mut driver, "Options", definition["driver_opts"].clone());
-                set(&mut own, "DriverConfig", driver);
+                set(&mut type_options, "DriverConfig", driver);
             }
         }
     }
@@ -331,6 +333,6 @@ fn mount(stack: &str, mount: &Value, file: &File) -> Read {
         "tmpfs" => "TmpfsOptions",
         _ => "VolumeOptions",
     };
-    set(&mut out, key, own);
+    set(&mut out, key, type_options);
     Ok(out)
 }

@@ -238,17 +238,17 @@ pub const CONTENT: Fields = &[
 ];
 
 /// Validates the value at the field path `at` and expands its short syntax.
-pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) -> Result<Value, String> {
+pub fn read(shape: Shape, value: &Value, at: &str, env: &Surroundings<'_>) -> Result<Value, String> {
     let must = |what: &str| Err(format!("{at} must be a {what}"));
     let list = || value.as_array().ok_or_else(|| format!("{at} must be a list"));
-    let item = |shape: Shape, (number, value): (usize, &Value)| read(shape, value, &format!("{at}.{number}"), around);
+    let item = |shape: Shape, (number, value): (usize, &Value)| read(shape, value, &format!("{at}.{number}"), env);
     let each = |shape: Shape| -> Result<Value, String> {
-        list()?.iter().enumerate().map(|one| item(shape, one)).collect::<Result<_, _>>().map(Value::Array)
+        list()?.iter().enumerate().map(|entry| item(shape, entry)).collect::<Result<_, _>>().map(Value::Array)
     };
     Ok(match shape {
         Text | Duration | Bytes => {
             let Value::String(text) = value else { return must("string") };
-            let text = interpolate(text, at, around)?;
+            let text = interpolate(text, at, env)?;
             match shape {
                 Duration => {
                     let nanos =
@@ -261,17 +261,17 @@ pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) ->
         }
         Integer => match value {
             Value::Number(number) if !number.is_f64() => value.clone(),
-            Value::String(text) => json!(cast::<i64>(text, at, "integer", around)?),
+            Value::String(text) => json!(cast::<i64>(text, at, "integer", env)?),
             _ => return must("integer"),
         },
         Number => match value {
             Value::Number(_) => value.clone(),
-            Value::String(text) => json!(cast::<f64>(text, at, "number", around)?),
+            Value::String(text) => json!(cast::<f64>(text, at, "number", env)?),
             _ => return must("number"),
         },
         Boolean => match value {
             Value::Bool(_) => value.clone(),
-            Value::String(text) => match interpolate(text, at, around)?.to_lowercase().as_str() {
+            Value::String(text) => match interpolate(text, at, env)?.to_lowercase().as_str() {
                 interpolated if interpolated == text => return must("boolean"),
                 "y" | "yes" | "true" | "on" => true.into(),
                 "n" | "no" | "false" | "off" => false.into(),
@@ -282,31 +282,36 @@ pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) ->
         Texts => list()?
             .iter()
             .enumerate()
-            .map(|(number, one)| scalar(one, &format!("{at}.{number}"), around).map(Value::from))
+            .map(|(number, entry)| scalar(entry, &format!("{at}.{number}"), env).map(Value::from))
             .collect::<Result<_, _>>()?,
-        OneOrMore if value.is_string() => json!([scalar(value, at, around)?]),
-        OneOrMore => read(Texts, value, at, around)?,
-        Words if value.is_string() => json!(split_words(&scalar(value, at, around)?)?),
-        Words => read(Texts, value, at, around)?,
-        Test if value.is_string() => json!(["CMD-SHELL", scalar(value, at, around)?]),
-        Test => read(Texts, value, at, around)?,
-        Pairs(bare) => Value::Object(pairs(value, at, around, bare)?),
-        Hosts => hosts(value, at, around)?,
+        OneOrMore if value.is_string() => json!([scalar(value, at, env)?]),
+        OneOrMore => read(Texts, value, at, env)?,
+        Words if value.is_string() => json!(split_words(&scalar(value, at, env)?)?),
+        Words => read(Texts, value, at, env)?,
+        Test if value.is_string() => json!(["CMD-SHELL", scalar(value, at, env)?]),
+        Test => read(Texts, value, at, env)?,
+        Pairs(bare) => Value::Object(pairs(value, at, env, bare)?),
+        Hosts => hosts(value, at, env)?,
         Ports => {
             let mut ports = Vec::new();
             for (number, port) in list()?.iter().enumerate() {
                 if port.is_object() {
                     ports.push(item(Fields(PORT), (number, port))?);
                 } else {
-                    let text = scalar(port, &format!("{at}.{number}"), around)?;
+                    let text = scalar(port, &format!("{at}.{number}"), env)?;
                     let bindings = bindings(&text)?;
-                    for one in bindings.iter().filter(|one| !matches!(one.host_ip.as_str(), "" | "0.0.0.0" | "::")) {
-                        let address =
-                            if one.host_ip.contains(':') { format!("[{}]", one.host_ip) } else { one.host_ip.clone() };
-                        (around.warn)(&format!(
+                    for binding in
+                        bindings.iter().filter(|binding| !matches!(binding.host_ip.as_str(), "" | "0.0.0.0" | "::"))
+                    {
+                        let address = if binding.host_ip.contains(':') {
+                            format!("[{}]", binding.host_ip)
+                        } else {
+                            binding.host_ip.clone()
+                        };
+                        (env.warn)(&format!(
                             "ignoring IP-address ({address}:{}:{}) service will listen on '0.0.0.0'",
-                            one.host_port(),
-                            one.key()
+                            binding.host_port(),
+                            binding.key()
                         ));
                     }
                     ports.extend(configurations(bindings).iter().map(compose_port));
@@ -314,35 +319,35 @@ pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) ->
             }
             Value::Array(ports)
         }
-        Volumes => list()?.iter().enumerate().map(|one| mount(item, one, at, around)).collect::<Result<_, _>>()?,
+        Volumes => list()?.iter().enumerate().map(|entry| mount(item, entry, at, env)).collect::<Result<_, _>>()?,
         References => list()?
             .iter()
             .enumerate()
-            .map(|(number, one)| match one {
-                Value::String(_) => Ok(json!({ "source": scalar(one, &format!("{at}.{number}"), around)? })),
-                _ => item(Fields(REFERENCE), (number, one)),
+            .map(|(number, entry)| match entry {
+                Value::String(_) => Ok(json!({ "source": scalar(entry, &format!("{at}.{number}"), env)? })),
+                _ => item(Fields(REFERENCE), (number, entry)),
             })
             .collect::<Result<_, _>>()?,
         Networks => match value {
             Value::Array(names) => {
-                let names = names.iter().map(|name| Ok((scalar(name, at, around)?, Value::Null)));
+                let names = names.iter().map(|name| Ok((scalar(name, at, env)?, Value::Null)));
                 Value::Object(names.collect::<Result<_, String>>()?)
             }
-            _ => named(&Fields(ATTACHMENT), value, at, around)?,
+            _ => named(&Fields(ATTACHMENT), value, at, env)?,
         },
-        Limit if value.is_object() => read(Fields(&[("soft", Integer), ("hard", Integer)]), value, at, around)?,
-        Limit => read(Integer, value, at, around)?,
-        External if value.is_object() => read(Fields(&[("name", Text)]), value, at, around)?,
-        External => read(Boolean, value, at, around)?,
-        Fields(fields) => Value::Object(known(fields, value, at, around)?),
+        Limit if value.is_object() => read(Fields(&[("soft", Integer), ("hard", Integer)]), value, at, env)?,
+        Limit => read(Integer, value, at, env)?,
+        External if value.is_object() => read(Fields(&[("name", Text)]), value, at, env)?,
+        External => read(Boolean, value, at, env)?,
+        Fields(fields) => Value::Object(known(fields, value, at, env)?),
         Each(shape) => each(*shape)?,
-        Named(shape) => named(shape, value, at, around)?,
+        Named(shape) => named(shape, value, at, env)?,
         Build => match value {
-            Value::String(_) => json!({ "context": scalar(value, at, around)? }),
+            Value::String(_) => json!({ "context": scalar(value, at, env)? }),
             Value::Object(map) => {
                 let ours = map.iter().filter(|(name, _)| BUILD.iter().any(|(known, _)| known == name));
                 let ours = ours.map(|(name, value)| (name.clone(), value.clone())).collect();
-                Value::Object(known(BUILD, &Value::Object(ours), at, around)?)
+                Value::Object(known(BUILD, &Value::Object(ours), at, env)?)
             }
             _ => return must("string"),
         },
@@ -350,17 +355,17 @@ pub fn read(shape: Shape, value: &Value, at: &str, around: &Surroundings<'_>) ->
     })
 }
 
-fn named(shape: &Shape, value: &Value, at: &str, around: &Surroundings<'_>) -> Result<Value, String> {
+fn named(shape: &Shape, value: &Value, at: &str, env: &Surroundings<'_>) -> Result<Value, String> {
     let Value::Object(map) = value else { return Err(format!("{at} must be a mapping")) };
     let each = map.iter().map(|(name, value)| {
-        let read = |value| read(*shape, value, &format!("{at}.{name}"), around);
+        let read = |value| read(*shape, value, &format!("{at}.{name}"), env);
         Ok((name.clone(), if value.is_null() { Value::Null } else { read(value)? }))
     });
     each.collect::<Result<_, String>>().map(Value::Object)
 }
 
 /// Validates a mapping and returns its fields in schema order. Extension fields (`x-*`) are ignored.
-pub fn known(fields: Fields, value: &Value, at: &str, around: &Surroundings<'_>) -> Result<Map<String, Value>, String> {
+pub fn known(fields: Fields, value: &Value, at: &str, env: &Surroundings<'_>) -> Result<Map<String, Value>, String> {
     let Value::Object(map) = value else { return Err(format!("{at} must be a mapping")) };
     let unknown = |name: &&String| !name.starts_with("x-") && !fields.iter().any(|(known, _)| known == name);
     if let Some(name) = map.keys().find(unknown) {
@@ -369,44 +374,44 @@ pub fn known(fields: Fields, value: &Value, at: &str, around: &Surroundings<'_>)
     let mut out = Map::new();
     for (name, shape) in fields {
         if let Some(value) = map.get(*name).filter(|value| !value.is_null()) {
-            out.insert((*name).to_owned(), read(*shape, value, &format!("{at}.{name}"), around)?);
+            out.insert((*name).to_owned(), read(*shape, value, &format!("{at}.{name}"), env)?);
         }
     }
     Ok(out)
 }
 
-fn interpolate(text: &str, at: &str, around: &Surroundings<'_>) -> Result<String, String> {
-    if around.raw {
+fn interpolate(text: &str, at: &str, env: &Surroundings<'_>) -> Result<String, String> {
+    if env.raw {
         return Ok(text.to_owned());
     }
-    template::fill(text, around.variable).map_err(|what| {
+    template::fill(text, env.variable).map_err(|what| {
         format!("invalid interpolation format for {at}: {what:?}; you may need to escape any $ with another $")
     })
 }
 
 /// Parses a number that came from interpolation. A literal string is rejected even if it looks like a number.
-fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, around: &Surroundings<'_>) -> Result<T, String> {
-    let interpolated = interpolate(text, at, around)?;
+fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, env: &Surroundings<'_>) -> Result<T, String> {
+    let interpolated = interpolate(text, at, env)?;
     if interpolated == text {
         return Err(format!("{at} must be a {what}"));
     }
     interpolated.parse().map_err(|_| cast_error(at, &format!("{interpolated:?} is not a valid {what}")))
 }
 
-fn cast_error(at: &str, why: &str) -> String {
-    format!("error while interpolating {at}: failed to cast to expected type: {why}")
+fn cast_error(at: &str, reason: &str) -> String {
+    format!("error while interpolating {at}: failed to cast to expected type: {reason}")
 }
 
 /// Returns a string, number or boolean as a string.
-fn scalar(value: &Value, at: &str, around: &Surroundings<'_>) -> Result<String, String> {
+fn scalar(value: &Value, at: &str, env: &Surroundings<'_>) -> Result<String, String> {
     match value {
-        Value::String(text) => interpolate(text, at, around),
+        Value::String(text) => interpolate(text, at, env),
         Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
         _ => Err(format!("{at} must be a string")),
     }
 }
 
-fn pairs(value: &Value, at: &str, around: &Surroundings<'_>, bare: bool) -> Result<Map<String, Value>, String> {
+fn pairs(value: &Value, at: &str, env: &Surroundings<'_>, bare: bool) -> Result<Map<String, Value>, String> {
     let mut out = Map::new();
     let missing = || if bare { Value::Null } else { "".into() };
     match value {
@@ -414,14 +419,14 @@ fn pairs(value: &Value, at: &str, around: &Surroundings<'_>, bare: bool) -> Resu
             for (name, value) in map {
                 let value = match value {
                     Value::Null => missing(),
-                    value => scalar(value, &format!("{at}.{name}"), around)?.into(),
+                    value => scalar(value, &format!("{at}.{name}"), env)?.into(),
                 };
                 out.insert(name.clone(), value);
             }
         }
         Value::Array(list) => {
-            for (number, one) in list.iter().enumerate() {
-                let text = scalar(one, &format!("{at}.{number}"), around)?;
+            for (number, entry) in list.iter().enumerate() {
+                let text = scalar(entry, &format!("{at}.{number}"), env)?;
                 match text.split_once('=') {
                     Some((name, value)) => out.insert(name.to_owned(), value.into()),
                     None => out.insert(text, missing()),
@@ -435,17 +440,17 @@ fn pairs(value: &Value, at: &str, around: &Surroundings<'_>, bare: bool) -> Resu
     Ok(out)
 }
 
-fn hosts(value: &Value, at: &str, around: &Surroundings<'_>) -> Result<Value, String> {
+fn hosts(value: &Value, at: &str, env: &Surroundings<'_>) -> Result<Value, String> {
     let texts: Vec<String> = match value {
         Value::Object(map) => {
             let mut texts = map
                 .iter()
-                .map(|(name, ip)| Ok(format!("{name}:{}", scalar(ip, at, around)?)))
+                .map(|(name, ip)| Ok(format!("{name}:{}", scalar(ip, at, env)?)))
                 .collect::<Result<Vec<_>, String>>()?;
             texts.sort();
             texts
         }
-        Value::Array(list) => list.iter().map(|one| scalar(one, at, around)).collect::<Result<_, _>>()?,
+        Value::Array(list) => list.iter().map(|entry| scalar(entry, at, env)).collect::<Result<_, _>>()?,
         _ => return Err(format!("{at} must be a list")),
     };
     let host = |text: &String| {
@@ -469,18 +474,18 @@ fn mount(
     item: impl Fn(Shape, (usize, &Value)) -> Result<Value, String>,
     (number, value): (usize, &Value),
     at: &str,
-    around: &Surroundings<'_>,
+    env: &Surroundings<'_>,
 ) -> Result<Value, String> {
     let mut mount = match value {
-        Value::String(_) => volume::long_form(&scalar(value, &format!("{at}.{number}"), around)?)?,
+        Value::String(_) => volume::long_form(&scalar(value, &format!("{at}.{number}"), env)?)?,
         _ => item(Fields(VOLUME), (number, value))?,
     };
     if mount["type"] == "bind" {
         let source = mount["source"].as_str().filter(|source| !source.is_empty());
         let source = source.ok_or("invalid mount config for type \"bind\": field Source must not be empty")?;
-        let home = (around.variable)("HOME").filter(|_| source.starts_with('~'));
+        let home = (env.variable)("HOME").filter(|_| source.starts_with('~'));
         let source = home.map_or_else(|| source.to_owned(), |home| source.replacen('~', &home, 1));
-        mount["source"] = around.absolute(&source).into();
+        mount["source"] = env.absolute(&source).into();
     }
     Ok(mount)
 }

@@ -34,7 +34,7 @@ pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Str
 /// Returns the length of the variable name and its modifier, or 0 if `text` doesn't start with a name.
 fn substitution(text: &str) -> usize {
     let is_name = |(at, c): (usize, char)| c == '_' || c.is_ascii_alphabetic() || (at > 0 && c.is_ascii_digit());
-    let name = text.char_indices().take_while(|one| is_name(*one)).count();
+    let name = text.char_indices().take_while(|entry| is_name(*entry)).count();
     let after = &text[name..];
     let modified = after.strip_prefix(':').unwrap_or(after).starts_with(['-', '?']);
     if name == 0 || !modified { name } else { name + after.find('}').unwrap_or(after.len()) }

@@ -9,7 +9,7 @@ pub fn long_form(text: &str) -> Result<Value, String> {
     if text.is_empty() {
         return Err("invalid empty volume spec".into());
     }
-    let failed = |why: &str| Err(format!("invalid spec: {text}: {why}"));
+    let failed = |reason: &str| Err(format!("invalid spec: {text}: {reason}"));
     let parts: Vec<&str> = text.split(':').collect();
     if parts.iter().any(|part| part.is_empty()) {
         return failed("empty section between colons");

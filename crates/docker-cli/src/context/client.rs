@@ -150,7 +150,7 @@ impl Client {
     /// Sends a request and checks the status.
     pub async fn send(&self, method: &'static str, path: &str, query: &str, body: Body) -> Answer<Response> {
         let request = self.request(method, path, query, body).await?;
-        checked(self.host.send(request).await?).await
+        check_status(self.host.send(request).await?).await
     }
 
     /// Like [`Self::send`], with additional headers.
@@ -163,7 +163,7 @@ impl Client {
         body: Body,
     ) -> Answer<Response> {
         let request = Request { headers, ..self.request(method, path, query, body).await? };
-        checked(self.host.send(request).await?).await
+        check_status(self.host.send(request).await?).await
     }
 
     /// Sends a `POST` request and upgrades the connection to a bidirectional stream.
@@ -173,7 +173,7 @@ impl Client {
     }
 
     async fn json(&self, method: &'static str, path: &str, query: &str, body: Body) -> Answer {
-        document(self.send(method, path, query, body).await?, path).await
+        read_json(self.send(method, path, query, body).await?, path).await
     }
 
     /// Sends a `POST` request with a JSON body and additional headers.
@@ -184,12 +184,12 @@ impl Client {
         query: &str,
         body: Value,
     ) -> Answer {
-        document(self.send_with(headers, "POST", path, query, Body::Json(body)).await?, path).await
+        read_json(self.send_with(headers, "POST", path, query, Body::Json(body)).await?, path).await
     }
 
     /// Sends a `GET` request with additional headers.
     pub async fn get_as(&self, headers: Vec<(&'static str, String)>, path: &str) -> Answer {
-        document(self.send_with(headers, "GET", path, "", Body::Empty).await?, path).await
+        read_json(self.send_with(headers, "GET", path, "", Body::Empty).await?, path).await
     }
 
     /// Sends a `GET` request.
@@ -221,7 +221,7 @@ impl Client {
     }
 }
 
-async fn document(response: Response, path: &str) -> Answer {
+async fn read_json(response: Response, path: &str) -> Answer {
     let bytes = response.bytes().await?;
     if bytes.iter().all(u8::is_ascii_whitespace) {
         return Ok(Value::Null);
@@ -229,7 +229,7 @@ async fn document(response: Response, path: &str) -> Answer {
     serde_json::from_slice(&bytes).map_err(|e| ClientError::Broken(format!("invalid JSON response from {path}: {e}")))
 }
 
-async fn checked(response: Response) -> Answer<Response> {
+async fn check_status(response: Response) -> Answer<Response> {
     let status = response.status;
     if status < 400 {
         return Ok(response);

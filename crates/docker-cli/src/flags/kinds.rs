@@ -124,11 +124,11 @@ kinds! {
     many Map: Pairs, "map", |text| Ok([pair(text)]);
     /// Comma-separated `KEY=VALUE` pairs.
     many Settings: Pairs, "stringToString", |text| {
-        let one = |text: String| match text.contains('=') {
+        let parse_pair = |text: String| match text.contains('=') {
             true => Ok(pair(&text)),
             false => Err(format!("{text} must be formatted as key=value")),
         };
-        csv(text)?.into_iter().map(one).collect::<Result<Vec<_>, _>>()
+        csv(text)?.into_iter().map(parse_pair).collect::<Result<Vec<_>, _>>()
     };
     /// `KEY=VALUE` labels. A key must be non-empty and contain no whitespace.
     many Label: Pairs, "list", |text| {

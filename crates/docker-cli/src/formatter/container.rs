@@ -53,8 +53,8 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
     let mut names: Vec<String> =
         strings(container, "Names").iter().map(|name| name.strip_prefix('/').unwrap_or(name).to_owned()).collect();
     // A name that contains a slash is a link from another container.
-    if trunc && let Some(own) = names.iter().find(|name| !name.contains('/')).cloned() {
-        names = vec![own];
+    if trunc && let Some(primary) = names.iter().find(|name| !name.contains('/')).cloned() {
+        names = vec![primary];
     }
     let mut command = text(container, "Command").to_owned();
     if trunc {

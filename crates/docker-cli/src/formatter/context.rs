@@ -30,6 +30,6 @@ pub fn list_row(name: &str, is_current: bool, context: &Result<Value, String>) -
         ("Current", json!(is_current)),
         ("Description", json!(text(&found["Metadata"], "Description"))),
         ("DockerEndpoint", json!(text(&found["Endpoints"]["docker"], "Host"))),
-        ("Error", json!(context.as_ref().err().map(|why| ellipsis(why, MAX_ERROR_WIDTH)).unwrap_or_default())),
+        ("Error", json!(context.as_ref().err().map(|error| ellipsis(error, MAX_ERROR_WIDTH)).unwrap_or_default())),
     ])
 }

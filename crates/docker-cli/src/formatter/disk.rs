@@ -114,11 +114,11 @@ fn raw() -> String {
         ("Containers", "Container", container::LIST_WITH_SIZE),
         ("Volumes", "Volume", volume::LIST),
     ];
-    let of = |(rows, title, kind): (&str, &str, Kind)| {
+    let section = |(rows, title, kind): (&str, &str, Kind)| {
         let row = kind.raw.map_or("", |(_, full)| full);
         format!("{{{{range .{rows}}}}}type: {title}\n{row}\n{{{{end -}}}}\n")
     };
-    kinds.map(of).concat()
+    kinds.map(section).concat()
 }
 
 /// Returns the rows of [`SUMMARY`].
@@ -128,29 +128,41 @@ pub fn summary(usage: &Value) -> Vec<Value> {
         row([
             ("Type", json!(kind)),
             ("TotalCount", json!(all.len().to_string())),
-            ("Active", json!(all.iter().filter(|one| active(one)).count().to_string())),
+            ("Active", json!(all.iter().filter(|item| active(item)).count().to_string())),
             ("Size", json!(human_size(size as f64, 4))),
             ("Reclaimable", json!(format!("{}{percent}", human_size(free as f64, 4)))),
         ])
     };
     let (images, containers, volumes) = (array(usage, "Images"), array(usage, "Containers"), array(usage, "Volumes"));
     let used = |image: &Value| int(image, "Containers") > 0;
-    let own = |image: &Value| int(image, "Size") - int(image, "SharedSize").max(0);
+    let unique_size = |image: &Value| int(image, "Size") - int(image, "SharedSize").max(0);
     let layers = int(usage, "LayersSize");
-    let runs = |container: &Value| ["running", "paused", "restarting"].contains(&text(container, "State"));
-    let written = |chosen: &dyn Fn(&Value) -> bool| -> i64 {
-        containers.iter().filter(|one| chosen(one)).map(|one| int(one, "SizeRw")).sum()
+    let is_running = |container: &Value| ["running", "paused", "restarting"].contains(&text(container, "State"));
+    let container_size = |include: &dyn Fn(&Value) -> bool| -> i64 {
+        containers.iter().filter(|item| include(item)).map(|item| int(item, "SizeRw")).sum()
     };
-    let linked = |volume: &Value| at(volume, "UsageData").is_some_and(|usage| int(usage, "RefCount") > 0);
-    let held = |chosen: &dyn Fn(&Value) -> bool| -> i64 {
-        let sizes = volumes.iter().filter(|one| chosen(one)).map(|one| int(one, "UsageData.Size").max(0));
+    let is_referenced = |volume: &Value| at(volume, "UsageData").is_some_and(|usage| int(usage, "RefCount") > 0);
+    let volume_size = |include: &dyn Fn(&Value) -> bool| -> i64 {
+        let sizes = volumes.iter().filter(|item| include(item)).map(|item| int(item, "UsageData.Size").max(0));
         sizes.sum()
     };
-    let in_use: i64 = images.iter().filter(|one| used(one)).map(own).sum();
+    let in_use: i64 = images.iter().filter(|item| used(item)).map(unique_size).sum();
     vec![
         line("Images", images, &used, layers, layers - in_use),
-        line("Containers", containers, &runs, written(&|_| true), written(&|one| !runs(one))),
-        line("Local Volumes", volumes, &linked, held(&|_| true), held(&|one| !linked(one))),
+        line(
+            "Containers",
+            containers,
+            &is_running,
+            container_size(&|_| true),
+            container_size(&|item| !is_running(item)),
+        ),
+        line(
+            "Local Volumes",
+            volumes,
+            &is_referenced,
+            volume_size(&|_| true),
+            volume_size(&|item| !is_referenced(item)),
+        ),
         line("Build Cache", &[], &|_| false, 0, 0),
     ]
 }

@@ -53,14 +53,16 @@ pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, digests: bool) -> Ve
     let none = || "<none>".to_owned();
     let mut names: Vec<(String, String, String)> = Vec::new();
     for reference in &tagged {
-        let own: Vec<&ImageReference> =
+        let repo_digests: Vec<&ImageReference> =
             digested.iter().filter(|d| digests && d.familiar_name() == reference.familiar_name()).collect();
         let tag = reference.tag.clone().unwrap_or_else(none);
-        if own.is_empty() {
+        if repo_digests.is_empty() {
             names.push((reference.familiar_name(), tag, none()));
         } else {
             names.extend(
-                own.iter().map(|d| (reference.familiar_name(), tag.clone(), d.digest.clone().unwrap_or_else(none))),
+                repo_digests
+                    .iter()
+                    .map(|d| (reference.familiar_name(), tag.clone(), d.digest.clone().unwrap_or_else(none))),
             );
         }
     }

@@ -17,15 +17,15 @@ pub fn page(info: &Value) -> String {
     p.line(format_args!("  Paused: {}", int(info, "ContainersPaused")));
     p.line(format_args!("  Stopped: {}", int(info, "ContainersStopped")));
     p.line(format_args!(" Images: {}", int(info, "Images")));
-    p.given(" Server Version:", text(info, "ServerVersion"));
-    p.given(" Storage Driver:", text(info, "Driver"));
+    p.line_if_set(" Server Version:", text(info, "ServerVersion"));
+    p.line_if_set(" Storage Driver:", text(info, "Driver"));
     for pair in array(info, "DriverStatus") {
         let part = |at: usize| pair.get(at).and_then(Value::as_str).unwrap_or("");
         p.line(format_args!("  {}: {}", part(0), part(1)));
     }
-    p.given(" Logging Driver:", text(info, "LoggingDriver"));
-    p.given(" Cgroup Driver:", text(info, "CgroupDriver"));
-    p.given(" Cgroup Version:", text(info, "CgroupVersion"));
+    p.line_if_set(" Logging Driver:", text(info, "LoggingDriver"));
+    p.line_if_set(" Cgroup Driver:", text(info, "CgroupDriver"));
+    p.line_if_set(" Cgroup Version:", text(info, "CgroupVersion"));
     let empty = json!({});
     let plugins = at(info, "Plugins").unwrap_or(&empty);
     p.line(format_args!(" Plugins:"));
@@ -49,14 +49,14 @@ pub fn page(info: &Value) -> String {
         p.line(format_args!(" init version: {}", text(info, "InitCommit.ID")));
         p.security(info);
     }
-    p.given(" Kernel Version:", text(info, "KernelVersion"));
-    p.given(" Operating System:", text(info, "OperatingSystem"));
-    p.given(" OSType:", text(info, "OSType"));
-    p.given(" Architecture:", text(info, "Architecture"));
+    p.line_if_set(" Kernel Version:", text(info, "KernelVersion"));
+    p.line_if_set(" Operating System:", text(info, "OperatingSystem"));
+    p.line_if_set(" OSType:", text(info, "OSType"));
+    p.line_if_set(" Architecture:", text(info, "Architecture"));
     p.line(format_args!(" CPUs: {}", int(info, "NCPU")));
     p.line(format_args!(" Total Memory: {}", bytes_size(int(info, "MemTotal") as f64)));
-    p.given(" Name:", text(info, "Name"));
-    p.given(" ID:", text(info, "ID"));
+    p.line_if_set(" Name:", text(info, "Name"));
+    p.line_if_set(" ID:", text(info, "ID"));
     p.line(format_args!(" Docker Root Dir: {}", text(info, "DockerRootDir")));
     p.line(format_args!(" Debug Mode: {}", truth(info, "Debug")));
     if truth(info, "Debug") {
@@ -67,9 +67,9 @@ pub fn page(info: &Value) -> String {
             int(info, "NEventsListener")
         ));
     }
-    p.given(" HTTP Proxy:", text(info, "HttpProxy"));
-    p.given(" HTTPS Proxy:", text(info, "HttpsProxy"));
-    p.given(" No Proxy:", text(info, "NoProxy"));
+    p.line_if_set(" HTTP Proxy:", text(info, "HttpProxy"));
+    p.line_if_set(" HTTPS Proxy:", text(info, "HttpsProxy"));
+    p.line_if_set(" No Proxy:", text(info, "NoProxy"));
     let labels = strings(info, "Labels");
     if !labels.is_empty() {
         p.line(format_args!(" Labels:"));
@@ -80,7 +80,7 @@ pub fn page(info: &Value) -> String {
     p.line(format_args!(" Experimental: {}", truth(info, "ExperimentalBuild")));
     p.registries(info);
     p.line(format_args!(" Live Restore Enabled: {}", truth(info, "LiveRestoreEnabled")));
-    p.given(" Product License:", text(info, "ProductLicense"));
+    p.line_if_set(" Product License:", text(info, "ProductLicense"));
     let pools = array(info, "DefaultAddressPools");
     if !pools.is_empty() {
         p.line(format_args!(" Default Address Pools:"));
@@ -101,7 +101,7 @@ impl Page {
         let _ = writeln!(self.0, "{text}");
     }
 
-    fn given(&mut self, label: &str, value: &str) {
+    fn line_if_set(&mut self, label: &str, value: &str) {
         if !value.is_empty() {
             self.line(format_args!("{label} {value}"));
         }
@@ -114,7 +114,7 @@ impl Page {
             return;
         };
         self.line(format_args!("  NodeID: {}", text(swarm, "NodeID")));
-        self.given("  Error:", text(swarm, "Error"));
+        self.line_if_set("  Error:", text(swarm, "Error"));
         let is_manager = truth(swarm, "ControlAvailable");
         self.line(format_args!("  Is Manager: {is_manager}"));
         if let Some(cluster) = at(swarm, "Cluster")

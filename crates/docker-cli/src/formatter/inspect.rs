@@ -21,11 +21,11 @@ pub fn render(format: &str, objects: &[Value], type_name: Option<&'static str>) 
             Err(error) => (String::new(), vec![error]),
         },
         "json" => (finish(Value::from(objects.to_vec()).to_string()), Vec::new()),
-        format => through_template(format, objects, type_name),
+        format => render_template(format, objects, type_name),
     }
 }
 
-fn through_template(format: &str, objects: &[Value], type_name: Option<&'static str>) -> (String, Vec<String>) {
+fn render_template(format: &str, objects: &[Value], type_name: Option<&'static str>) -> (String, Vec<String>) {
     let (mut out, mut failures) = (String::new(), Vec::new());
     match parse(format) {
         Ok(template) => {

@@ -36,9 +36,9 @@ pub fn list_row(node: &Value, info: &Value) -> Value {
         false => capitalize(text(status, "Reachability")),
     });
     let cluster = at(info, "Swarm.Cluster.TLSInfo");
-    let own = at(node, "Description.TLSInfo");
-    let tls = match (cluster, own) {
-        (Some(cluster), Some(own)) if cluster == own => "Ready",
+    let node_tls = at(node, "Description.TLSInfo");
+    let tls = match (cluster, node_tls) {
+        (Some(cluster), Some(node_tls)) if cluster == node_tls => "Ready",
         (Some(_), Some(_)) => "Needs Rotation",
         _ => "Unknown",
     };

@@ -70,10 +70,10 @@ fn cache(stats: &Value) -> i64 {
 fn cpu_share(stats: &Value) -> f64 {
     let difference =
         |path: &str| (int(stats, &format!("cpu_stats.{path}")) - int(stats, &format!("precpu_stats.{path}"))) as f64;
-    let (own, all) = (difference("cpu_usage.total_usage"), difference("system_cpu_usage"));
+    let (container_delta, system_delta) = (difference("cpu_usage.total_usage"), difference("system_cpu_usage"));
     let cpus = match int(stats, "cpu_stats.online_cpus") {
         0 => at(stats, "cpu_stats.cpu_usage").map_or(0, |usage| array(usage, "percpu_usage").len() as i64),
         n => n,
     };
-    if own > 0.0 && all > 0.0 { own / all * cpus as f64 * 100.0 } else { 0.0 }
+    if container_delta > 0.0 && system_delta > 0.0 { container_delta / system_delta * cpus as f64 * 100.0 } else { 0.0 }
 }

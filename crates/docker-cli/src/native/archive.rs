@@ -71,18 +71,18 @@ struct Packer<W: Write> {
 }
 
 impl<W: Write> Packer<W> {
-    /// Adds `path` recursively. `below` is its path relative to the archive root, which is passed to the chooser.
-    fn add(&mut self, path: &Path, name: &Path, below: &str) -> Result<(), String> {
+    /// Adds `path` recursively. `relative` is its path relative to the archive root, which is passed to the chooser.
+    fn add(&mut self, path: &Path, name: &Path, relative: &str) -> Result<(), String> {
         let failed = |error: io::Error| format!("{}: {}", path.display(), reason(&error));
-        let found = fs::symlink_metadata(path).map_err(failed)?;
-        if found.file_type().is_socket() {
+        let metadata = fs::symlink_metadata(path).map_err(failed)?;
+        if metadata.file_type().is_socket() {
             return Ok(());
         }
-        let is_folder = found.is_dir();
+        let is_folder = metadata.is_dir();
         match &self.chooser {
-            Some(chooser) if !below.is_empty() && chooser(below) == Choice::LeftOut => return Ok(()),
-            Some(chooser) if !below.is_empty() && chooser(below) == Choice::Searched => {}
-            _ => self.one(path, name, &found).map_err(failed)?,
+            Some(chooser) if !relative.is_empty() && chooser(relative) == Choice::LeftOut => return Ok(()),
+            Some(chooser) if !relative.is_empty() && chooser(relative) == Choice::Searched => {}
+            _ => self.add_entry(path, name, &metadata).map_err(failed)?,
         }
         if !is_folder {
             return Ok(());
@@ -91,32 +91,32 @@ impl<W: Write> Packer<W> {
             return Err(format!("{}: directories are nested more than 256 levels deep", path.display()));
         }
         self.depth += 1;
-        let names = fs::read_dir(path).and_then(|all| all.map(|one| one.map(|one| one.file_name())).collect());
+        let names = fs::read_dir(path).and_then(|all| all.map(|entry| entry.map(|entry| entry.file_name())).collect());
         let mut names: Vec<_> = names.map_err(failed)?;
         names.sort();
         for inner in names {
             let shown = inner.to_string_lossy();
-            let below = if below.is_empty() { shown.into_owned() } else { format!("{below}/{shown}") };
-            self.add(&path.join(&inner), &name.join(&inner), &below)?;
+            let relative = if relative.is_empty() { shown.into_owned() } else { format!("{relative}/{shown}") };
+            self.add(&path.join(&inner), &name.join(&inner), &relative)?;
         }
         self.depth -= 1;
         Ok(())
     }
 
-    fn one(&mut self, path: &Path, name: &Path, found: &fs::Metadata) -> io::Result<()> {
+    fn add_entry(&mut self, path: &Path, name: &Path, metadata: &fs::Metadata) -> io::Result<()> {
         let mut header = tar::Header::new_gnu();
-        header.set_metadata(found);
+        header.set_metadata(metadata);
         if self.roots {
             header.set_uid(0);
             header.set_gid(0);
         }
-        if found.is_symlink() {
+        if metadata.is_symlink() {
             return self.tar.append_link(&mut header, name, fs::read_link(path)?);
         }
-        if found.is_file() {
+        if metadata.is_file() {
             // Limit the read to the size in the header, because the file may grow. If it shrinks, the archive is
             // invalid.
-            return self.tar.append_data(&mut header, name, fs::File::open(path)?.take(found.len()));
+            return self.tar.append_data(&mut header, name, fs::File::open(path)?.take(metadata.len()));
         }
         header.set_size(0);
         self.tar.append_data(&mut header, name, io::empty())

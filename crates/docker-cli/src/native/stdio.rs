@@ -48,14 +48,18 @@ pub async fn write(path: &str, mut content: ByteStream) -> Result<(), String> {
     if !folder.is_dir() {
         return Err(format!("invalid output path: stat {}: no such file or directory", folder.display()));
     }
-    if std::fs::symlink_metadata(path).is_ok_and(|there| !there.is_file()) {
+    if std::fs::symlink_metadata(path).is_ok_and(|metadata| !metadata.is_file()) {
         // Write directly to a device or pipe instead of replacing it.
-        return into(&mut std::fs::File::options().write(true).open(path).map_err(|e| reason(&e))?, &mut content).await;
+        return copy_to_file(
+            &mut std::fs::File::options().write(true).open(path).map_err(|e| reason(&e))?,
+            &mut content,
+        )
+        .await;
     }
     let temp_path = folder.join(format!(".docker_temp_{}", std::process::id()));
-    let made = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path);
-    let mut file = made.map_err(|e| format!("open {}: {}", temp_path.display(), reason(&e)))?;
-    let written = into(&mut file, &mut content).await;
+    let opened = std::fs::File::options().write(true).create(true).truncate(true).mode(0o600).open(&temp_path);
+    let mut file = opened.map_err(|e| format!("open {}: {}", temp_path.display(), reason(&e)))?;
+    let written = copy_to_file(&mut file, &mut content).await;
     let written = written.and_then(|()| std::fs::rename(&temp_path, path).map_err(|e| reason(&e)));
     if written.is_err() {
         let _ = std::fs::remove_file(&temp_path);
@@ -63,7 +67,7 @@ pub async fn write(path: &str, mut content: ByteStream) -> Result<(), String> {
     written
 }
 
-async fn into(file: &mut std::fs::File, content: &mut ByteStream) -> Result<(), String> {
+async fn copy_to_file(file: &mut std::fs::File, content: &mut ByteStream) -> Result<(), String> {
     while let Some(piece) = content.next().await {
         file.write_all(&piece?).map_err(|e| reason(&e))?;
     }

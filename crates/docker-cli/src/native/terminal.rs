@@ -79,7 +79,7 @@ async fn run(stream: Upgraded, client: &Client, options: AttachOptions) -> Resul
     let size = forward_resizes(client, options.resize.as_deref());
     let signals = forward_signals(client, stream.caught, options.signals.as_deref());
     tokio::select! {
-        ended = output => match ended {
+        outcome = output => match outcome {
             Ended::Output(result) => result.map(|()| false),
             Ended::Detached => Ok(true),
         },

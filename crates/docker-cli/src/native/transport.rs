@@ -83,7 +83,7 @@ async fn connect(endpoint: &Endpoint) -> Result<Box<dyn docker_endpoint::Stream>
             ClientError::Denied(endpoint.to_string(), format!("connect: {}", super::stdio::reason(&error)))
         }
         ConnectError::Unreached(_) => ClientError::Unreachable(endpoint.to_string()),
-        ConnectError::Refused(why) => ClientError::Broken(why),
+        ConnectError::Refused(reason) => ClientError::Broken(reason),
     })
 }
 

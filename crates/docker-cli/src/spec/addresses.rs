@@ -141,12 +141,12 @@ pub fn host_and_port(host: &str, port: &str) -> String {
 
 /// Parses the comma-separated subnets of `--default-addr-pool` and clears their host bits.
 pub fn pools(text: &str) -> Parse<Vec<String>> {
-    let invalid = |one: &str| format!("invalid string being converted to CIDR: {one}");
+    let invalid = |cidr: &str| format!("invalid string being converted to CIDR: {cidr}");
     // pflag strips all quote characters from the value.
     let bare = text.replace(['"', '\'', '`'], "");
     crate::flags::csv(&bare)?
         .iter()
-        .map(|one| subnet(one.trim()).map(|subnet| subnet.trunc().to_string()).map_err(|_| invalid(one)))
+        .map(|cidr| subnet(cidr.trim()).map(|subnet| subnet.trunc().to_string()).map_err(|_| invalid(cidr)))
         .collect()
 }
 
@@ -188,11 +188,13 @@ mod tests {
 
     #[test]
     fn subnets_contain_their_addresses() {
-        let holds = |text, ip: &str| subnet(text).unwrap().contains(&ip.parse::<IpAddr>().unwrap());
-        assert!(holds("10.0.0.0/8", "10.255.1.1") && !holds("10.0.0.0/8", "11.0.0.0"));
-        assert!(holds("0.0.0.0/0", "8.8.8.8") && holds("fd00::/8", "fd01::1") && !holds("fd00::/8", "10.0.0.1"));
-        for wrong in ["10.0.0.0/33", "10.0.0.0/+8", "010.0.0.0/8", "10.0.0.0", "10.0.0.0/"] {
-            assert_eq!(subnet(wrong).unwrap_err(), format!("invalid CIDR address: {wrong}"));
+        let contains = |text, ip: &str| subnet(text).unwrap().contains(&ip.parse::<IpAddr>().unwrap());
+        assert!(contains("10.0.0.0/8", "10.255.1.1") && !contains("10.0.0.0/8", "11.0.0.0"));
+        assert!(
+            contains("0.0.0.0/0", "8.8.8.8") && contains("fd00::/8", "fd01::1") && !contains("fd00::/8", "10.0.0.1")
+        );
+        for invalid in ["10.0.0.0/33", "10.0.0.0/+8", "010.0.0.0/8", "10.0.0.0", "10.0.0.0/"] {
+            assert_eq!(subnet(invalid).unwrap_err(), format!("invalid CIDR address: {invalid}"));
         }
         assert_eq!(subnet("::ffff:10.1.2.3/112").unwrap().to_string(), "10.1.2.3/16");
         assert_eq!(pools("10.1.2.3/16,fd00::1/64").unwrap(), ["10.1.0.0/16", "fd00::/64"]);

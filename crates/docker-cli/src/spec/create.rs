@@ -138,7 +138,7 @@ fn mode(flags: &NewServiceFlags) -> Result<Value, String> {
         Some(_) => Err("max-concurrent can only be used with replicated-job mode".to_owned()),
         None => Ok(()),
     };
-    let not_for_global = || {
+    let check_global_flags = || {
         if replicas.is_some() {
             return Err("replicas can only be used with replicated or replicated-job mode".to_owned());
         }
@@ -148,8 +148,8 @@ fn mode(flags: &NewServiceFlags) -> Result<Value, String> {
         only_for_jobs()
     };
     match flags.mode.as_str() {
-        "global" => not_for_global().map(|()| json!({ "Global": {} })),
-        "global-job" => not_for_global().map(|()| json!({ "GlobalJob": {} })),
+        "global" => check_global_flags().map(|()| json!({ "Global": {} })),
+        "global-job" => check_global_flags().map(|()| json!({ "GlobalJob": {} })),
         "replicated" => {
             only_for_jobs()?;
             Ok(match replicas {

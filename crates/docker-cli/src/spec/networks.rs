@@ -22,14 +22,14 @@ pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
     }
     let mode = requests[0].target.clone();
     let single = requests.len() == 1;
-    let (mut own, mut builtin) = (false, false);
+    let (mut user_defined, mut builtin) = (false, false);
     let mut out = json!({});
-    for (at, mut request) in requests.into_iter().enumerate() {
+    for (index, mut request) in requests.into_iter().enumerate() {
         match is_user_defined(&request.target) {
-            true => own = true,
+            true => user_defined = true,
             false => builtin = true,
         }
-        if at == 0 {
+        if index == 0 {
             add_flags(flags, &mut request)?;
         }
         let endpoint = endpoint(&request)?;
@@ -43,7 +43,7 @@ pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
             map.insert(request.target, endpoint);
         }
     }
-    match own && builtin {
+    match user_defined && builtin {
         true => Err("conflicting options: cannot attach both user-defined and non-user-defined network-modes".into()),
         false => Ok((mode, out)),
     }

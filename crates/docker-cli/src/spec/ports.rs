@@ -69,14 +69,14 @@ pub fn bindings(text: &str) -> Parse<Vec<PortBinding>> {
     if !matches!(lower.as_str(), "tcp" | "udp" | "sctp") {
         return Err(format!("invalid proto: {protocol}"));
     }
-    let one = |offset: u16| PortBinding {
+    let binding_at = |offset: u16| PortBinding {
         host_ip: ip.to_owned(),
         host: host_range.map(|(first, _)| first + offset),
         host_end: host_range.filter(|(first, last)| start == end && first != last).map(|(_, last)| last),
         container: start + offset,
         protocol: lower.clone(),
     };
-    Ok((0..=end - start).map(one).collect())
+    Ok((0..=end - start).map(binding_at).collect())
 }
 
 /// Converts a container's `-p` value to the short form if it is in the long form,
@@ -237,11 +237,14 @@ mod tests {
 
     #[test]
     fn a_binding_names_ip_host_and_container() {
-        let one = |text| bindings(text).unwrap().remove(0);
-        assert_eq!((one("80").host_port(), one("80").key()), (String::new(), "80/tcp".into()));
-        assert_eq!((one("[::1]:80:81/UDP").host_ip, one("[::1]:80:81/UDP").key()), ("::1".into(), "81/udp".into()));
-        assert_eq!(one("127.0.0.1::81").host, None);
-        assert_eq!(one("::1:80:81").host_ip, "::1");
+        let first_binding = |text| bindings(text).unwrap().remove(0);
+        assert_eq!((first_binding("80").host_port(), first_binding("80").key()), (String::new(), "80/tcp".into()));
+        assert_eq!(
+            (first_binding("[::1]:80:81/UDP").host_ip, first_binding("[::1]:80:81/UDP").key()),
+            ("::1".into(), "81/udp".into())
+        );
+        assert_eq!(first_binding("127.0.0.1::81").host, None);
+        assert_eq!(first_binding("::1:80:81").host_ip, "::1");
     }
 
     #[test]

@@ -149,7 +149,7 @@ fn ulimits(flags: &ServiceChanges, c: &mut Value) {
         return;
     }
     let by_name = |all: &[Value]| -> BTreeMap<String, Value> {
-        all.iter().map(|one| (text(one, "Name").to_owned(), one.clone())).collect()
+        all.iter().map(|ulimit| (text(ulimit, "Name").to_owned(), ulimit.clone())).collect()
     };
     let mut ulimits = by_name(array(c, "Ulimits"));
     for name in &flags.ulimit_rm {

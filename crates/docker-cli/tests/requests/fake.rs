@@ -88,8 +88,8 @@ impl Engine {
             }
             Err(_) => String::new(),
         };
-        let own = self.0.get(&format!("{variant}{method} {path}"));
-        let found = own.or_else(|| self.0.get(&format!("{method} {path}"))).or_else(|| {
+        let for_variant = self.0.get(&format!("{variant}{method} {path}"));
+        let found = for_variant.or_else(|| self.0.get(&format!("{method} {path}"))).or_else(|| {
             let (parent, _) = path.rsplit_once('/')?;
             self.0.get(&format!("{method} {parent}/*"))
         });

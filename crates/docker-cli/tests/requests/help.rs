@@ -72,12 +72,12 @@ pub fn compare(docker: &Docker) -> Result<(usize, String), String> {
             Ok((_, Action::Print(page))) => page,
             _ => return Err(format!("docker {command} --help prints no page")),
         };
-        let (official, own) = (facts(&docker.help(command)?), facts(&page));
-        let sides = [("docker", &official, &own), ("ours", &own, &official)];
+        let (official, ours) = (facts(&docker.help(command)?), facts(&page));
+        let sides = [("docker", &official, &ours), ("ours", &ours, &official)];
         let lines: Vec<String> = sides
             .iter()
-            .flat_map(|(side, these, those)| {
-                these.iter().filter(|fact| !those.contains(fact)).map(move |fact| format!("  {side}: {fact}\n"))
+            .flat_map(|(side, left, right)| {
+                left.iter().filter(|fact| !right.contains(fact)).map(move |fact| format!("  {side}: {fact}\n"))
             })
             .collect();
         if !lines.is_empty() {

@@ -40,22 +40,22 @@ impl Outcome {
     }
 
     /// Returns a report of the differences, or an empty string if the outcomes are equal.
-    pub fn difference(line: &str, official: &Self, own: &Self) -> String {
-        if official == own {
+    pub fn difference(line: &str, official: &Self, ours: &Self) -> String {
+        if official == ours {
             return String::new();
         }
         let mut report = format!("== docker {line}\n");
-        let mut show = |what: &str, official: String, own: String| {
-            if official != own {
-                report.push_str(&format!("{what}:\n  docker: {official}\n  ours:   {own}\n"));
+        let mut show = |what: &str, official: String, ours: String| {
+            if official != ours {
+                report.push_str(&format!("{what}:\n  docker: {official}\n  ours:   {ours}\n"));
             }
         };
-        show("exit code", official.code.to_string(), own.code.to_string());
-        show("output", format!("{:?}", official.out), format!("{:?}", own.out));
-        show("errors", format!("{:?}", official.err), format!("{:?}", own.err));
-        for at in 0..official.requests.len().max(own.requests.len()) {
+        show("exit code", official.code.to_string(), ours.code.to_string());
+        show("output", format!("{:?}", official.out), format!("{:?}", ours.out));
+        show("errors", format!("{:?}", official.err), format!("{:?}", ours.err));
+        for at in 0..official.requests.len().max(ours.requests.len()) {
             let text = |side: &Self| side.requests.get(at).map_or("-".to_owned(), Value::to_string);
-            show("request", text(official), text(own));
+            show("request", text(official), text(ours));
         }
         report
     }

@@ -47,8 +47,8 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     if request.network.starts_with("container:") {
         check_shared(&request, &fields)?;
     }
-    request.config_json = whole_config(body);
-    request.host_json = shown(host_template(), fields.get("HostConfig").unwrap_or(&Value::Null));
+    request.config_json = config_with_defaults(body);
+    request.host_json = merge_defaults(host_template(), fields.get("HostConfig").unwrap_or(&Value::Null));
     request.host_json["NetworkMode"] = json!(request.network);
     if request.host_json["LogConfig"]["Type"] == "" {
         request.host_json["LogConfig"]["Type"] = json!("json-file");
@@ -126,11 +126,11 @@ const UNSUPPORTED: [&str; 30] = [
 fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<()> {
     host.refuse_all(&UNSUPPORTED)?;
     host.refuse("Links", NO_LINKS)?;
-    only(host, "IpcMode", &["", "private", "shareable"])?;
-    only(host, "CgroupnsMode", &["", "private", "host"])?;
-    only(host, "Runtime", &["", "runc"])?;
-    only(host, "Isolation", &["", "default"])?;
-    only(host, "VolumeDriver", &["", "local"])?;
+    check_allowed(host, "IpcMode", &["", "private", "shareable"])?;
+    check_allowed(host, "CgroupnsMode", &["", "private", "host"])?;
+    check_allowed(host, "Runtime", &["", "runc"])?;
+    check_allowed(host, "Isolation", &["", "default"])?;
+    check_allowed(host, "VolumeDriver", &["", "local"])?;
     if host.opt_int::<i64>("MemorySwappiness")?.is_some_and(|v| v != -1) {
         host.refuse("MemorySwappiness", "")?;
     }
@@ -181,12 +181,12 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
     }
     if let Some(log) = host.object("LogConfig")? {
         request.log = Driver { name: log.string("Type")?, options: log.map("Config")? };
-        config.log = log_limits(&request.log.name, &request.log.options).map_err(refused)?;
+        config.log = log_limits(&request.log.name, &request.log.options).map_err(invalid_field)?;
     }
     Ok(())
 }
 
-fn only(host: &Fields<'_>, key: &str, allowed: &[&str]) -> Result<()> {
+fn check_allowed(host: &Fields<'_>, key: &str, allowed: &[&str]) -> Result<()> {
     let value = host.string(key)?;
     match allowed.contains(&value.as_str()) {
         true => Ok(()),
@@ -221,7 +221,7 @@ fn read_resources(host: &Fields<'_>) -> Result<Resources> {
 
 /// Parses the body of `POST /containers/{id}/update`. Zeros and empty strings leave a setting unchanged.
 pub fn read_update(body: &Value) -> Result<Update> {
-    const SHOWN: [&str; 11] = [
+    const ECHOED_KEYS: [&str; 11] = [
         "BlkioWeight",
         "CpuPeriod",
         "CpuQuota",
@@ -236,7 +236,7 @@ pub fn read_update(body: &Value) -> Result<Update> {
     ];
     let fields = Fields::new(body, "UpdateConfig")?;
     let is_zero = |value: &Value| matches!(value, Value::Null) || *value == json!(0) || *value == json!("");
-    let shown = SHOWN.iter().filter_map(|key| Some(((*key).to_owned(), fields.get(key)?.clone())));
+    let shown = ECHOED_KEYS.iter().filter_map(|key| Some(((*key).to_owned(), fields.get(key)?.clone())));
     let mut host_json: Map<String, Value> = shown.filter(|(_, value)| !is_zero(value)).collect();
     let restart = match fields.object("RestartPolicy")? {
         Some(policy) if !policy.string("Name")?.is_empty() => {
@@ -327,13 +327,13 @@ fn read_tmpfs(target: String, options: &str) -> Result<Mount> {
 fn read_extra_host(text: &str) -> Result<HostEntry> {
     match text.split_once(':') {
         Some((name, address)) if !name.is_empty() => {
-            extra_host(name, address.trim_start_matches('[').trim_end_matches(']')).map_err(refused)
+            extra_host(name, address.trim_start_matches('[').trim_end_matches(']')).map_err(invalid_field)
         }
         _ => Err(InvalidField::Value(format!("bad format for add-host: {text:?}"))),
     }
 }
 
-fn refused(error: container_runtime::Error) -> InvalidField {
+fn invalid_field(error: container_runtime::Error) -> InvalidField {
     InvalidField::Value(error.message)
 }
 
@@ -348,7 +348,7 @@ fn read_networking(networking: Option<&Fields<'_>>, mode: &str) -> Result<Vec<At
     for (name, endpoint) in networking.named_objects("EndpointsConfig")? {
         let name = if name == "default" { "bridge" } else { name.as_str() };
         let attachment = read_endpoint(&endpoint, name).map_err(|error| match error {
-            InvalidField::Value(why) => InvalidField::Value(format!("invalid config for network {name}: {why}")),
+            InvalidField::Value(reason) => InvalidField::Value(format!("invalid config for network {name}: {reason}")),
             other => other,
         })?;
         match all.iter_mut().find(|known| known.network == name) {
@@ -422,8 +422,8 @@ fn check_shared(request: &CreateContainer, config: &Fields<'_>) -> Result<()> {
 }
 
 /// Returns `Config` as `inspect` shows it: the given values over Docker's defaults.
-pub(super) fn whole_config(given: &Value) -> Value {
-    shown(config_template(), given)
+pub(super) fn config_with_defaults(given: &Value) -> Value {
+    merge_defaults(config_template(), given)
 }
 
 /// Returns `HostConfig` as `inspect` shows it. Values that an API client sent take precedence, and the rest come from
@@ -458,7 +458,7 @@ pub(super) fn host_config(config: &ContainerConfig, record: &Record) -> Value {
 }
 
 /// Overlays the client's settings on the defaults, ignoring unknown fields.
-fn shown(template: Value, given: &Value) -> Value {
+fn merge_defaults(template: Value, given: &Value) -> Value {
     let Value::Object(mut template) = template else { return template };
     let Value::Object(given) = given else { return Value::Object(template) };
     for (key, value) in given {

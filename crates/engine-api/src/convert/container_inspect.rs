@@ -7,7 +7,7 @@ use container_runtime::{HealthStatus, Inspect, Status};
 use docker_api::time::{UnixTime, ZERO};
 use serde_json::{Value, json};
 
-use super::container::{host_config, whole_config};
+use super::container::{config_with_defaults, host_config};
 
 /// Everything needed to format one container.
 pub struct Shown<'a> {
@@ -83,8 +83,8 @@ impl Shown<'_> {
             "NetworkSettings": {"Networks": self.networks()},
             "Mounts": self.record.mounts.iter().map(mount_point).collect::<Vec<_>>(),
         });
-        if let Some((own, all_layers)) = self.size {
-            all["SizeRw"] = json!(own);
+        if let Some((writable_layer, all_layers)) = self.size {
+            all["SizeRw"] = json!(writable_layer);
             all["SizeRootFs"] = json!(all_layers);
         }
         all
@@ -113,8 +113,8 @@ impl Shown<'_> {
             "Config": self.config(),
             "NetworkSettings": self.network_settings(),
         });
-        if let Some((own, all_layers)) = self.size {
-            all["SizeRw"] = json!(own);
+        if let Some((writable_layer, all_layers)) = self.size {
+            all["SizeRw"] = json!(writable_layer);
             all["SizeRootFs"] = json!(all_layers);
         }
         all
@@ -151,7 +151,7 @@ impl Shown<'_> {
 
     /// Returns the client's configuration merged with the image's.
     fn config(&self) -> Value {
-        let mut config = whole_config(&self.record.settings(self.inspect));
+        let mut config = config_with_defaults(&self.record.settings(self.inspect));
         if let Some(map) = config.as_object_mut() {
             for optional in ["StopSignal", "StopTimeout", "Healthcheck", "ExposedPorts"] {
                 if map.get(optional).is_some_and(Value::is_null) {
@@ -175,7 +175,7 @@ impl Shown<'_> {
     }
 
     fn network(&self, attachment: &Attachment) -> Value {
-        let endpoint = self.record.endpoints.iter().find(|one| one.network == attachment.network);
+        let endpoint = self.record.endpoints.iter().find(|endpoint| endpoint.network == attachment.network);
         let endpoint = endpoint.filter(|_| self.is_running());
         let predefined = PREDEFINED.contains(&attachment.network.as_str());
         let network_id = match (endpoint, attachment.network_id.as_str()) {
@@ -221,8 +221,8 @@ impl Shown<'_> {
     fn network_settings(&self) -> Value {
         let networks = self.networks();
         // These legacy fields predate support for multiple networks.
-        let of = |key: &str, empty: Value| networks["bridge"].get(key).cloned().unwrap_or(empty);
-        let text = |key: &str| of(key, json!(""));
+        let bridge_field = |key: &str, empty: Value| networks["bridge"].get(key).cloned().unwrap_or(empty);
+        let text = |key: &str| bridge_field(key, json!(""));
         let pid = self.inspect.state.known_as.filter(|_| self.is_running() && self.record.network != "host");
         let sandbox = pid.map(|_| sandbox_id(self.inspect.id.as_str())).unwrap_or_default();
         json!({
@@ -231,8 +231,8 @@ impl Shown<'_> {
             "Ports": self.ports(), "HairpinMode": false,
             "LinkLocalIPv6Address": "", "LinkLocalIPv6PrefixLen": 0, "SecondaryIPAddresses": null,
             "SecondaryIPv6Addresses": null, "EndpointID": text("EndpointID"), "Gateway": text("Gateway"),
-            "GlobalIPv6Address": text("GlobalIPv6Address"), "GlobalIPv6PrefixLen": of("GlobalIPv6PrefixLen", json!(0)),
-            "IPAddress": text("IPAddress"), "IPPrefixLen": of("IPPrefixLen", json!(0)),
+            "GlobalIPv6Address": text("GlobalIPv6Address"), "GlobalIPv6PrefixLen": bridge_field("GlobalIPv6PrefixLen", json!(0)),
+            "IPAddress": text("IPAddress"), "IPPrefixLen": bridge_field("IPPrefixLen", json!(0)),
             "IPv6Gateway": text("IPv6Gateway"), "MacAddress": text("MacAddress"),
             "Networks": networks,
         })
@@ -246,9 +246,9 @@ impl Shown<'_> {
             for port in &self.record.ports.exposed {
                 ports.insert(port.to_string(), Value::Null);
             }
-            for one in &self.record.published {
-                let port = Port { number: one.port, protocol: one.protocol }.to_string();
-                let binding = json!({"HostIp": one.host_ip, "HostPort": one.host_port.to_string()});
+            for published in &self.record.published {
+                let port = Port { number: published.port, protocol: published.protocol }.to_string();
+                let binding = json!({"HostIp": published.host_ip, "HostPort": published.host_port.to_string()});
                 match ports.entry(port).or_default() {
                     Value::Array(bindings) => bindings.push(binding),
                     none => *none = json!([binding]),
@@ -280,10 +280,11 @@ impl Shown<'_> {
     pub fn is_on(&self, network: &str) -> bool {
         let on = |endpoint: &Endpoint| endpoint.network_id == network;
         self.record.endpoints.iter().any(on)
-            || self.record.attachments().iter().any(|one| {
-                one.network == network
-                    || one.network_id == network
-                    || (PREDEFINED.contains(&one.network.as_str()) && local_network_id(&one.network) == network)
+            || self.record.attachments().iter().any(|attachment| {
+                attachment.network == network
+                    || attachment.network_id == network
+                    || (PREDEFINED.contains(&attachment.network.as_str())
+                        && local_network_id(&attachment.network) == network)
             })
     }
 
@@ -295,7 +296,7 @@ impl Shown<'_> {
                 .record
                 .published
                 .iter()
-                .any(|one| wanted.contains(&Port { number: one.host_port, protocol: one.protocol })),
+                .any(|mapping| wanted.contains(&Port { number: mapping.host_port, protocol: mapping.protocol })),
             false => self.is_running() && self.record.ports.exposed.iter().any(|port| wanted.contains(port)),
         }
     }

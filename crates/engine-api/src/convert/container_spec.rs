@@ -165,7 +165,9 @@ fn read_secret_reference(fields: &Fields<'_>) -> Result<SecretReference> {
     let name = fields.string("SecretName")?;
     let id = fields.string("SecretID")?;
     Ok(SecretReference {
-        secret_id: id.parse().map_err(|_| InvalidField::Value(format!("secret not found: {}", either(&id, &name))))?,
+        secret_id: id
+            .parse()
+            .map_err(|_| InvalidField::Value(format!("secret not found: {}", id_or_name(&id, &name))))?,
         secret_name: name,
         target: read_file_target(&file)?,
     })
@@ -183,12 +185,14 @@ fn read_config_reference(fields: &Fields<'_>) -> Result<ConfigReference> {
     let name = fields.string("ConfigName")?;
     let id = fields.string("ConfigID")?;
     Ok(ConfigReference {
-        config_id: id.parse().map_err(|_| InvalidField::Value(format!("config not found: {}", either(&id, &name))))?,
+        config_id: id
+            .parse()
+            .map_err(|_| InvalidField::Value(format!("config not found: {}", id_or_name(&id, &name))))?,
         config_name: name,
         target: fields.object("File")?.map(|file| read_file_target(&file)).transpose()?,
     })
 }
 
-fn either<'a>(id: &'a str, name: &'a str) -> &'a str {
+fn id_or_name<'a>(id: &'a str, name: &'a str) -> &'a str {
     if name.is_empty() { id } else { name }
 }

@@ -78,7 +78,7 @@ impl<'a> Fields<'a> {
         keys.iter().try_for_each(|key| self.refuse(key, ""))
     }
 
-    fn wrong<T>(&self, key: &str, value: &Value, expected: &'static str) -> Result<T, InvalidField> {
+    fn type_error<T>(&self, key: &str, value: &Value, expected: &'static str) -> Result<T, InvalidField> {
         Err(InvalidField::Type { found: kind(value), path: self.path(key), expected })
     }
 
@@ -87,7 +87,7 @@ impl<'a> Fields<'a> {
         match self.get(key) {
             None => Ok(None),
             Some(Value::String(text)) => Ok(Some(text.clone())),
-            Some(other) => self.wrong(key, other, "string"),
+            Some(other) => self.type_error(key, other, "string"),
         }
     }
 
@@ -101,7 +101,7 @@ impl<'a> Fields<'a> {
         match self.get(key) {
             None => Ok(None),
             Some(Value::Bool(set)) => Ok(Some(*set)),
-            Some(other) => self.wrong(key, other, "bool"),
+            Some(other) => self.type_error(key, other, "bool"),
         }
     }
 
@@ -124,7 +124,7 @@ impl<'a> Fields<'a> {
             None if value.is_number() => {
                 Err(InvalidField::Type { found: format!("number {value}"), path: self.path(key), expected: T::GO })
             }
-            None => self.wrong(key, value, T::GO),
+            None => self.type_error(key, value, T::GO),
         }
     }
 
@@ -137,7 +137,7 @@ impl<'a> Fields<'a> {
     pub fn float(&self, key: &str) -> Result<f64, InvalidField> {
         match self.get(key) {
             None => Ok(0.0),
-            Some(value) => value.as_f64().map_or_else(|| self.wrong(key, value, "float32"), Ok),
+            Some(value) => value.as_f64().map_or_else(|| self.type_error(key, value, "float32"), Ok),
         }
     }
 
@@ -164,11 +164,11 @@ impl<'a> Fields<'a> {
                 .map(|value| match value {
                     Value::String(text) => Ok(text.clone()),
                     Value::Null => Ok(String::new()),
-                    other => self.wrong(key, other, "string"),
+                    other => self.type_error(key, other, "string"),
                 })
                 .collect::<Result<_, _>>()
                 .map(Some),
-            Some(other) => self.wrong(key, other, "[]string"),
+            Some(other) => self.type_error(key, other, "[]string"),
         }
     }
 
@@ -194,10 +194,10 @@ impl<'a> Fields<'a> {
                 .map(|(name, value)| match value {
                     Value::String(text) => Ok((name.clone(), text.clone())),
                     Value::Null => Ok((name.clone(), String::new())),
-                    other => self.wrong(key, other, "string"),
+                    other => self.type_error(key, other, "string"),
                 })
                 .collect(),
-            Some(other) => self.wrong(key, other, "map[string]string"),
+            Some(other) => self.type_error(key, other, "map[string]string"),
         }
     }
 
@@ -206,7 +206,7 @@ impl<'a> Fields<'a> {
         match self.get(key) {
             None => Ok(Vec::new()),
             Some(Value::Object(map)) => Ok(map.keys().cloned().collect()),
-            Some(other) => self.wrong(key, other, "map[string]struct {}"),
+            Some(other) => self.type_error(key, other, "map[string]struct {}"),
         }
     }
 
@@ -215,7 +215,7 @@ impl<'a> Fields<'a> {
         match self.get(key) {
             None => Ok(None),
             Some(Value::Object(map)) => Ok(Some(Fields { map, path: self.path(key) })),
-            Some(other) => self.wrong(key, other, "object"),
+            Some(other) => self.type_error(key, other, "object"),
         }
     }
 
@@ -227,10 +227,10 @@ impl<'a> Fields<'a> {
                 .iter()
                 .map(|value| match value {
                     Value::Object(map) => Ok(Fields { map, path: self.path(key) }),
-                    other => self.wrong(key, other, "object"),
+                    other => self.type_error(key, other, "object"),
                 })
                 .collect(),
-            Some(other) => self.wrong(key, other, "[]object"),
+            Some(other) => self.type_error(key, other, "[]object"),
         }
     }
 
@@ -242,7 +242,7 @@ impl<'a> Fields<'a> {
             match value {
                 Value::Object(map) => all.push((name.clone(), Fields { map, path: object.path(name) })),
                 Value::Null => {}
-                other => return object.wrong(name, other, "object"),
+                other => return object.type_error(name, other, "object"),
             }
         }
         Ok(all)

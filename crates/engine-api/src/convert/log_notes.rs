@@ -23,7 +23,7 @@ pub fn notes(options: &Value, container: &Inspect) -> BTreeMap<String, String> {
     ] {
         let pattern = pattern.and_then(|pattern| Regex::new(pattern).ok());
         let chosen = |name: &str| {
-            names.is_some_and(|names| names.split(',').any(|one| one == name))
+            names.is_some_and(|names| names.split(',').any(|listed| listed == name))
                 || pattern.as_ref().is_some_and(|pattern| pattern.is_match(name))
         };
         notes

@@ -46,8 +46,8 @@ fn endpoint(name: &str, id: &str, mac: Option<String>, ipv4: Option<String>, ipv
 pub fn add_local_view(shown: &mut Value, status: &NetworkStatus, members: Vec<NetworkMember>, verbose: bool) {
     let network = &*status.network;
     let mut containers = containers(members);
-    let own = status.endpoints.iter().filter(|(peer, _)| peer.id == status.node);
-    for (_, record) in own.filter(|(_, record)| record.kind == EndpointKind::LoadBalancer) {
+    let local = status.endpoints.iter().filter(|(peer, _)| peer.id == status.node);
+    for (_, record) in local.filter(|(_, record)| record.kind == EndpointKind::LoadBalancer) {
         containers.insert(balancer_sandbox(network), local_endpoint(network, record));
     }
     shown["Containers"] = Value::Object(containers);
@@ -120,10 +120,10 @@ fn peer_name(node: NodeId) -> String {
 /// load balancers aren't listed.
 fn services(status: &NetworkStatus) -> Map<String, Value> {
     let mut by_name: BTreeMap<&str, Vec<&(NetworkPeer, EndpointRecord)>> = BTreeMap::new();
-    for one in &status.endpoints {
-        let (_, record) = one;
+    for entry in &status.endpoints {
+        let (_, record) = entry;
         if record.serving || (record.kind == EndpointKind::LoadBalancer && status.network.spec.ingress) {
-            by_name.entry(record.service.as_ref().map_or("", |service| &service.name)).or_default().push(one);
+            by_name.entry(record.service.as_ref().map_or("", |service| &service.name)).or_default().push(entry);
         }
     }
     // The empty name, if present, sorts first.
@@ -143,7 +143,7 @@ fn services(status: &NetworkStatus) -> Map<String, Value> {
                 "VIP": vip.unwrap_or_else(|| "<nil>".to_owned()),
                 "Ports": ports.iter().map(port).collect::<Vec<_>>(),
                 "LocalLBIndex": index,
-                "Tasks": endpoints.into_iter().map(|one| task(&status.network, one)).collect::<Vec<_>>(),
+                "Tasks": endpoints.into_iter().map(|entry| task(&status.network, entry)).collect::<Vec<_>>(),
             });
             (name.to_owned(), service)
         })
@@ -234,7 +234,7 @@ mod tests {
             ];
             shown(&status(ingress, records.into()), false)
         };
-        let one = balancers(false);
+        let view = balancers(false);
         let expected = json!({"lb-shop": {
             "Name": "shop-endpoint",
             "EndpointID": endpoint_id(&NetworkId::from_bits(7).to_string(), "lb-1"),
@@ -242,12 +242,12 @@ mod tests {
             "IPv4Address": "10.5.0.4/24",
             "IPv6Address": "",
         }});
-        assert_eq!(one["Containers"], expected);
-        assert_eq!((&one["Labels"], one.get("Services")), (&json!({}), None));
-        let addresses: Vec<_> = one["Peers"].as_array().unwrap().iter().map(|peer| peer["IP"].clone()).collect();
+        assert_eq!(view["Containers"], expected);
+        assert_eq!((&view["Labels"], view.get("Services")), (&json!({}), None));
+        let addresses: Vec<_> = view["Peers"].as_array().unwrap().iter().map(|peer| peer["IP"].clone()).collect();
         assert_eq!(addresses, ["192.0.2.1", "192.0.2.2"]);
-        assert_ne!(one["Peers"][0]["Name"], one["Peers"][1]["Name"]);
-        assert_eq!(one["Peers"][0]["Name"].as_str().unwrap().len(), 12);
+        assert_ne!(view["Peers"][0]["Name"], view["Peers"][1]["Name"]);
+        assert_eq!(view["Peers"][0]["Name"].as_str().unwrap().len(), 12);
         assert!(
             balancers(true)["Containers"]["ingress-sbox"].is_object(),
             "the ingress load balancer has a special name"
@@ -288,18 +288,18 @@ mod tests {
             true,
         )["Services"]
             .clone();
-        let of = |name: &str| {
-            let one = &services[name];
-            let tasks = one["Tasks"].as_array().unwrap().iter();
+        let summary = |name: &str| {
+            let service = &services[name];
+            let tasks = service["Tasks"].as_array().unwrap().iter();
             let tasks: Vec<_> = tasks.map(|task| (task["Name"].clone(), task["EndpointIP"].clone())).collect();
-            (one["VIP"].clone(), one["Ports"].clone(), one["LocalLBIndex"].clone(), tasks)
+            (service["VIP"].clone(), service["Ports"].clone(), service["LocalLBIndex"].clone(), tasks)
         };
         let tasks = |all: &[(&str, &str)]| all.iter().map(|(name, ip)| (json!(name), json!(ip))).collect::<Vec<_>>();
         let web = tasks(&[("named-a", "10.5.0.6"), ("named-b", "10.5.0.7")]);
-        assert_eq!(of("web"), (json!("10.5.0.2"), json!(["Target: 80, Publish: 8080"]), json!(257), web));
-        assert_eq!(of("each"), (json!("<nil>"), json!([]), json!(256), tasks(&[("named-e", "10.5.0.10")])));
+        assert_eq!(summary("web"), (json!("10.5.0.2"), json!(["Target: 80, Publish: 8080"]), json!(257), web));
+        assert_eq!(summary("each"), (json!("<nil>"), json!([]), json!(256), tasks(&[("named-e", "10.5.0.10")])));
         let unnamed = tasks(&[("named-d", "10.5.0.9")]);
-        assert_eq!(of(""), (json!("<nil>"), json!([]), json!(0), unnamed));
+        assert_eq!(summary(""), (json!("<nil>"), json!([]), json!(0), unnamed));
         assert_eq!(services["web"]["Tasks"][1]["Info"], json!({"Host IP": "198.51.100.2"}));
     }
 }

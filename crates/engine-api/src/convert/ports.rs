@@ -105,7 +105,7 @@ mod tests {
         )
         .unwrap();
         settings.expose(&["92/tcp".into(), "nonsense".into()]);
-        let ports: Vec<_> = settings.all().iter().map(|wish| (wish.port.number, wish.host_ports.0)).collect();
+        let ports: Vec<_> = settings.all().iter().map(|binding| (binding.port.number, binding.host_ports.0)).collect();
         assert_eq!(ports, [(80, 8080), (90, 0), (91, 0), (92, 0)]);
     }
 

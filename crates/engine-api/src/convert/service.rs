@@ -91,7 +91,7 @@ pub fn service_spec(from: &ServiceSpec) -> Value {
 pub fn read_service_spec(body: &Value) -> Result<ServiceSpec> {
     let fields = Fields::new(body, "ServiceSpec")?;
     let template = fields.object("TaskTemplate")?;
-    let mut task = read_task_spec(&template.ok_or_else(mismatched)?)?;
+    let mut task = read_task_spec(&template.ok_or_else(mismatched_runtime_error)?)?;
     if task.networks.is_empty() {
         task.networks = fields.objects("Networks")?.iter().map(read_attachment_config).collect::<Result<_>>()?;
     }
@@ -107,7 +107,7 @@ pub fn read_service_spec(body: &Value) -> Result<ServiceSpec> {
 }
 
 /// Returns Docker's error for a service without a container spec.
-fn mismatched() -> InvalidField {
+fn mismatched_runtime_error() -> InvalidField {
     InvalidField::Value("mismatched Runtime and *Spec fields".into())
 }
 
@@ -211,7 +211,7 @@ fn read_task_spec(fields: &Fields<'_>) -> Result<TaskSpec> {
     Ok(TaskSpec {
         container: match fields.object("ContainerSpec")? {
             Some(container) => read_container_spec(&container)?,
-            None => return Err(mismatched()),
+            None => return Err(mismatched_runtime_error()),
         },
         resources: fields.object("Resources")?.map(|resources| read_resources(&resources)).transpose()?,
         restart: fields.object("RestartPolicy")?.map(|restart| read_restart_policy(&restart)).transpose()?,

@@ -78,8 +78,8 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
 }
 
 /// Merges a client's spec into the current one. Fields that are missing or zero keep their current value.
-pub fn merge_cluster_spec(fields: &Fields<'_>, present: &ClusterSpec) -> Result<ClusterSpec> {
-    let mut spec = present.clone();
+pub fn merge_cluster_spec(fields: &Fields<'_>, current: &ClusterSpec) -> Result<ClusterSpec> {
+    let mut spec = current.clone();
     let name = fields.string("Name")?;
     if !name.is_empty() {
         spec.annotations.name = name;
@@ -141,13 +141,13 @@ fn set<T: Default + PartialEq>(to: &mut T, value: T) {
 }
 
 /// Parses the body of `POST /swarm/update`.
-pub fn read_update(body: &Value, present: &ClusterSpec) -> Result<ClusterSpec> {
-    merge_cluster_spec(&Fields::new(body, "Spec")?, present)
+pub fn read_update(body: &Value, current: &ClusterSpec) -> Result<ClusterSpec> {
+    merge_cluster_spec(&Fields::new(body, "Spec")?, current)
 }
 
-/// Parses the body of `POST /swarm/init`. With `--force-new-cluster`, the `present` settings are kept unless the body
+/// Parses the body of `POST /swarm/init`. With `--force-new-cluster`, the `current` settings are kept unless the body
 /// overrides them.
-pub fn read_init(body: &Value, present: &ClusterSpec) -> Result<InitOptions> {
+pub fn read_init(body: &Value, current: &ClusterSpec) -> Result<InitOptions> {
     let fields = Fields::new(body, "InitRequest")?;
     let spec = fields.object("Spec")?;
     if let Some(ca) = spec.as_ref().map(|spec| spec.object("CAConfig")).transpose()?.flatten() {
@@ -156,8 +156,8 @@ pub fn read_init(body: &Value, present: &ClusterSpec) -> Result<InitOptions> {
         ca.refuse("SigningCAKey", remedy)?;
     }
     let mut spec = match spec {
-        Some(spec) => merge_cluster_spec(&spec, present)?,
-        None => present.clone(),
+        Some(spec) => merge_cluster_spec(&spec, current)?,
+        None => current.clone(),
     };
     spec.auto_lock_managers |= fields.boolean("AutoLockManagers")?;
     Ok(InitOptions {

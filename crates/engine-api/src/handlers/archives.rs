@@ -12,7 +12,7 @@ use image_reference::familiar;
 /// `POST /images/load`. The archive is streamed to the runtime.
 pub(crate) async fn load(call: Call) -> Result {
     let LoadImages { quiet: _, platform } = call.query()?;
-    if platform.iter().any(|one| !one.is_empty()) {
+    if platform.iter().any(|value| !value.is_empty()) {
         return Err(ApiError::bad_request("choosing a platform on load is not supported by this engine"));
     }
     let archive = upload(&call, MAX_IMAGE_ARCHIVE);
@@ -32,7 +32,7 @@ pub(crate) async fn load(call: Call) -> Result {
 /// `GET /images/get?names=` and `GET /images/{name}/get`
 pub(crate) async fn save(call: &Call, name: Option<String>) -> Result {
     let SaveImages { names, platform } = call.query()?;
-    if platform.iter().any(|one| !one.is_empty()) {
+    if platform.iter().any(|value| !value.is_empty()) {
         return Err(ApiError::bad_request("choosing a platform on save is not supported by this engine"));
     }
     let names: Vec<String> = name.into_iter().chain(names).collect();

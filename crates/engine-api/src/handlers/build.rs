@@ -24,7 +24,7 @@ use crate::upload::upload;
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Parses an image name, with `latest` as the default tag. Returns `None` if `repository` is empty.
-fn name_of(repository: &str, tag: &str) -> Result<Option<ImageReference>> {
+fn parse_image_name(repository: &str, tag: &str) -> Result<Option<ImageReference>> {
     let text = if tag.is_empty() { repository.to_owned() } else { format!("{repository}:{tag}") };
     if repository.is_empty() {
         return Ok(None);
@@ -50,7 +50,7 @@ fn logins(call: &Call) -> BTreeMap<String, Login> {
     let text = [URL_SAFE, STANDARD].iter().find_map(|alphabet| alphabet.decode(header).ok()).unwrap_or_default();
     let logins: BTreeMap<String, Value> = serde_json::from_slice(&text).unwrap_or_default();
     let login = |login: &Value| Login::from_header(&STANDARD.encode(login.to_string()));
-    logins.iter().filter_map(|(registry, one)| Some((registry.clone(), login(one)?))).collect()
+    logins.iter().filter_map(|(registry, auth)| Some((registry.clone(), login(auth)?))).collect()
 }
 
 /// `POST /commit`
@@ -59,7 +59,8 @@ pub(crate) async fn commit(mut call: Call) -> Result {
     // Clients may send a container config, but the container's actual config is used.
     call.opt_json().await?;
     let changes = changes.iter().flat_map(|lines| lines.lines()).filter(|line| !line.trim().is_empty());
-    let naming = Naming { name: name_of(&repo, &tag)?, comment, author, changes: changes.map(str::to_owned).collect() };
+    let naming =
+        Naming { name: parse_image_name(&repo, &tag)?, comment, author, changes: changes.map(str::to_owned).collect() };
     let id = call.api.engine.resolve(&container)?;
     let image = call.api.engine.commit(&id, naming, pause.unwrap_or(true)).await?;
     Ok(reply::json_with(StatusCode::CREATED, json!({ "Id": image })))
@@ -78,7 +79,7 @@ pub(crate) async fn import(call: &Call) -> Result {
             "importing from a URL is not supported by this engine: download the archive and import the file",
         ));
     }
-    let naming = Naming { name: name_of(&repo, &tag)?, comment: message, author: String::new(), changes };
+    let naming = Naming { name: parse_image_name(&repo, &tag)?, comment: message, author: String::new(), changes };
     let (archive, engine) = (upload(call, MAX_IMAGE_ARCHIVE), call.api.engine.clone());
     let image = blocking(move || engine.import(archive, &naming)).await?;
     let line = format!("{}\n", json!({ "status": image }));
@@ -96,7 +97,7 @@ pub(crate) async fn build(call: &Call) -> Result {
             "remote build contexts are not supported by this engine: build from a local directory",
         ));
     }
-    let names = query.names.iter().map(|name| name_of(name, "")).collect::<Result<Vec<_>>>()?;
+    let names = query.names.iter().map(|name| parse_image_name(name, "")).collect::<Result<Vec<_>>>()?;
     let labels =
         parse_string_map(&query.labels, "labels")?.into_iter().map(|(name, value)| (name, value.unwrap_or_default()));
     let arguments = parse_string_map(&query.arguments, "build args")?;

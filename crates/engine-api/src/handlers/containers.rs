@@ -48,10 +48,10 @@ fn platform_fits(platform: &str) -> bool {
 /// `POST /containers/{id}/start`
 pub(crate) async fn start(call: &Call, id: &str) -> Result {
     let id = call.api.engine.resolve(id)?;
-    Ok(changed(call.api.engine.start(&id).await?))
+    Ok(change_response(call.api.engine.start(&id).await?))
 }
 
-fn changed(changed: bool) -> reply::Answer {
+fn change_response(changed: bool) -> reply::Answer {
     if changed { reply::no_content() } else { reply::empty(StatusCode::NOT_MODIFIED) }
 }
 
@@ -67,7 +67,7 @@ fn stop_settings(call: &Call) -> Result<StopSettings> {
 pub(crate) async fn stop(call: &Call, id: &str) -> Result {
     let (signal, grace) = stop_settings(call)?;
     let id = call.api.engine.resolve(id)?;
-    Ok(changed(call.api.engine.stop(&id, signal, grace).await?))
+    Ok(change_response(call.api.engine.stop(&id, signal, grace).await?))
 }
 
 /// `POST /containers/{id}/restart`
@@ -159,14 +159,14 @@ pub(crate) async fn prune(call: &Call) -> Result {
     for (inspect, ..) in engine.list() {
         let stopped = !matches!(inspect.state.status, container_runtime::Status::Running);
         let created = UnixTime::from_nanos(inspect.created_at.into());
-        let chosen = wanted.has(created, |key| inspect.labels.get(key).map(String::as_str));
+        let chosen = wanted.matches(created, |key| inspect.labels.get(key).map(String::as_str));
         if !stopped || !chosen {
             continue;
         }
-        let (own, _) = sizes(engine, &inspect.id).await?;
+        let (writable_layer, _) = sizes(engine, &inspect.id).await?;
         if engine.remove(&inspect.id, false, false).await.is_ok() {
             deleted.push(inspect.id.to_string());
-            freed += own;
+            freed += writable_layer;
         }
     }
     Ok(reply::json(json!({"ContainersDeleted": deleted, "SpaceReclaimed": freed})))
@@ -213,12 +213,12 @@ const FILTERS: [&str; 17] = [
 pub(crate) async fn list(call: Call) -> Result {
     let query: ListContainers = call.query()?;
     match query.size {
-        true => blocking(move || listed(&call, &query)).await,
-        false => listed(&call, &query),
+        true => blocking(move || list_filtered(&call, &query)).await,
+        false => list_filtered(&call, &query),
     }
 }
 
-fn listed(call: &Call, query: &ListContainers) -> Result {
+fn list_filtered(call: &Call, query: &ListContainers) -> Result {
     query.filters.validate(&FILTERS)?;
     for unsupported in ["isolation", "annotation", "label!"] {
         if query.filters.contains(unsupported) {
@@ -239,8 +239,8 @@ fn listed(call: &Call, query: &ListContainers) -> Result {
     let created = |names: Vec<&str>| -> Result<Option<i64>> {
         names.last().map(|name| Ok(engine.runtime().inspect(&engine.resolve(name)?)?.created_at)).transpose()
     };
-    let before = created(query.filters.get("before").chain(some(&query.before)).collect())?;
-    let since = created(query.filters.get("since").chain(some(&query.since)).collect())?;
+    let before = created(query.filters.get("before").chain(non_empty(&query.before)).collect())?;
+    let since = created(query.filters.get("since").chain(non_empty(&query.since)).collect())?;
     let is_task = query.filters.contains("is-task").then(|| query.filters.boolean("is-task", false)).transpose()?;
     let ports = |key: &str| -> Result<Option<Vec<Port>>> {
         let lists = query.filters.get(key).map(read_port).collect::<std::result::Result<Vec<_>, _>>()?;
@@ -290,7 +290,7 @@ fn listed(call: &Call, query: &ListContainers) -> Result {
     Ok(reply::json(lines))
 }
 
-fn some(text: &str) -> Option<&str> {
+fn non_empty(text: &str) -> Option<&str> {
     (!text.is_empty()).then_some(text)
 }
 
@@ -332,10 +332,10 @@ pub(crate) fn top(call: &Call, id: &str) -> Result {
         .iter()
         .map(|p| {
             let started = boot + (p.start_ticks / 100) as i64;
-            let spent = p.cpu_ticks / 100;
+            let cpu_seconds = p.cpu_ticks / 100;
             let clock =
                 jiff::Timestamp::from_second(started).map(|at| at.strftime("%H:%M").to_string()).unwrap_or_default();
-            let time = format!("{:02}:{:02}:{:02}", spent / 3600, spent / 60 % 60, spent % 60);
+            let time = format!("{:02}:{:02}:{:02}", cpu_seconds / 3600, cpu_seconds / 60 % 60, cpu_seconds % 60);
             let user = if p.uid == 0 { "root".to_owned() } else { p.uid.to_string() };
             let [pid, parent] = [p.pid, p.parent].map(|pid| runtime.known_as(pid).to_string());
             json!([user, pid, parent, "0", clock, "?", time, p.command])
@@ -356,7 +356,7 @@ fn disk(usage: &container_runtime::Stats) -> Value {
 }
 
 fn networks(usage: &container_runtime::Stats) -> Value {
-    let one = |traffic: &container_runtime::Traffic| {
+    let counters = |traffic: &container_runtime::Traffic| {
         let (received, sent) = (&traffic.received, &traffic.sent);
         json!({
             "rx_bytes": received.bytes, "rx_packets": received.packets,
@@ -365,7 +365,12 @@ fn networks(usage: &container_runtime::Stats) -> Value {
             "tx_errors": sent.errors, "tx_dropped": sent.dropped,
         })
     };
-    usage.networks.iter().map(|(name, traffic)| (name.clone(), one(traffic))).collect::<serde_json::Map<_, _>>().into()
+    usage
+        .networks
+        .iter()
+        .map(|(name, traffic)| (name.clone(), counters(traffic)))
+        .collect::<serde_json::Map<_, _>>()
+        .into()
 }
 
 /// `GET /containers/{id}/stats`
@@ -386,7 +391,7 @@ pub(crate) fn stats(call: &Call, id: &str) -> Result {
         let cpus = container_engine::processors();
         // This is the total time of all CPUs since boot. Clients divide the container's delta by this one.
         let system = |at: i64| at.saturating_sub(boot_seconds().saturating_mul(1_000_000_000)).saturating_mul(cpus);
-        let of = |cpu: u64, system_usage: i64| {
+        let cpu_stats = |cpu: u64, system_usage: i64| {
             json!({
                 "cpu_usage": {"total_usage": cpu, "usage_in_kernelmode": 0, "usage_in_usermode": cpu},
                 "system_cpu_usage": system_usage, "online_cpus": cpus,
@@ -394,11 +399,12 @@ pub(crate) fn stats(call: &Call, id: &str) -> Result {
             })
         };
         let previous = before.replace((now, cpu));
-        let (read_before, cpu_before) = previous.map_or((None, of(0, 0)), |(at, cpu)| (Some(at), of(cpu, system(at))));
+        let (read_before, cpu_before) =
+            previous.map_or((None, cpu_stats(0, 0)), |(at, cpu)| (Some(at), cpu_stats(cpu, system(at))));
         json!({
             "id": id.as_str(), "name": format!("/{name}"), "os_type": "linux",
             "read": stamp(Some(now)), "preread": stamp(read_before),
-            "cpu_stats": of(cpu, system(now)), "precpu_stats": cpu_before,
+            "cpu_stats": cpu_stats(cpu, system(now)), "precpu_stats": cpu_before,
             "memory_stats": {"usage": memory, "limit": limit, "stats": {}},
             "pids_stats": {"current": pids}, "num_procs": 0, "storage_stats": {},
             "blkio_stats": {"io_service_bytes_recursive": usage.as_ref().map(disk)},

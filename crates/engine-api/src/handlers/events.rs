@@ -109,7 +109,7 @@ fn matches(filters: &Filters, event: &DockerEvent) -> bool {
             let wanted: Vec<&str> = filters.get(kind).collect();
             wanted.is_empty()
                 || (event.kind == *kind
-                    && wanted.iter().any(|wanted| event.id.starts_with(wanted) || named(event, wanted)))
+                    && wanted.iter().any(|wanted| event.id.starts_with(wanted) || matches_name(event, wanted)))
                 || (*kind == "image"
                     && event.kind == "container"
                     && wanted.iter().any(|wanted| label("image") == Some(wanted)))
@@ -123,7 +123,7 @@ fn matches(filters: &Filters, event: &DockerEvent) -> bool {
         && filters.matches_labels("label", label)
 }
 
-fn named(event: &DockerEvent, wanted: &str) -> bool {
+fn matches_name(event: &DockerEvent, wanted: &str) -> bool {
     event.attributes.get("name").is_some_and(|name| name == wanted || name.split(':').next() == Some(wanted))
 }
 

@@ -59,7 +59,7 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
         Ok(attached) => attached,
         // Clients expect the message as output on the upgraded connection, and then inspect the exit code.
         Err(error) if !detach && matches!(error.kind, Kind::CommandNotFound | Kind::CommandNotExecutable) => {
-            refused(&error)
+            error_streams(&error)
         }
         Err(error) => return Err(error.into()),
     };
@@ -72,7 +72,7 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
 }
 
 /// Returns streams that print Docker's error for a command that couldn't be started.
-fn refused(error: &Error) -> Attached {
+fn error_streams(error: &Error) -> Attached {
     let (input, _) = mpsc::channel(1);
     let (sender, output) = mpsc::channel(1);
     let text = format!("OCI runtime exec failed: exec failed: unable to start container process: {error}: unknown\r\n");

@@ -65,7 +65,7 @@ pub(crate) async fn write(call: &Call, name: &str) -> Result {
 pub(crate) async fn changes(call: &Call, name: &str) -> Result {
     let id = call.api.engine.resolve(name)?;
     let changes = call.api.engine.runtime().changes(&id).await?;
-    let lines = changes.iter().map(|one| json!({"Path": one.path.to_string_lossy(), "Kind": one.kind as u8}));
+    let lines = changes.iter().map(|change| json!({"Path": change.path.to_string_lossy(), "Kind": change.kind as u8}));
     let lines: Vec<Value> = lines.collect();
     Ok(reply::json(if lines.is_empty() { Value::Null } else { lines.into() }))
 }

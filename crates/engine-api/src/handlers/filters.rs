@@ -24,10 +24,10 @@ impl PruneFilter {
     }
 
     /// Returns whether an object with this creation time and these labels should be removed.
-    pub fn has<'a>(&self, created: UnixTime, label: impl Fn(&str) -> Option<&'a str>) -> bool {
-        let young = self.until.is_some_and(|until| created > until);
-        let spared = self.filters.contains("label!") && self.filters.matches_labels("label!", &label);
-        !young && !spared && self.filters.matches_labels("label", label)
+    pub fn matches<'a>(&self, created: UnixTime, label: impl Fn(&str) -> Option<&'a str>) -> bool {
+        let too_recent = self.until.is_some_and(|until| created > until);
+        let excluded = self.filters.contains("label!") && self.filters.matches_labels("label!", &label);
+        !too_recent && !excluded && self.filters.matches_labels("label", label)
     }
 }
 

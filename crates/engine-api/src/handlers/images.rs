@@ -24,19 +24,19 @@ pub(crate) fn list(call: &Call) -> Result {
     let until = super::filters::until(filters)?.map(|until| until.seconds);
     let dangling = filters.contains("dangling").then(|| filters.boolean("dangling", false)).transpose()?;
     let mut images = store.list();
-    images.retain(|one| {
+    images.retain(|info| {
         let referenced =
-            || filters.get("reference").any(|pattern| one.tags.iter().any(|tag| reference_matches(pattern, tag)));
-        dangling.is_none_or(|wanted| wanted == one.tags.is_empty())
-            && filters.matches_labels("label", |key| one.image.config.labels.get(key).map(String::as_str))
+            || filters.get("reference").any(|pattern| info.tags.iter().any(|tag| reference_matches(pattern, tag)));
+        dangling.is_none_or(|wanted| wanted == info.tags.is_empty())
+            && filters.matches_labels("label", |key| info.image.config.labels.get(key).map(String::as_str))
             && (!filters.contains("reference") || referenced())
-            && before.is_none_or(|at| self::created(one) < at)
-            && until.is_none_or(|at| self::created(one) < at)
-            && since.is_none_or(|at| self::created(one) > at)
+            && before.is_none_or(|at| self::created(info) < at)
+            && until.is_none_or(|at| self::created(info) < at)
+            && since.is_none_or(|at| self::created(info) > at)
     });
-    for one in &mut images {
+    for info in &mut images {
         // Only show the tags that match the filter.
-        one.tags.retain(|tag| {
+        info.tags.retain(|tag| {
             !filters.contains("reference") || filters.get("reference").any(|pattern| reference_matches(pattern, tag))
         });
     }
@@ -62,8 +62,8 @@ fn glob(pattern: &[u8], text: &[u8]) -> bool {
 }
 
 /// Returns an image's creation time in seconds since the Unix epoch, or 0 if it has none.
-pub(crate) fn created(one: &ImageInfo) -> i64 {
-    UnixTime::parse_rfc3339(&one.image.config.created).map_or(0, |at| at.seconds)
+pub(crate) fn created(info: &ImageInfo) -> i64 {
+    UnixTime::parse_rfc3339(&info.image.config.created).map_or(0, |at| at.seconds)
 }
 
 /// Returns the entries for `GET /images/json`, newest first.
@@ -71,20 +71,20 @@ pub(crate) fn summaries(call: &Call, images: &[ImageInfo]) -> Vec<Value> {
     let containers = call.api.engine.list();
     let mut lines: Vec<(i64, Value)> = images
         .iter()
-        .map(|one| {
-            let used = containers.iter().filter(|(inspect, ..)| inspect.image_id == one.image.id).count();
+        .map(|info| {
+            let used = containers.iter().filter(|(inspect, ..)| inspect.image_id == info.image.id).count();
             let line = json!({
-                "Id": one.image.id,
+                "Id": info.image.id,
                 "ParentId": "",
-                "RepoTags": one.tags,
-                "RepoDigests": one.digests,
-                "Created": created(one),
-                "Size": one.image.size(),
+                "RepoTags": info.tags,
+                "RepoDigests": info.digests,
+                "Created": created(info),
+                "Size": info.image.size(),
                 "SharedSize": -1,
-                "Labels": one.image.config.labels,
+                "Labels": info.image.config.labels,
                 "Containers": used,
             });
-            (created(one), line)
+            (created(info), line)
         })
         .collect();
     lines.sort_by_key(|(created, _)| std::cmp::Reverse(*created));
@@ -93,21 +93,21 @@ pub(crate) fn summaries(call: &Call, images: &[ImageInfo]) -> Vec<Value> {
 
 /// `GET /images/{name}/json`
 pub(crate) fn inspect(call: &Call, name: &str) -> Result {
-    let one = find(call, name)?;
-    let (image, config) = (&one.image, &one.image.config);
+    let info = find(call, name)?;
+    let (image, config) = (&info.image, &info.image.config);
     // Use the original JSON, which has fields that the runtime doesn't parse.
     let original: Value = serde_json::from_str(&image.config_json).unwrap_or_default();
-    let own = original.get("config").cloned().unwrap_or_else(|| json!({}));
+    let original_config = original.get("config").cloned().unwrap_or_else(|| json!({}));
     Ok(reply::json(json!({
         "Id": image.id,
-        "RepoTags": one.tags,
-        "RepoDigests": one.digests,
+        "RepoTags": info.tags,
+        "RepoDigests": info.digests,
         "Parent": "",
         "Comment": config.history.last().map_or("", |step| &step.comment),
         "Created": config.created,
         "DockerVersion": "",
         "Author": config.author,
-        "Config": own,
+        "Config": original_config,
         "Architecture": config.architecture,
         "Os": config.os,
         "Size": image.size(),
@@ -127,15 +127,15 @@ fn find(call: &Call, name: &str) -> Result<ImageInfo> {
 
 /// `GET /images/{name}/history`
 pub(crate) fn history(call: &Call, name: &str) -> Result {
-    let one = find(call, name)?;
+    let info = find(call, name)?;
     let mut lines: Vec<Value> = Vec::new();
     for (at, step) in call.api.engine.runtime().images().history(name)?.iter().enumerate() {
         let created = UnixTime::parse_rfc3339(&step.created).map_or(0, |at| at.seconds);
         lines.push(json!({
-            "Id": if at == 0 { one.image.id.as_str() } else { "<missing>" },
+            "Id": if at == 0 { info.image.id.as_str() } else { "<missing>" },
             "Created": created,
             "CreatedBy": step.created_by,
-            "Tags": if at == 0 { json!(one.tags) } else { Value::Null },
+            "Tags": if at == 0 { json!(info.tags) } else { Value::Null },
             "Size": step.size,
             "Comment": step.comment,
         }));
@@ -157,7 +157,7 @@ pub(crate) fn remove(call: &Call, name: &str) -> Result {
     let RemoveImage { force, noprune: _ } = call.query()?;
     find(call, name)?;
     let removed = call.api.engine.runtime().remove_image(name, force)?;
-    let lines = removed.into_iter().map(|one| match one {
+    let lines = removed.into_iter().map(|entry| match entry {
         Removed::Untagged(name) => json!({"Untagged": name}),
         Removed::Deleted(id) => json!({"Deleted": id}),
     });

@@ -87,9 +87,11 @@ fn framed(line: container_runtime::Result<LogLine>, timestamp: bool, details: &s
             };
             let mut text = prefix(timestamp.then_some(line.at), details);
             text.extend_from_slice(&line.bytes);
-            put(stream, &text, tty, &mut out);
+            write_line(stream, &text, tty, &mut out);
         }
-        Err(error) => put(Stream::SystemError, format!("Error grabbing logs: {error}\n").as_bytes(), tty, &mut out),
+        Err(error) => {
+            write_line(Stream::SystemError, format!("Error grabbing logs: {error}\n").as_bytes(), tty, &mut out)
+        }
     }
     out.into()
 }
@@ -104,7 +106,7 @@ fn prefix(at: Option<i64>, details: &str) -> Vec<u8> {
     text
 }
 
-fn put(stream: Stream, text: &[u8], tty: bool, out: &mut Vec<u8>) {
+fn write_line(stream: Stream, text: &[u8], tty: bool, out: &mut Vec<u8>) {
     if tty { out.extend_from_slice(text) } else { encode(stream, text, out) }
 }
 
@@ -189,6 +191,6 @@ fn swarm_line(message: &LogMessage, timestamps: bool, details: bool, tty: bool) 
     let mut text = prefix(timestamps.then(|| message.timestamp.as_nanos()), &details);
     text.extend_from_slice(&message.data);
     let mut out = Vec::new();
-    put(stream, &text, tty, &mut out);
+    write_line(stream, &text, tty, &mut out);
     out.into()
 }

@@ -30,7 +30,7 @@ pub(crate) async fn list(call: &Call) -> Result {
     let dangling = read_dangling(&filters)?;
     let mut all = swarm(call).await;
     all.extend(call.api.engine.networks().iter().map(|network| local(network, Map::new())));
-    all.retain(|one| matches(call, &filters, one, &kinds, dangling));
+    all.retain(|network| matches(call, &filters, network, &kinds, dangling));
     Ok(reply::json(all))
 }
 
@@ -47,14 +47,14 @@ fn read_dangling(filters: &Filters) -> Result<Option<bool>> {
     }
 }
 
-fn matches(call: &Call, filters: &Filters, one: &Value, kinds: &[&str], dangling: Option<bool>) -> bool {
-    let text = |key: &str| one[key].as_str().unwrap_or("");
+fn matches(call: &Call, filters: &Filters, network: &Value, kinds: &[&str], dangling: Option<bool>) -> bool {
+    let text = |key: &str| network[key].as_str().unwrap_or("");
     let builtin = PREDEFINED.contains(&text("Name"));
     filters.matches_part("name", text("Name"))
         && filters.matches_prefix("id", text("Id"))
         && filters.matches_exactly("driver", text("Driver"))
         && filters.matches_exactly("scope", text("Scope"))
-        && filters.matches_labels("label", |key| one["Labels"][key].as_str())
+        && filters.matches_labels("label", |key| network["Labels"][key].as_str())
         && (kinds.is_empty() || kinds.contains(&if builtin { "builtin" } else { "custom" }))
         && dangling
             .is_none_or(|wanted| wanted == (!builtin && call.api.engine.network_endpoints(text("Id")).is_empty()))
@@ -66,30 +66,30 @@ fn matches(call: &Call, filters: &Filters, one: &Value, kinds: &[&str], dangling
 /// The swarm's `bridge` and `host` networks only exist for services to refer to. They are omitted because each node
 /// shows its own.
 async fn swarm(call: &Call) -> Vec<Value> {
-    known(call).await.iter().filter(|one| !one.is_predefined()).map(|one| network(one)).collect()
+    known_swarm_networks(call).await.iter().filter(|entry| !entry.is_predefined()).map(|entry| network(entry)).collect()
 }
 
 /// Returns whether the swarm has a network with this name, including its predefined `bridge` and `host`.
 async fn has_name(call: &Call, name: &str) -> bool {
-    known(call).await.iter().any(|one| one.spec.annotations.name == name)
+    known_swarm_networks(call).await.iter().any(|network| network.spec.annotations.name == name)
 }
 
-async fn known(call: &Call) -> Vec<Arc<Network>> {
-    match stored(call).await {
+async fn known_swarm_networks(call: &Call) -> Vec<Arc<Network>> {
+    match stored_networks(call).await {
         Some(stored) => stored,
         None => call.api.swarm.networks().await,
     }
 }
 
 /// Returns the networks in the managers' store, or `None` if this node can't query it.
-async fn stored(call: &Call) -> Option<Vec<Arc<Network>>> {
+async fn stored_networks(call: &Call) -> Option<Vec<Arc<Network>>> {
     if !call.api.swarm.info().await.control_available {
         return None;
     }
     match call.api.swarm.control(ControlRequest::ListNetworks(ObjectFilters::default())).await {
         Ok(ControlResponse::Objects(objects)) => {
             let network = |object| match object {
-                Object::Network(one) => Some(one),
+                Object::Network(inner) => Some(inner),
                 _ => None,
             };
             Some(objects.into_iter().filter_map(network).collect())
@@ -153,20 +153,20 @@ async fn find(call: &Call, id: &str, scope: &str) -> Result<Value> {
     if scope != "local" {
         all.extend(swarm(call).await);
     }
-    let by = |test: &dyn Fn(&Value) -> bool| all.iter().filter(|one| test(one)).collect::<Vec<_>>();
-    if let [one, ..] = by(&|one| one["Id"] == *id)[..] {
-        return Ok(one.clone());
+    let matching = |test: &dyn Fn(&Value) -> bool| all.iter().filter(|network| test(network)).collect::<Vec<_>>();
+    if let [network, ..] = matching(&|network| network["Id"] == *id)[..] {
+        return Ok(network.clone());
     }
     let ambiguous = |found: &[&Value], by: &str| {
         Err(ApiError::bad_request(format!("network {id} is ambiguous ({} matches found based on {by})", found.len())))
     };
-    match by(&|one| one["Name"] == *id)[..] {
+    match matching(&|network| network["Name"] == *id)[..] {
         [] => {}
-        [one] => return Ok(one.clone()),
+        [network] => return Ok(network.clone()),
         ref several => return ambiguous(several, "name"),
     }
-    match by(&|one| !id.is_empty() && one["Id"].as_str().is_some_and(|full| full.starts_with(id)))[..] {
-        [one] => Ok(one.clone()),
+    match matching(&|network| !id.is_empty() && network["Id"].as_str().is_some_and(|full| full.starts_with(id)))[..] {
+        [network] => Ok(network.clone()),
         [] => Err(ApiError::not_found(format!("network {id} not found"))),
         ref several => ambiguous(several, "ID prefix"),
     }
@@ -248,24 +248,24 @@ pub(crate) async fn disconnect(mut call: Call, id: &str) -> Result {
 /// `POST /networks/prune`. Removes local networks without containers and, on managers, swarm networks that no service
 /// uses.
 pub(crate) async fn prune(call: &Call) -> Result {
-    let wanted = PruneFilter::read(call, &["label", "label!", "until"])?;
+    let prune_filter = PruneFilter::read(call, &["label", "label!", "until"])?;
     let chosen = |created: i64, labels: &Labels| {
-        wanted.has(UnixTime::from_nanos(created.into()), |key| labels.get(key).map(String::as_str))
+        prune_filter.matches(UnixTime::from_nanos(created.into()), |key| labels.get(key).map(String::as_str))
     };
     let engine = &call.api.engine;
     let mut deleted = Vec::new();
-    for one in stored(call).await.unwrap_or_default() {
-        let annotations = &one.spec.annotations;
-        let skipped = one.spec.ingress || !chosen(one.meta.created_at.as_nanos(), &annotations.labels);
+    for network in stored_networks(call).await.unwrap_or_default() {
+        let annotations = &network.spec.annotations;
+        let skipped = network.spec.ingress || !chosen(network.meta.created_at.as_nanos(), &annotations.labels);
         // The managers refuse to remove a network that is in use.
-        if !skipped && call.control(ControlRequest::RemoveNetwork(one.id.to_string())).await.is_ok() {
+        if !skipped && call.control(ControlRequest::RemoveNetwork(network.id.to_string())).await.is_ok() {
             deleted.push(annotations.name.clone());
         }
     }
-    for one in engine.networks() {
-        let skipped = one.is_predefined() || !chosen(one.created, &one.labels);
-        if !skipped && engine.remove_network(&one).await.is_ok() {
-            deleted.push(one.name);
+    for network in engine.networks() {
+        let skipped = network.is_predefined() || !chosen(network.created, &network.labels);
+        if !skipped && engine.remove_network(&network).await.is_ok() {
+            deleted.push(network.name);
         }
     }
     engine.emit_event("network", "prune", "", &[("reclaimed", "0")]);

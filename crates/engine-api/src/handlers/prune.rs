@@ -11,26 +11,26 @@ use crate::call::Call;
 use crate::reply::{self, Result};
 
 /// Returns the size of each layer and the number of images that use it.
-fn shares(images: &[ImageInfo]) -> BTreeMap<&str, (u64, usize)> {
-    let mut shares = BTreeMap::new();
-    for layer in images.iter().flat_map(|one| &one.image.layers) {
-        shares.entry(layer.diff_id.as_str()).or_insert((layer.size, 0)).1 += 1;
+fn layer_usage(images: &[ImageInfo]) -> BTreeMap<&str, (u64, usize)> {
+    let mut usage = BTreeMap::new();
+    for layer in images.iter().flat_map(|info| &info.image.layers) {
+        usage.entry(layer.diff_id.as_str()).or_insert((layer.size, 0)).1 += 1;
     }
-    shares
+    usage
 }
 
 /// Returns the total size of all layers in bytes, counting shared layers once.
 pub(crate) fn layers_size(images: &[ImageInfo]) -> u64 {
-    shares(images).values().map(|(size, _)| size).sum()
+    layer_usage(images).values().map(|(size, _)| size).sum()
 }
 
 /// Sets `SharedSize` in each image summary to the size of the layers that other images also use.
 pub(crate) fn add_shared(images: &[ImageInfo], lines: &mut [Value]) {
-    let shares = shares(images);
-    let is_shared = |layer: &&Layer| shares.get(layer.diff_id.as_str()).is_some_and(|(_, count)| *count > 1);
+    let usage = layer_usage(images);
+    let is_shared = |layer: &&Layer| usage.get(layer.diff_id.as_str()).is_some_and(|(_, count)| *count > 1);
     for line in lines {
-        if let Some(one) = images.iter().find(|one| line["Id"] == one.image.id.as_str()) {
-            line["SharedSize"] = json!(one.image.layers.iter().filter(is_shared).map(|layer| layer.size).sum::<u64>());
+        if let Some(info) = images.iter().find(|info| line["Id"] == info.image.id.as_str()) {
+            line["SharedSize"] = json!(info.image.layers.iter().filter(is_shared).map(|layer| layer.size).sum::<u64>());
         }
     }
 }
@@ -48,23 +48,23 @@ pub(crate) fn images(call: &Call) -> Result {
     let runtime = call.api.engine.runtime();
     let before = runtime.images().list();
     let used: Vec<String> = runtime.list().into_iter().map(|container| container.image_id).collect();
-    let chosen = before.iter().filter(|one| {
-        (one.tags.is_empty() || !only_dangling)
-            && !is_built_in(&one.image)
-            && !used.contains(&one.image.id)
-            && !call.api.engine.is_used_by_build(&one.image.id)
-            && wanted.has(UnixTime::new(super::images::created(one), 0), |key| {
-                one.image.config.labels.get(key).map(String::as_str)
+    let chosen = before.iter().filter(|info| {
+        (info.tags.is_empty() || !only_dangling)
+            && !is_built_in(&info.image)
+            && !used.contains(&info.image.id)
+            && !call.api.engine.is_used_by_build(&info.image.id)
+            && wanted.matches(UnixTime::new(super::images::created(info), 0), |key| {
+                info.image.config.labels.get(key).map(String::as_str)
             })
     });
-    let mut gone = Vec::new();
-    for one in chosen {
-        let names = if one.tags.is_empty() { std::slice::from_ref(&one.image.id) } else { &one.tags };
+    let mut removed = Vec::new();
+    for info in chosen {
+        let names = if info.tags.is_empty() { std::slice::from_ref(&info.image.id) } else { &info.tags };
         // If a container has started using the image in the meantime, the removal fails and the image is kept.
-        gone.extend(names.iter().filter_map(|name| runtime.remove_image(name, false).ok()).flatten());
+        removed.extend(names.iter().filter_map(|name| runtime.remove_image(name, false).ok()).flatten());
     }
     let freed = layers_size(&before).saturating_sub(layers_size(&runtime.images().list()));
-    let lines = gone.into_iter().map(|one| match one {
+    let lines = removed.into_iter().map(|entry| match entry {
         Removed::Untagged(name) => json!({ "Untagged": name }),
         Removed::Deleted(id) => json!({ "Deleted": id }),
     });

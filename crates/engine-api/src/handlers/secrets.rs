@@ -24,10 +24,10 @@ pub(crate) async fn dispatch(call: Call, method: &Method, kind: &str, path: &[&s
     }
 }
 
-fn shown(object: &Object) -> Result<Value> {
+fn to_json(object: &Object) -> Result<Value> {
     match object {
-        Object::Secret(one) => Ok(secret(one)),
-        Object::Config(one) => Ok(config(one)),
+        Object::Secret(inner) => Ok(secret(inner)),
+        Object::Config(inner) => Ok(config(inner)),
         other => Err(unexpected(&ControlResponse::Object(other.clone()))),
     }
 }
@@ -47,17 +47,17 @@ async fn list(call: &Call, secrets: bool) -> Result {
     let objects = call.objects(control_request).await?;
     let named = |object: &&Object| match object {
         _ if exact.is_empty() => true,
-        Object::Secret(one) => exact.contains(&one.spec.annotations.name),
-        Object::Config(one) => exact.contains(&one.spec.annotations.name),
+        Object::Secret(inner) => exact.contains(&inner.spec.annotations.name),
+        Object::Config(inner) => exact.contains(&inner.spec.annotations.name),
         _ => true,
     };
-    Ok(reply::json(objects.iter().filter(named).map(shown).collect::<Result<Vec<Value>>>()?))
+    Ok(reply::json(objects.iter().filter(named).map(to_json).collect::<Result<Vec<Value>>>()?))
 }
 
 async fn inspect(call: &Call, secrets: bool, id: &str) -> Result {
     let id = id.to_owned();
     let control_request = if secrets { ControlRequest::GetSecret(id) } else { ControlRequest::GetConfig(id) };
-    Ok(reply::json(shown(&call.object(control_request).await?)?))
+    Ok(reply::json(to_json(&call.object(control_request).await?)?))
 }
 
 async fn create(mut call: Call, secrets: bool) -> Result {

@@ -107,14 +107,14 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
 /// `POST /services/create`
 pub(crate) async fn create(mut call: Call) -> Result {
     let body = call.json().await?;
-    let mut spec = named(&call, convert::service::read_service_spec(&body)?).await?;
+    let mut spec = with_generated_name(&call, convert::service::read_service_spec(&body)?).await?;
     if let Some(login) = request_login(&call) {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
     }
     let discarded = discarded_limits(&call, &spec);
     let (id, mut warnings) = call.create(ControlRequest::CreateService(Box::new(spec))).await?;
     warnings.extend(discarded);
-    Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id, "Warnings": shown(warnings)})))
+    Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id, "Warnings": warnings_json(warnings)})))
 }
 
 /// Returns warnings for limits that this node can't enforce. They include the `WARNING:` prefix, because clients only
@@ -125,12 +125,12 @@ fn discarded_limits(call: &Call, spec: &ServiceSpec) -> Vec<String> {
     discarded.into_iter().map(|warning| format!("WARNING: {warning}")).collect()
 }
 
-fn shown(warnings: Vec<String>) -> Value {
+fn warnings_json(warnings: Vec<String>) -> Value {
     if warnings.is_empty() { Value::Null } else { json!(warnings) }
 }
 
 /// Generates a name for an unnamed service, as Docker does. In an update, this counts as renaming the service.
-async fn named(call: &Call, mut spec: ServiceSpec) -> Result<ServiceSpec> {
+async fn with_generated_name(call: &Call, mut spec: ServiceSpec) -> Result<ServiceSpec> {
     if spec.annotations.name.is_empty() {
         let others = services(call.objects(ControlRequest::ListServices(ServiceFilters::default())).await?)?;
         let taken: BTreeSet<String> = others.iter().map(|service| service.spec.annotations.name.clone()).collect();
@@ -149,7 +149,7 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
         "previous" => true,
         _ => return Err(ApiError::bad_request("unrecognized rollback option")),
     };
-    let mut spec = Box::new(named(&call, convert::service::read_service_spec(&body)?).await?);
+    let mut spec = Box::new(with_generated_name(&call, convert::service::read_service_spec(&body)?).await?);
     let login = match request_login(&call) {
         Some(login) => login,
         None => stored_login(&call, id, &query.registry_auth_from).await?,
@@ -160,7 +160,7 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     // A rollback ignores the spec in the request.
     let discarded = if rollback { Vec::new() } else { discarded_limits(&call, &spec) };
     call.control(ControlRequest::UpdateService { service: id.to_owned(), version, spec, rollback }).await?;
-    Ok(reply::json(json!({"Warnings": shown(discarded)})))
+    Ok(reply::json(json!({"Warnings": warnings_json(discarded)})))
 }
 
 /// Returns the request's registry credentials, which nodes use to pull the image. The outer `None` means that there is

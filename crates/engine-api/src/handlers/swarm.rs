@@ -28,8 +28,8 @@ async fn cluster(call: &Call) -> Result<Arc<Cluster>> {
 /// `POST /swarm/init`
 pub(crate) async fn init(mut call: Call) -> Result {
     let body = call.json().await?;
-    let present = call.api.swarm.info().await.cluster.map(|cluster| cluster.spec.clone()).unwrap_or_default();
-    let options = convert::swarm::read_init(&body, &present)?;
+    let current = call.api.swarm.info().await.cluster.map(|cluster| cluster.spec.clone()).unwrap_or_default();
+    let options = convert::swarm::read_init(&body, &current)?;
     let id = call.api.swarm.init(options).await?;
     Ok(reply::json(Value::from(id.to_string())))
 }
@@ -54,8 +54,8 @@ pub(crate) async fn update(mut call: Call) -> Result {
     let query: UpdateSwarm = call.query()?;
     let body = call.json().await?;
     let version = required_version(query.version, "", "swarm")?;
-    let present = cluster(&call).await?;
-    let spec = convert::swarm::read_update(&body, &present.spec)?;
+    let current = cluster(&call).await?;
+    let spec = convert::swarm::read_update(&body, &current.spec)?;
     let rotate = Rotate {
         worker_token: query.rotate_worker_token,
         manager_token: query.rotate_manager_token,

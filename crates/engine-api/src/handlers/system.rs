@@ -87,7 +87,7 @@ pub(crate) async fn info(call: &Call) -> Result {
     }
     let offer = engine.offer();
     let generic: Vec<Value> = offer.generic.iter().map(crate::convert::service::generic).collect();
-    let count = |state| counts.iter().filter(|one| **one == state).count();
+    let count = |state| counts.iter().filter(|other| **other == state).count();
     let mut shown = json!({
         "ID": node_identity(&call.api.hostname, &call.api.data_root.to_string_lossy()),
         "Containers": counts.len(),
@@ -205,7 +205,7 @@ pub(crate) fn disk_usage(call: &Call) -> Result {
         shown["Containers"] = json!(super::containers::summaries(call, true));
     }
     if wants("volume") {
-        shown["Volumes"] = json!(super::volumes::shown(call, true));
+        shown["Volumes"] = json!(super::volumes::summaries(call, true));
     }
     Ok(reply::json(shown))
 }

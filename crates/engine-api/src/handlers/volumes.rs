@@ -23,18 +23,18 @@ fn volume(call: &Call, from: &Volume) -> Value {
     })
 }
 
-/// Lists the volumes. `with_use` adds usage data, for `docker system df`.
-pub(crate) fn shown(call: &Call, with_use: bool) -> Vec<Value> {
-    let one = |from: &Volume| {
+/// Lists the volumes. `with_usage` adds usage data, for `docker system df`.
+pub(crate) fn summaries(call: &Call, with_usage: bool) -> Vec<Value> {
+    let to_json = |from: &Volume| {
         let mut shown = volume(call, from);
-        if with_use {
+        if with_usage {
             shown["UsageData"] = json!({"RefCount": call.api.engine.volume_users(&from.name).len(), "Size": call.api.engine.volumes().size(&from.name)});
         }
         shown
     };
     // Volumes with driver options are mounted from elsewhere and use no local space.
     let all = call.api.engine.volumes().list().into_iter();
-    all.filter(|from| !with_use || from.options.is_empty()).map(|from| one(&from)).collect()
+    all.filter(|from| !with_usage || from.options.is_empty()).map(|from| to_json(&from)).collect()
 }
 
 /// `GET /volumes`
@@ -42,12 +42,12 @@ pub(crate) fn list(call: &Call) -> Result {
     let ListFiltered { filters } = call.query()?;
     filters.validate(&["dangling", "name", "driver", "label"])?;
     let dangling = filters.contains("dangling").then(|| filters.boolean("dangling", false)).transpose()?;
-    let mut all = shown(call, false);
-    all.retain(|one| {
-        let name = one["Name"].as_str().unwrap_or("");
+    let mut all = summaries(call, false);
+    all.retain(|volume| {
+        let name = volume["Name"].as_str().unwrap_or("");
         filters.matches_part("name", name)
             && filters.matches_exactly("driver", "local")
-            && filters.matches_labels("label", |key| one["Labels"][key].as_str())
+            && filters.matches_labels("label", |key| volume["Labels"][key].as_str())
             && dangling.is_none_or(|wanted| wanted == call.api.engine.volume_users(name).is_empty())
     });
     Ok(reply::json(json!({"Volumes": all, "Warnings": null})))
@@ -73,11 +73,11 @@ pub(crate) async fn create(mut call: Call) -> Result {
         "" => container_runtime::random_id()?,
         name => name.to_owned(),
     };
-    let (made, new) = call.api.engine.volumes().ensure(&name, fields.map("Labels")?, fields.map("DriverOpts")?)?;
+    let (created, new) = call.api.engine.volumes().ensure(&name, fields.map("Labels")?, fields.map("DriverOpts")?)?;
     if new {
         call.api.engine.emit_event("volume", "create", &name, &[("driver", "local")]);
     }
-    Ok(reply::json_with(StatusCode::CREATED, volume(&call, &made)))
+    Ok(reply::json_with(StatusCode::CREATED, volume(&call, &created)))
 }
 
 /// `DELETE /volumes/{name}`
@@ -103,20 +103,20 @@ pub(crate) async fn prune(call: &Call) -> Result {
     let all = wanted.filters.boolean("all", false)?;
     let engine = &call.api.engine;
     let (mut deleted, mut freed) = (Vec::new(), 0);
-    for one in engine.volumes().list() {
-        let anonymous = one.labels.contains_key("com.docker.volume.anonymous");
-        let created = UnixTime::from_nanos(one.created_at.into());
+    for volume in engine.volumes().list() {
+        let anonymous = volume.labels.contains_key("com.docker.volume.anonymous");
+        let created = UnixTime::from_nanos(volume.created_at.into());
         let chosen = (all || anonymous)
-            && one.options.is_empty()
-            && wanted.has(created, |key| one.labels.get(key).map(String::as_str));
-        if !chosen || !engine.volume_users(&one.name).is_empty() {
+            && volume.options.is_empty()
+            && wanted.matches(created, |key| volume.labels.get(key).map(String::as_str));
+        if !chosen || !engine.volume_users(&volume.name).is_empty() {
             continue;
         }
-        let (counting, name) = (engine.clone(), one.name.clone());
-        let bytes = blocking(move || Ok::<_, ApiError>(counting.volumes().size(&name))).await?;
+        let (task_engine, name) = (engine.clone(), volume.name.clone());
+        let bytes = blocking(move || Ok::<_, ApiError>(task_engine.volumes().size(&name))).await?;
         // Check again, because a container may have started using it in the meantime.
-        if engine.volume_users(&one.name).is_empty() && engine.volumes().remove(&one.name).is_ok() {
-            deleted.push(one.name);
+        if engine.volume_users(&volume.name).is_empty() && engine.volumes().remove(&volume.name).is_ok() {
+            deleted.push(volume.name);
             freed += bytes;
         }
     }

@@ -13,7 +13,7 @@ fn network(name: &str, subnet: &str) -> Value {
 }
 
 impl Node {
-    async fn made(&self, body: Value) -> String {
+    async fn create_network(&self, body: Value) -> String {
         let answer = self.post("/networks/create", body).await;
         assert_eq!(answer.status, 201, "{}", answer.body);
         answer.json()["Id"].as_str().unwrap().to_owned()
@@ -21,10 +21,10 @@ impl Node {
 
     async fn names(&self, filters: &str) -> Vec<String> {
         let listed = self.get(&format!("/networks?filters={}", filters.replace('"', "%22"))).await.json();
-        listed.as_array().unwrap().iter().map(|one| one["Name"].as_str().unwrap().to_owned()).collect()
+        listed.as_array().unwrap().iter().map(|entry| entry["Name"].as_str().unwrap().to_owned()).collect()
     }
 
-    async fn refused(&self, body: Value) -> (u16, String) {
+    async fn create_error(&self, body: Value) -> (u16, String) {
         let answer = self.post("/networks/create", body).await;
         (answer.status.as_u16(), answer.message())
     }
@@ -34,7 +34,7 @@ impl Node {
 async fn a_network_is_created_inspected_and_removed() {
     let Some(node) = node().await else { return };
     let id = node
-        .made(json!({
+        .create_network(json!({
             "Name": "own", "Labels": {"tier": "front"}, "Internal": true, "Attachable": true,
             "Options": {"com.docker.network.driver.mtu": "1400"},
         }))
@@ -50,7 +50,7 @@ async fn a_network_is_created_inspected_and_removed() {
         assert_eq!(shown["Containers"], json!({}));
         serde_json::from_value::<bollard_stubs::models::NetworkInspect>(shown).unwrap();
     }
-    let next = node.made(json!({"Name": "next"})).await;
+    let next = node.create_network(json!({"Name": "next"})).await;
     let next = node.get(&format!("/networks/{next}")).await.json();
     assert_eq!(next["IPAM"]["Config"][0]["Subnet"], "172.19.0.0/16");
     assert_eq!(node.delete("/networks/own").await.status, 204);
@@ -68,16 +68,16 @@ async fn inspect_shows_only_the_ipam_fields_that_were_given() {
     let Some(node) = node().await else { return };
     let config =
         json!([{"Subnet": "10.5.0.0/16", "IPRange": "10.5.1.0/24", "AuxiliaryAddresses": {"router": "10.5.1.9"}}]);
-    node.made(json!({"Name": "own", "IPAM": {"Config": config}})).await;
+    node.create_network(json!({"Name": "own", "IPAM": {"Config": config}})).await;
     assert_eq!(node.get("/networks/own").await.json()["IPAM"]["Config"], config);
 }
 
 #[tokio::test]
 async fn invalid_networks_fail_with_dockers_messages() {
     let Some(node) = node().await else { return };
-    node.made(network("own", "10.5.0.0/16")).await;
+    node.create_network(network("own", "10.5.0.0/16")).await;
     let already = "network with name own already exists".to_owned();
-    assert_eq!(node.refused(json!({"Name": "own"})).await, (409, already));
+    assert_eq!(node.create_error(json!({"Name": "own"})).await, (409, already));
     for (body, status, message) in [
         (json!({"Name": "host"}), 403, "operation is not permitted on predefined host network"),
         (json!({"Name": ""}), 400, "invalid name: name is empty"),
@@ -96,12 +96,12 @@ async fn invalid_networks_fail_with_dockers_messages() {
             "invalid network config:\ninvalid subnet 10.6.0.1/16: it should be 10.6.0.0/16",
         ),
     ] {
-        assert_eq!(node.refused(body.clone()).await, (status, message.to_owned()), "{body}");
+        assert_eq!(node.create_error(body.clone()).await, (status, message.to_owned()), "{body}");
     }
-    let (status, message) = node.refused(json!({"Name": "x", "Scope": "swarm"})).await;
+    let (status, message) = node.create_error(json!({"Name": "x", "Scope": "swarm"})).await;
     assert_eq!((status, message.contains("use the overlay driver")), (501, true), "{message}");
-    let foreign = json!({"Name": "x", "Options": {"com.docker.network.bridge.name": "lo"}});
-    assert_eq!(node.refused(foreign).await.0, 403, "an unrelated interface is not taken over");
+    let existing_interface = json!({"Name": "x", "Options": {"com.docker.network.bridge.name": "lo"}});
+    assert_eq!(node.create_error(existing_interface).await.0, 403, "an unrelated interface is not taken over");
     for name in ["bridge", "host", "none"] {
         let answer = node.delete(&format!("/networks/{name}")).await;
         let message = format!("{name} is a pre-defined network and cannot be removed");
@@ -113,15 +113,15 @@ async fn invalid_networks_fail_with_dockers_messages() {
 #[tokio::test]
 async fn networks_are_found_by_filters_and_pruned() {
     let Some(node) = node().await else { return };
-    node.made(json!({"Name": "one", "Labels": {"a": "1"}})).await;
-    node.made(json!({"Name": "two", "Labels": {"a": "2"}})).await;
+    node.create_network(json!({"Name": "one", "Labels": {"a": "1"}})).await;
+    node.create_network(json!({"Name": "two", "Labels": {"a": "2"}})).await;
     assert_eq!(node.names("{\"dangling\":[\"true\"]}").await, ["one", "two"]);
     assert_eq!(node.names("{\"dangling\":[\"false\"]}").await, ["bridge", "host", "none"]);
     assert_eq!(node.names("{\"label\":[\"a=2\"]}").await, ["two"]);
     assert_eq!(node.names("{\"type\":[\"custom\"],\"driver\":[\"bridge\"]}").await, ["one", "two"]);
     assert_eq!(node.names("{\"name\":[\"ridg\"]}").await, ["bridge"]);
-    let wrong = node.get("/networks?filters={%22dangling%22:[%22maybe%22]}").await;
-    assert_eq!(wrong.status, 400);
+    let invalid = node.get("/networks?filters={%22dangling%22:[%22maybe%22]}").await;
+    assert_eq!(invalid.status, 400);
     let pruned = node.post("/networks/prune?filters={%22label%22:[%22a=1%22]}", json!({})).await;
     assert_eq!(pruned.json(), json!({"NetworksDeleted": ["one"]}));
     let pruned = node.post("/networks/prune?filters={%22label!%22:[%22a=2%22]}", json!({})).await;
@@ -133,7 +133,7 @@ async fn networks_are_found_by_filters_and_pruned() {
 #[tokio::test]
 async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() {
     let Some(node) = node().await else { return };
-    let own = node.made(network("own", "10.5.0.0/16")).await;
+    let network_id = node.create_network(network("own", "10.5.0.0/16")).await;
     let id = node.create("c1", tools()).await;
     let networks = async || {
         let shown = node.get("/containers/c1/json").await.json();
@@ -147,8 +147,8 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
     let shown = networks().await;
     assert_eq!(shown["own"]["Aliases"], json!(["db"]));
     assert_eq!(shown["own"]["DNSNames"], json!(["c1", "db", id[..12]]));
-    assert_eq!((&shown["own"]["NetworkID"], &shown["own"]["IPAddress"]), (&json!(own), &json!("")));
-    let by_network = format!("/containers/json?all=1&filters={{%22network%22:[%22{own}%22]}}");
+    assert_eq!((&shown["own"]["NetworkID"], &shown["own"]["IPAddress"]), (&json!(network_id), &json!("")));
+    let by_network = format!("/containers/json?all=1&filters={{%22network%22:[%22{network_id}%22]}}");
     assert_eq!(node.get(&by_network).await.json()[0]["Id"], id);
 
     for (path, body, status, message) in [
@@ -200,7 +200,7 @@ async fn a_stopped_container_is_connected_and_disconnected_for_its_next_start() 
 #[tokio::test]
 async fn a_new_containers_network_settings_are_validated() {
     let Some(node) = node().await else { return };
-    node.made(json!({"Name": "own"})).await;
+    node.create_network(json!({"Name": "own"})).await;
     let mut body = tools();
     body["HostConfig"] = json!({"NetworkMode": "own"});
     body["NetworkingConfig"] = json!({"EndpointsConfig": {"own": {"IPAMConfig": {"IPv4Address": "172.18.0.9"}}}});
@@ -234,7 +234,7 @@ async fn a_new_containers_network_settings_are_validated() {
 #[tokio::test]
 async fn networks_survive_a_restart() {
     let Some(node) = node().await else { return };
-    let id = node.made(network("own", "10.5.0.0/16")).await;
+    let id = node.create_network(network("own", "10.5.0.0/16")).await;
     let again = engine(node.dir.path()).await;
     let names: Vec<String> = again.networks().into_iter().map(|network| network.name).collect();
     assert_eq!(names, ["bridge", "host", "none", "own"]);

@@ -9,10 +9,10 @@ fn service(name: &str, image: &str) -> Value {
 
 #[tokio::test]
 async fn a_service_is_created_updated_by_version_and_removed() {
-    let node = Node::of(FakeSwarm::new()).await;
-    let made = node.post("/services/create", service("web", "swarmlab/web:1.0")).await;
-    assert_eq!(made.status, 201, "{}", made.body);
-    let id = made.json()["ID"].as_str().unwrap().to_owned();
+    let node = Node::with_swarm(FakeSwarm::new()).await;
+    let created = node.post("/services/create", service("web", "swarmlab/web:1.0")).await;
+    assert_eq!(created.status, 201, "{}", created.body);
+    let id = created.json()["ID"].as_str().unwrap().to_owned();
     let shown = node.get("/services/web").await.json();
     assert_eq!((&shown["ID"], &shown["Spec"]["Mode"]["Replicated"]["Replicas"]), (&json!(id), &json!(2)));
     let version = shown["Version"]["Index"].as_u64().unwrap();
@@ -36,13 +36,13 @@ async fn a_service_is_created_updated_by_version_and_removed() {
     let taken = node.post("/services/create", service("web", "swarmlab/web:1.0")).await;
     assert_eq!(taken.status, 409, "{}", taken.body);
     assert_eq!(node.delete("/services/web").await.status, 200);
-    let gone = node.get("/services/web").await;
-    assert_eq!((gone.status.as_u16(), gone.message().as_str()), (404, "service web not found"));
+    let missing = node.get("/services/web").await;
+    assert_eq!((missing.status.as_u16(), missing.message().as_str()), (404, "service web not found"));
 }
 
 #[tokio::test]
 async fn a_secret_is_shown_without_its_value_and_a_config_with_it() {
-    let node = Node::of(FakeSwarm::new()).await;
+    let node = Node::with_swarm(FakeSwarm::new()).await;
     let body = json!({"Name": "one", "Data": "aGVsbG8="});
     assert_eq!(node.post("/secrets/create", body.clone()).await.status, 201);
     assert_eq!(node.post("/configs/create", body).await.status, 201);
@@ -55,7 +55,7 @@ async fn a_secret_is_shown_without_its_value_and_a_config_with_it() {
 
 #[tokio::test]
 async fn an_overlay_is_swarm_scoped_and_its_name_is_unique() {
-    let node = Node::of(FakeSwarm::new()).await;
+    let node = Node::with_swarm(FakeSwarm::new()).await;
     let overlay = json!({"Name": "shop", "Driver": "overlay"});
     assert_eq!(node.post("/networks/create", overlay.clone()).await.status, 201);
     let shown = node.get("/networks/shop").await.json();

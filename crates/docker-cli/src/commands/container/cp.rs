@@ -120,7 +120,7 @@ fn read_stat(header: Option<&str>) -> Option<Value> {
     serde_json::from_slice(&base64::prelude::BASE64_STANDARD.decode(header?).ok()?).ok()
 }
 
-fn kind_of(stat: &Value) -> FileKind {
+fn file_kind(stat: &Value) -> FileKind {
     // These are the type bits of Go's `fs.FileMode`.
     match int(stat, "mode") {
         mode if mode & 1 << 31 != 0 => FileKind::Folder,
@@ -130,15 +130,19 @@ fn kind_of(stat: &Value) -> FileKind {
     }
 }
 
-async fn stat_path(context: &Context, container: &str, path_in_it: &str) -> std::result::Result<Value, ClientError> {
-    let query = ContainerPath { path: path_in_it.to_owned(), ..Default::default() }.to_query();
+async fn stat_path(
+    context: &Context,
+    container: &str,
+    container_path: &str,
+) -> std::result::Result<Value, ClientError> {
+    let query = ContainerPath { path: container_path.to_owned(), ..Default::default() }.to_query();
     let answer = context.client.send("HEAD", &path("/containers", container, "/archive"), &query, Body::Empty).await?;
     let stat = read_stat(answer.header("x-docker-container-path-stat"));
     stat.ok_or_else(|| ClientError::Broken("unable to decode container path stat header".into()))
 }
 
 /// Wraps a stream to count the bytes that pass through it.
-fn counted(stream: crate::client::ByteStream) -> (crate::client::ByteStream, Arc<AtomicU64>) {
+fn count_bytes(stream: crate::client::ByteStream) -> (crate::client::ByteStream, Arc<AtomicU64>) {
     let count = Arc::new(AtomicU64::new(0));
     let add = count.clone();
     let stream = stream.inspect(move |piece| {
@@ -153,11 +157,11 @@ async fn copy_to_container(context: &Context, flags: &Flags, from: &str, to: (&s
     let host = context.host();
     let mut to = Location { path: wanted.to_owned(), kind: None };
     if let Ok(mut stat) = stat_path(context, container, wanted).await {
-        if kind_of(&stat) == FileKind::Link {
+        if file_kind(&stat) == FileKind::Link {
             to.path = text(&stat, "linkTarget").to_owned();
             stat = stat_path(context, container, &to.path).await.unwrap_or_default();
         }
-        to.kind = (!stat.is_null()).then(|| kind_of(&stat));
+        to.kind = (!stat.is_null()).then(|| file_kind(&stat));
     }
     if to.kind == Some(FileKind::Other) {
         let reason = "must be a directory or a regular file: got a device";
@@ -178,7 +182,7 @@ async fn copy_to_container(context: &Context, flags: &Flags, from: &str, to: (&s
         let packing = Packing { path: source, name, follow, chooser: None, roots: false };
         (folder, host.pack(packing).map_err(CliError::new)?)
     };
-    let (archive, count) = counted(archive);
+    let (archive, count) = count_bytes(archive);
     let query = ContainerPath { path: folder, same_kind: true, users: flags.archive }.to_query();
     let target = path("/containers", container, "/archive");
     context.client.send("PUT", &target, &query, Body::Stream(TAR, archive)).await?;
@@ -209,7 +213,7 @@ async fn copy_from_container(context: &Context, flags: &Flags, from: (&str, &str
     let mut own_name = None;
     if flags.follow_link
         && let Ok(stat) = stat_path(context, container, &source).await
-        && kind_of(&stat) == FileKind::Link
+        && file_kind(&stat) == FileKind::Link
     {
         own_name = Some(Location { path: source, kind: None }.name().to_owned());
         source = text(&stat, "linkTarget").to_owned();
@@ -217,13 +221,13 @@ async fn copy_from_container(context: &Context, flags: &Flags, from: (&str, &str
     let query = ContainerPath { path: source.clone(), ..Default::default() }.to_query();
     let answer = context.client.send("GET", &path("/containers", container, "/archive"), &query, Body::Empty).await?;
     let stat = read_stat(answer.header("x-docker-container-path-stat")).unwrap_or_default();
-    let (archive, count) = counted(answer.body);
+    let (archive, count) = count_bytes(answer.body);
     if to == "-" {
         context.print_all(archive).await?;
         return Ok((0, shown));
     }
     let target = Location { kind: host.look(&shown, true).ok(), path: shown.clone() };
-    let (folder, renamed) = destination(kind_of(&stat) == FileKind::Folder, &target)?;
+    let (folder, renamed) = destination(file_kind(&stat) == FileKind::Folder, &target)?;
     let renamed = match renamed.or(own_name) {
         // When copying a directory's contents (`/.`), there is no leading component to replace.
         Some(name) => Renamed { without: usize::from(text(&stat, "name") != "."), below: name },

@@ -139,16 +139,16 @@ fn from_folder(context: &Context, folder: &str, file: &str) -> Result<(String, B
         Ok(_) => return Err(context_error(format!("context must be a directory: {folder}"))),
         Err(_) => return Err(context_error(format!("path {folder:?} not found"))),
     }
-    let (top, own) = (context.absolute(folder), if file.is_empty() { "Dockerfile" } else { file });
+    let (root, display_name) = (context.absolute(folder), if file.is_empty() { "Dockerfile" } else { file });
     // `--file` is relative to the working directory, but must be inside the build context.
-    let path = if file.is_empty() { format!("{top}/Dockerfile") } else { context.absolute(file) };
-    let Some(dockerfile) = path.strip_prefix(&format!("{}/", top.trim_end_matches('/'))).map(str::to_owned) else {
-        return Err(context_error(format!("the Dockerfile ({own}) must be within the build context")));
+    let path = if file.is_empty() { format!("{root}/Dockerfile") } else { context.absolute(file) };
+    let Some(dockerfile) = path.strip_prefix(&format!("{}/", root.trim_end_matches('/'))).map(str::to_owned) else {
+        return Err(context_error(format!("the Dockerfile ({display_name}) must be within the build context")));
     };
     host.look(&path, true).map_err(|error| {
         context_error(format!("unable to evaluate symlinks in Dockerfile path: lstat {path}: {error}"))
     })?;
-    let patterns = match host.read_file(&format!("{top}/.dockerignore"), MAX_FILE_SIZE) {
+    let patterns = match host.read_file(&format!("{root}/.dockerignore"), MAX_FILE_SIZE) {
         Ok(text) => Patterns::parse(&String::from_utf8_lossy(&text)),
         Err(_) => Patterns::default(),
     };
@@ -159,6 +159,6 @@ fn from_folder(context: &Context, folder: &str, file: &str) -> Result<(String, B
         Choice::LeftOut if needed.starts_with(&format!("{path}/")) => Choice::Searched,
         choice => choice,
     };
-    let packing = Packing { path: top, name: ".".into(), follow: true, chooser: Some(Box::new(chooser)), roots: true };
+    let packing = Packing { path: root, name: ".".into(), follow: true, chooser: Some(Box::new(chooser)), roots: true };
     Ok((dockerfile, host.pack(packing).map_err(context_error)?))
 }

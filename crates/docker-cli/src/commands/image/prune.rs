@@ -36,8 +36,8 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
 pub async fn remove(context: &Context, mut wanted: Filters, all: bool) -> Result<i64> {
     wanted.add("dangling", if all { "false" } else { "true" });
     let answer = context.client.post("/images/prune", &ListFiltered { filters: wanted }.to_query(), None).await?;
-    let line = |one| match text(one, "Untagged") {
-        "" => format!("deleted: {}", text(one, "Deleted")),
+    let line = |entry| match text(entry, "Untagged") {
+        "" => format!("deleted: {}", text(entry, "Deleted")),
         name => format!("untagged: {name}"),
     };
     let lines: Vec<String> = array(&answer, "ImagesDeleted").iter().map(line).collect();

@@ -70,7 +70,7 @@ async fn create(context: &Context, noun: Noun, flags: Secret, args: Vec<String>)
         None if noun == Noun::Secret => return Err(CliError::new("secret file is required")),
         file => {
             let file = file.map_or("", String::as_str);
-            let content = content(context, noun, file).await.map_err(|error| match noun {
+            let content = read_content(context, noun, file).await.map_err(|error| match noun {
                 Noun::Secret => CliError::new(error),
                 Noun::Config => CliError::new(format!("Error reading content from {file:?}: {error}")),
             })?;
@@ -86,7 +86,7 @@ async fn create(context: &Context, noun: Noun, flags: Secret, args: Vec<String>)
 }
 
 /// Reads a file, or standard input if `file` is `-`.
-async fn content(context: &Context, noun: Noun, file: &str) -> std::result::Result<Vec<u8>, String> {
+async fn read_content(context: &Context, noun: Noun, file: &str) -> std::result::Result<Vec<u8>, String> {
     let limit = match noun {
         Noun::Secret => MAX_SECRET_READ,
         Noun::Config => MAX_CONFIG_READ,
@@ -97,8 +97,8 @@ async fn content(context: &Context, noun: Noun, file: &str) -> std::result::Resu
     }
     let failed = |error: String| format!("error reading from {name}: {error}");
     let mut input = context.host().open_input(path).map_err(|error| {
-        let doing = if error == "is a directory" { "read" } else { "open" };
-        failed(format!("{doing} {file}: {error}"))
+        let operation = if error == "is a directory" { "read" } else { "open" };
+        failed(format!("{operation} {file}: {error}"))
     })?;
     let mut out = Vec::new();
     while out.len() < limit

@@ -15,7 +15,7 @@ pub(super) fn command(usage: &'static str) -> Command {
 }
 
 async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {
-    let noun = Noun::of(context);
+    let noun = Noun::from_context(context);
     let format = flags.format()?;
     let find = async |name: &str| inspect::object(context, noun.path(), name, "").await;
     if matches!(format, "" | "json") {

@@ -16,7 +16,7 @@ pub(super) fn command() -> Command {
 }
 
 async fn run(context: &Context, flags: ListFlags, _: Vec<String>) -> Result {
-    let noun = Noun::of(context);
+    let noun = Noun::from_context(context);
     let query = ListFiltered { filters: flags.filter };
     let mut objects = context.client.list(noun.path(), &query).await?;
     objects.sort_by(|a, b| natural_order(text(a, "Spec.Name"), text(b, "Spec.Name")));

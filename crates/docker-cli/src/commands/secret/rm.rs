@@ -11,7 +11,7 @@ pub(super) fn command(usage: &'static str) -> Command {
 }
 
 async fn run(context: &Context, _: (), args: Vec<String>) -> Result {
-    let noun = Noun::of(context);
+    let noun = Noun::from_context(context);
     let remove = async |name: &str| {
         context.client.delete(&path(noun.path(), name, ""), "").await?;
         Ok(name.to_owned())

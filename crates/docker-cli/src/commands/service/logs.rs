@@ -70,14 +70,14 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let mut partial: Vec<u8> = Vec::new();
     while let Some(chunk) = body.next().await {
         let chunk = chunk.map_err(|e| CliError::from(ClientError::Broken(e)))?;
-        let mut whole: Vec<(Stream, Vec<u8>)> = Vec::new();
+        let mut messages: Vec<(Stream, Vec<u8>)> = Vec::new();
         let decoded = decoder.decode(&chunk, |piece| {
             partial.extend_from_slice(piece.data);
             if piece.ends {
-                whole.push((piece.stream, std::mem::take(&mut partial)));
+                messages.push((piece.stream, std::mem::take(&mut partial)));
             }
         });
-        for (stream, message) in whole {
+        for (stream, message) in messages {
             prefixer.print(stream, &message).await?;
         }
         decoded.map_err(|e| CliError::new(e.to_string()))?;

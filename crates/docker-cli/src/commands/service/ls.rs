@@ -45,11 +45,11 @@ async fn count_tasks(context: &Context, services: &mut [Value]) -> Result {
     let tasks = context.client.list("/tasks", &ListFiltered::default()).await?;
     let nodes = super::wait::active_nodes(context).await?;
     for service in services.iter_mut().filter(|service| at(service, "ServiceStatus").is_none()) {
-        let own = |task: &&Value| text(task, "ServiceID") == text(service, "ID");
-        let desired = tasks.iter().filter(own).filter(|task| text(task, "DesiredState") != "shutdown").count();
+        let in_service = |task: &&Value| text(task, "ServiceID") == text(service, "ID");
+        let desired = tasks.iter().filter(in_service).filter(|task| text(task, "DesiredState") != "shutdown").count();
         let running = tasks
             .iter()
-            .filter(own)
+            .filter(in_service)
             .filter(|task| text(task, "Status.State") == "running" && nodes.contains(text(task, "NodeID")))
             .count();
         service["ServiceStatus"] = json!({ "RunningTasks": running, "DesiredTasks": desired });

@@ -45,7 +45,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     }
     for (name, service) in &file.services {
         let image = text(service, "image");
-        let invalid = |why: &str| CliError::new(format!("invalid image reference for service {name}: {why}"));
+        let invalid = |reason: &str| CliError::new(format!("invalid image reference for service {name}: {reason}"));
         if image.is_empty() {
             return Err(invalid("no image specified"));
         }
@@ -94,11 +94,11 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
 async fn prune(context: &Context, stack: &str, file: &File) -> Result {
     let prefix = format!("{stack}_");
     let existing = list_in_stack(context, stack, "/services").await?;
-    let gone = existing.into_iter().filter(|service| {
+    let obsolete = existing.into_iter().filter(|service| {
         let name = text(service, "Spec.Name");
         !file.services.contains_key(name.strip_prefix(&prefix).unwrap_or(name))
     });
-    super::rm::remove_services(context, gone.collect()).await;
+    super::rm::remove_services(context, obsolete.collect()).await;
     Ok(())
 }
 
@@ -123,7 +123,8 @@ async fn networks(context: &Context, stack: &str, file: &File) -> Result {
         }
     }
     let existing = list_in_stack(context, stack, "/networks").await?;
-    for (name, network) in wanted.into_iter().filter(|(name, _)| !existing.iter().any(|one| text(one, "Name") == name))
+    for (name, network) in
+        wanted.into_iter().filter(|(name, _)| !existing.iter().any(|other| text(other, "Name") == name))
     {
         context.line(format_args!("Creating network {name}"));
         let created = context.client.post("/networks/create", "", Some(network)).await;
@@ -135,8 +136,8 @@ async fn networks(context: &Context, stack: &str, file: &File) -> Result {
 /// Creates or updates secrets or configs.
 async fn contents(context: &Context, what: &str, specs: Vec<(String, serde_json::Value)>) -> Result {
     for (name, spec) in specs {
-        let failed = |doing: &str, error: &dyn std::fmt::Display| {
-            CliError::new(format!("failed to {doing} {what} {name}: {error}"))
+        let failed = |operation: &str, error: &dyn std::fmt::Display| {
+            CliError::new(format!("failed to {operation} {what} {name}: {error}"))
         };
         match context.client.get(&path(&format!("/{what}s"), &name, "")).await {
             Ok(known) => {

@@ -53,12 +53,12 @@ pub async fn remove_services(context: &Context, mut services: Vec<Value>) -> boo
     remove(context, "service", services).await
 }
 
-async fn remove(context: &Context, what: &str, all: Vec<Value>) -> bool {
+async fn remove(context: &Context, what: &str, objects: Vec<Value>) -> bool {
     let mut failed = false;
-    for one in &all {
+    for object in &objects {
         let (name, id) = match what {
-            "network" => (text(one, "Name"), text(one, "Id")),
-            _ => (text(one, "Spec.Name"), text(one, "ID")),
+            "network" => (text(object, "Name"), text(object, "Id")),
+            _ => (text(object, "Spec.Name"), text(object, "ID")),
         };
         context.line(format_args!("Removing {what} {name}"));
         if let Err(error) = context.client.delete(&path(&format!("/{what}s"), id, ""), "").await {

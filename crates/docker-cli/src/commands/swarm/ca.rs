@@ -116,7 +116,7 @@ async fn watch(context: &Context, quiet: bool) -> Result {
         let swarm = context.client.get("/swarm").await?;
         let nodes = context.client.get("/nodes").await?;
         let nodes = nodes.as_array().map_or(&[][..], Vec::as_slice);
-        let progress = Progress::of(&swarm, nodes);
+        let progress = Progress::new(&swarm, nodes);
         let digest = Sha256::digest(text(&swarm, "TLSInfo.TrustRoot"));
         screen.show(&Message::new("desired root digest", format!("sha256:{digest:x}")));
         screen.show(&Message::counted(CERTIFICATES, "", progress.certificates, progress.nodes, "nodes"));
@@ -145,11 +145,11 @@ struct Progress {
 }
 
 impl Progress {
-    fn of(swarm: &Value, nodes: &[Value]) -> Self {
+    fn new(swarm: &Value, nodes: &[Value]) -> Self {
         let count = |keys: &[&str]| {
             let same = |node: &Value| {
-                let own = |key: &str| text(node, &format!("Description.TLSInfo.{key}")).to_owned();
-                keys.iter().all(|key| own(key) == text(swarm, &format!("TLSInfo.{key}")))
+                let node_value = |key: &str| text(node, &format!("Description.TLSInfo.{key}")).to_owned();
+                keys.iter().all(|key| node_value(key) == text(swarm, &format!("TLSInfo.{key}")))
             };
             nodes.iter().filter(|node| same(node)).count() as u64
         };

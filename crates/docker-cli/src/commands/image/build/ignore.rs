@@ -75,7 +75,7 @@ fn name_matches(pattern: &[u8], name: &[u8]) -> bool {
                 at += 1;
                 star = Some((at, from));
             }
-            Some(own) if *own == b'?' || *own == name[from] => (at, from) = (at + 1, from + 1),
+            Some(byte) if *byte == b'?' || *byte == name[from] => (at, from) = (at + 1, from + 1),
             _ => match star {
                 // Backtrack and let the last `*` consume one more byte.
                 Some((after, taken)) => {
@@ -86,7 +86,7 @@ fn name_matches(pattern: &[u8], name: &[u8]) -> bool {
             },
         }
     }
-    pattern[at..].iter().all(|own| *own == b'*')
+    pattern[at..].iter().all(|byte| *byte == b'*')
 }
 
 #[cfg(test)]
