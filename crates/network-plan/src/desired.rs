@@ -79,7 +79,7 @@ pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Res
         vni,
         subnets,
         mtu: if encrypted { encrypted_mtu - encrypted_mtu % ESP_ALIGNMENT } else { plain_mtu },
-        load_balancer: attachment.map(|one| one.addresses.clone()).unwrap_or_default(),
+        load_balancer: attachment.map(|attachment| attachment.addresses.clone()).unwrap_or_default(),
         ingress: network.spec.ingress,
         encrypted,
     })
@@ -104,11 +104,11 @@ pub fn mac(addresses: &[IpAddr]) -> Option<Mac> {
 
 /// Returns the services to load-balance.
 pub fn services(view: &NetworkView) -> Vec<VirtualService> {
-    let service = |one: &swarm_gossip::view::ServiceView| VirtualService {
-        name: one.name.clone(),
-        virtual_ips: one.virtual_ips.clone(),
-        backends: one.backends.clone(),
-        ports: one.ports.iter().filter_map(service_port).collect(),
+    let service = |service_view: &swarm_gossip::view::ServiceView| VirtualService {
+        name: service_view.name.clone(),
+        virtual_ips: service_view.virtual_ips.clone(),
+        backends: service_view.backends.clone(),
+        ports: service_view.ports.iter().filter_map(service_port).collect(),
     };
     view.services.iter().map(service).collect()
 }

@@ -45,15 +45,17 @@ impl DesiredOverlay {
 
     /// Returns the plan for the network's namespace, including the containers' veth pairs.
     pub fn plan(&self, underlay: Underlay) -> NetPlan {
-        let virtual_ips: Option<BTreeSet<IpAddr>> =
-            self.services.as_ref().map(|all| all.iter().flat_map(|one| one.virtual_ips.iter().copied()).collect());
-        let around = Surroundings {
+        let virtual_ips: Option<BTreeSet<IpAddr>> = self
+            .services
+            .as_ref()
+            .map(|all| all.iter().flat_map(|service| service.virtual_ips.iter().copied()).collect());
+        let surroundings = Surroundings {
             data_path: underlay.data_path,
             port: underlay.port,
             peers: self.peers.as_ref(),
             virtual_ips: virtual_ips.as_ref(),
         };
-        let mut plan = overlay::namespace(&self.network, around, self.ports.values());
+        let mut plan = overlay::namespace(&self.network, surroundings, self.ports.values());
         for veth in self.ports.values().map(|port| overlay::veth(&self.network, port)) {
             plan.links.extend(veth.links);
             plan.forwarding.extend(veth.forwarding);
@@ -90,7 +92,7 @@ impl DesiredOverlay {
     /// Returns the network's firewall rules, or `None` if the services aren't known yet.
     pub fn rules(&self) -> Option<OverlayRules> {
         Some(OverlayRules {
-            subnets: self.network.subnets.iter().map(|one| one.subnet).collect(),
+            subnets: self.network.subnets.iter().map(|subnet| subnet.subnet).collect(),
             load_balancer: self.network.load_balancer.iter().map(|cidr| cidr.address).collect(),
             services: self.services.clone()?,
             ingress_interface: self.ingress.as_ref().map(|_| INGRESS.to_owned()),

@@ -99,8 +99,8 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
     let fresh = ObservedLink::default();
     let name = || link.name.clone();
     let mut seen = observed.links.get(&link.name);
-    if let (Some(there), LinkKind::Vxlan(wanted)) = (seen, &link.kind)
-        && there.vxlan.as_ref() != Some(wanted)
+    if let (Some(existing), LinkKind::Vxlan(wanted)) = (seen, &link.kind)
+        && existing.vxlan.as_ref() != Some(wanted)
     {
         steps.push(Step::Delete(name()));
         seen = None;
@@ -156,9 +156,9 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
 /// removed first.
 fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
     let missing = || link.addresses.iter().filter(|wanted| !seen.addresses.contains(wanted));
-    let in_the_way = |there: &&Cidr| there.is_ipv6() && missing().any(|wanted| wanted.address == there.address);
+    let conflicts = |existing: &&Cidr| existing.is_ipv6() && missing().any(|wanted| wanted.address == existing.address);
     let (first, others): (Vec<&Cidr>, Vec<&Cidr>) =
-        seen.addresses.iter().filter(|there| !link.addresses.contains(there)).partition(in_the_way);
+        seen.addresses.iter().filter(|existing| !link.addresses.contains(existing)).partition(conflicts);
     let last = others.into_iter().filter(|_| link.only_these_addresses);
     steps.extend(first.into_iter().map(|cidr| Step::RemoveAddress(link.name.clone(), *cidr)));
     steps.extend(missing().map(|cidr| Step::AddAddress(link.name.clone(), *cidr)));
@@ -174,7 +174,7 @@ fn tables<T: Ord + Copy>(
 ) -> Vec<(String, Vec<T>, Vec<T>)> {
     let mut changes = Vec::new();
     for (link, wanted) in wanted {
-        let seen = observed.get(link).into_iter().flatten().filter(|one| survives(link, one));
+        let seen = observed.get(link).into_iter().flatten().filter(|entry| survives(link, entry));
         let seen: BTreeSet<T> = seen.copied().collect();
         let remove: Vec<T> = seen.difference(wanted).copied().collect();
         let add: Vec<T> = wanted.difference(&seen).copied().collect();
@@ -237,8 +237,8 @@ mod tests {
         docker0.addresses.push("172.18.0.9/32".parse().unwrap());
         assert_eq!(diff(&observed, &plan), vec![]);
         plan.links[0].only_these_addresses = true;
-        let gone = Step::RemoveAddress("docker0".into(), "172.18.0.9/32".parse().unwrap());
-        assert_eq!(diff(&observed, &plan), vec![gone]);
+        let removal = Step::RemoveAddress("docker0".into(), "172.18.0.9/32".parse().unwrap());
+        assert_eq!(diff(&observed, &plan), vec![removal]);
     }
 
     #[test]
@@ -296,9 +296,9 @@ mod tests {
             forwarding: BTreeMap::from([("vxlan0".into(), BTreeSet::from([entry(1), port(1)]))]),
             ..NetPlan::default()
         };
-        let there = ObservedLink { vxlan: Some(vxlan(4097)), up: true, ..ObservedLink::default() };
+        let observed_link = ObservedLink { vxlan: Some(vxlan(4097)), up: true, ..ObservedLink::default() };
         let observed = Observed {
-            links: BTreeMap::from([("vxlan0".into(), there)]),
+            links: BTreeMap::from([("vxlan0".into(), observed_link)]),
             neighbors: BTreeMap::from([("vxlan0".into(), BTreeSet::from([neighbor(1), neighbor(2)]))]),
             forwarding: BTreeMap::from([("vxlan0".into(), BTreeSet::from([entry(1), entry(2)]))]),
             ..Observed::default()
@@ -318,11 +318,14 @@ mod tests {
         let neighbor = Neighbor { ip: Ipv4Addr::new(10, 0, 0, 1).into(), mac: entry(1).mac };
         let table = BTreeMap::from([("eth0".to_owned(), BTreeSet::from([neighbor]))]);
         let plan = NetPlan { links: vec![link], neighbors: table.clone(), ..NetPlan::default() };
-        let there = ObservedLink { up: true, ..ObservedLink::default() };
-        let observed =
-            Observed { links: BTreeMap::from([("eth0".into(), there)]), neighbors: table, ..Observed::default() };
-        let again = Step::Neighbors("eth0".into(), vec![], vec![neighbor]);
-        assert_eq!(diff(&observed, &plan), vec![Step::SetMac("eth0".into(), entry(9).mac), again]);
+        let observed_link = ObservedLink { up: true, ..ObservedLink::default() };
+        let observed = Observed {
+            links: BTreeMap::from([("eth0".into(), observed_link)]),
+            neighbors: table,
+            ..Observed::default()
+        };
+        let add_again = Step::Neighbors("eth0".into(), vec![], vec![neighbor]);
+        assert_eq!(diff(&observed, &plan), vec![Step::SetMac("eth0".into(), entry(9).mac), add_again]);
     }
 
     #[test]
@@ -345,9 +348,9 @@ mod tests {
         link.sysctls = vec![setting.clone()];
         let route = RoutePlan { destination: "10.9.0.0/16".parse().unwrap(), via: None, dev: "vxlan0".into() };
         let plan = NetPlan { links: vec![link], routes: vec![route.clone()], ..NetPlan::default() };
-        let there = ObservedLink { vxlan: Some(vxlan(4098)), up: true, ..ObservedLink::default() };
+        let observed_link = ObservedLink { vxlan: Some(vxlan(4098)), up: true, ..ObservedLink::default() };
         let observed = Observed {
-            links: BTreeMap::from([("vxlan0".into(), there)]),
+            links: BTreeMap::from([("vxlan0".into(), observed_link)]),
             routes: vec![route.clone()],
             sysctls: BTreeMap::from([setting.clone()]),
             ..Observed::default()
@@ -364,19 +367,19 @@ mod tests {
         let isolated = BridgePort { isolated: true, ..BridgePort::default() };
         link.port = isolated;
         let plan = NetPlan { links: vec![link], ..NetPlan::default() };
-        let there = |master: &str, port| Observed {
+        let observed_with = |master: &str, port| Observed {
             links: BTreeMap::from([(
                 "veth1".into(),
                 ObservedLink { up: true, master: Some(master.into()), port, ..ObservedLink::default() },
             )]),
             ..Observed::default()
         };
-        assert_eq!(diff(&there("br0", isolated), &plan), vec![]);
+        assert_eq!(diff(&observed_with("br0", isolated), &plan), vec![]);
         let set = Step::SetPort("veth1".into(), isolated);
-        assert_eq!(diff(&there("br0", BridgePort::default()), &plan), vec![set.clone()]);
+        assert_eq!(diff(&observed_with("br0", BridgePort::default()), &plan), vec![set.clone()]);
         let moved = Step::SetMaster("veth1".into(), "br0".into());
         assert_eq!(
-            diff(&there("br1", isolated), &plan),
+            diff(&observed_with("br1", isolated), &plan),
             vec![moved, set],
             "port flags are reset when the bridge changes"
         );

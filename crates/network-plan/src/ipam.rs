@@ -141,10 +141,10 @@ impl Ipam {
         self.leases.remove(owner).is_some()
     }
 
-    /// Drops the leases of all owners for which `lives` returns `false`. Returns the number dropped.
-    pub fn retain(&mut self, lives: impl Fn(&str) -> bool) -> usize {
+    /// Drops the leases of all owners for which `is_alive` returns `false`. Returns the number dropped.
+    pub fn retain(&mut self, is_alive: impl Fn(&str) -> bool) -> usize {
         let before = self.leases.len();
-        self.leases.retain(|owner, _| lives(owner));
+        self.leases.retain(|owner, _| is_alive(owner));
         before - self.leases.len()
     }
 
@@ -178,14 +178,14 @@ mod tests {
     #[test]
     fn the_gateway_and_both_ends_are_never_given_out() {
         let mut ipam = small();
-        let given: Vec<_> = (0..5).map(|n| last_octet(ipam.lease(&n.to_string()).unwrap())).collect();
-        assert_eq!(given, [2, 3, 4, 5, 6]);
+        let leased: Vec<_> = (0..5).map(|n| last_octet(ipam.lease(&n.to_string()).unwrap())).collect();
+        assert_eq!(leased, [2, 3, 4, 5, 6]);
         let full = ipam.lease("one too many").unwrap_err();
         assert_eq!(full.to_string(), "no available IPv4 addresses on this network's address pools: 10.0.0.0/29");
     }
 
     #[test]
-    fn asking_twice_gives_the_same_address() {
+    fn leasing_twice_returns_the_same_address() {
         let mut ipam = small();
         let first = ipam.lease("a").unwrap();
         ipam.lease("b").unwrap();
@@ -216,13 +216,13 @@ mod tests {
 
     #[test]
     fn networks_overlap_when_they_share_an_address() {
-        for (one, other, expected) in [
+        for (first, second, expected) in [
             ("10.0.0.0/8", "10.1.2.0/24", true),
             ("10.1.2.0/24", "10.0.0.0/8", true),
             ("10.0.0.0/24", "10.0.1.0/24", false),
             ("0.0.0.0/0", "192.168.1.0/24", true),
         ] {
-            assert_eq!(cidr(one).overlaps(cidr(other)), expected, "{one} {other}");
+            assert_eq!(cidr(first).overlaps(cidr(second)), expected, "{first} {second}");
         }
     }
 

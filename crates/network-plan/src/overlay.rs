@@ -92,22 +92,22 @@ pub struct IngressLink {
 impl OverlayNetwork {
     /// Validates the configuration. The error is a message for the user.
     pub fn check(&self) -> Result<(), String> {
-        let of = format!("overlay network {}", self.id);
+        let label = format!("overlay network {}", self.id);
         if self.id.len() < 10 || !self.id.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
             return Err(format!("{:?} is not a valid overlay network ID", self.id));
         }
         if !(1..1 << 24).contains(&self.vni) {
-            return Err(format!("{of}: its VXLAN id {} is not between 1 and 16777215", self.vni));
+            return Err(format!("{label}: its VXLAN id {} is not between 1 and 16777215", self.vni));
         }
         // IPv6 needs an MTU of at least 1280 (RFC 8200), and IPv4 at least 68 (RFC 791).
         if !(68..=65535).contains(&self.mtu) || (self.mtu < 1280 && self.has_ipv6()) {
             return Err(format!(
-                "{of}: an MTU of {} bytes is out of range; set the network's MTU option to 1500",
+                "{label}: an MTU of {} bytes is out of range; set the network's MTU option to 1500",
                 self.mtu
             ));
         }
         if let Some(subnet) = self.subnets.iter().find(|subnet| !subnet.subnet.contains(subnet.gateway)) {
-            return Err(format!("{of}: its gateway {} is not in its subnet {}", subnet.gateway, subnet.subnet));
+            return Err(format!("{label}: its gateway {} is not in its subnet {}", subnet.gateway, subnet.subnet));
         }
         Ok(())
     }
@@ -159,23 +159,24 @@ pub struct Surroundings<'a> {
 /// Returns the plan for the network's namespace, without the containers' veth pairs.
 pub fn namespace<'a>(
     network: &OverlayNetwork,
-    around: Surroundings<'_>,
+    surroundings: Surroundings<'_>,
     ports: impl IntoIterator<Item = &'a OverlayPort>,
 ) -> NetPlan {
     let mut bridge = LinkPlan::new(BRIDGE, LinkKind::Bridge);
     bridge.mac = bridge_mac(network);
     bridge.mtu = Some(network.mtu);
-    let gateways = network.subnets.iter().map(|one| Cidr { address: one.gateway, prefix: one.subnet.prefix });
-    let own = gateways.chain(network.load_balancer.iter().copied());
-    let virtual_ips = around.virtual_ips.into_iter().flatten().filter(|ip| network.subnet_of(**ip).is_some());
-    for cidr in own.chain(virtual_ips.map(|ip| Cidr::host(*ip))) {
-        if !bridge.addresses.iter().any(|there| there.address == cidr.address) {
+    let gateways = network.subnets.iter().map(|subnet| Cidr { address: subnet.gateway, prefix: subnet.subnet.prefix });
+    let own_addresses = gateways.chain(network.load_balancer.iter().copied());
+    let virtual_ips = surroundings.virtual_ips.into_iter().flatten().filter(|ip| network.subnet_of(**ip).is_some());
+    for cidr in own_addresses.chain(virtual_ips.map(|ip| Cidr::host(*ip))) {
+        if !bridge.addresses.iter().any(|existing| existing.address == cidr.address) {
             bridge.addresses.push(cidr);
         }
     }
-    bridge.only_these_addresses = around.virtual_ips.is_some();
-    let local = around.data_path;
-    let mut vxlan = LinkPlan::new(VXLAN, LinkKind::Vxlan(VxlanPlan { vni: network.vni, port: around.port, local }));
+    bridge.only_these_addresses = surroundings.virtual_ips.is_some();
+    let local = surroundings.data_path;
+    let mut vxlan =
+        LinkPlan::new(VXLAN, LinkKind::Vxlan(VxlanPlan { vni: network.vni, port: surroundings.port, local }));
     vxlan.mtu = Some(network.mtu);
     vxlan.master = Some(BRIDGE.into());
     vxlan.port = STATIC;
@@ -203,17 +204,17 @@ pub fn namespace<'a>(
         ..NetPlan::default()
     };
     // Without IPv6 subnets, disable IPv6 to suppress router solicitations and multicast membership reports.
-    let (off, forwarding) = if network.has_ipv6() { ("0", "1") } else { ("1", "0") };
+    let (disable_ipv6, forwarding) = if network.has_ipv6() { ("0", "1") } else { ("1", "0") };
     plan.sysctls_if_present.extend(settings(&[
         ("net/ipv6/conf/default/accept_dad", "0"),
         ("net/ipv6/conf/default/accept_ra", "0"),
-        ("net/ipv6/conf/default/disable_ipv6", off),
-        ("net/ipv6/conf/br0/disable_ipv6", off),
-        ("net/ipv6/conf/vxlan0/disable_ipv6", off),
+        ("net/ipv6/conf/default/disable_ipv6", disable_ipv6),
+        ("net/ipv6/conf/br0/disable_ipv6", disable_ipv6),
+        ("net/ipv6/conf/vxlan0/disable_ipv6", disable_ipv6),
         ("net/ipv6/conf/all/forwarding", forwarding),
     ]));
-    if let Some(peers) = around.peers {
-        remote_tables(network, around.data_path, peers, ports, &mut plan);
+    if let Some(peers) = surroundings.peers {
+        remote_tables(network, surroundings.data_path, peers, ports, &mut plan);
     }
     plan
 }
@@ -228,8 +229,12 @@ pub fn veth(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     link.mtu = Some(network.mtu);
     link.master = Some(BRIDGE.into());
     link.port = STATIC;
-    let here = ForwardingEntry { mac: port.mac, to: ForwardTo::Port };
-    NetPlan { links: vec![link], forwarding: BTreeMap::from([(name, BTreeSet::from([here]))]), ..NetPlan::default() }
+    let local_entry = ForwardingEntry { mac: port.mac, to: ForwardTo::Port };
+    NetPlan {
+        links: vec![link],
+        forwarding: BTreeMap::from([(name, BTreeSet::from([local_entry]))]),
+        ..NetPlan::default()
+    }
 }
 
 /// Returns the plan for the container's end of the veth pair. It routes the network's other subnets through the
@@ -240,20 +245,20 @@ pub fn interface(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     link.mtu = Some(network.mtu);
     link.addresses = port.addresses.clone();
     let mut routes = Vec::new();
-    for own in port.addresses.iter().filter_map(|cidr| network.subnet_of(cidr.address)) {
-        let same_family = |one: &&Subnet| one.subnet.is_ipv6() == own.subnet.is_ipv6();
-        for other in network.subnets.iter().filter(same_family).filter(|other| *other != own) {
-            let (destination, via) = (other.subnet.network(), Some(own.gateway));
+    for own_subnet in port.addresses.iter().filter_map(|cidr| network.subnet_of(cidr.address)) {
+        let same_family = |candidate: &&Subnet| candidate.subnet.is_ipv6() == own_subnet.subnet.is_ipv6();
+        for other in network.subnets.iter().filter(same_family).filter(|other| *other != own_subnet) {
+            let (destination, via) = (other.subnet.network(), Some(own_subnet.gateway));
             if !port.addresses.iter().any(|cidr| destination.contains(cidr.address)) {
                 routes.push(RoutePlan { destination, via, dev: port.interface.clone() });
             }
         }
     }
-    let off = if port.addresses.iter().any(|cidr| cidr.is_ipv6()) { "0" } else { "1" };
+    let disable_ipv6 = if port.addresses.iter().any(|cidr| cidr.is_ipv6()) { "0" } else { "1" };
     NetPlan {
         links: vec![LinkPlan::new("lo", LinkKind::Existing), link],
         routes,
-        sysctls_if_present: vec![(format!("net/ipv6/conf/{}/disable_ipv6", port.interface), off.into())],
+        sysctls_if_present: vec![(format!("net/ipv6/conf/{}/disable_ipv6", port.interface), disable_ipv6.into())],
         ..NetPlan::default()
     }
 }
@@ -323,10 +328,10 @@ fn remote_tables<'a>(
     }
     let (mut neighbors, mut forwarding) = (BTreeSet::new(), BTreeSet::new());
     for peer in peers {
-        let there =
+        let is_remote =
             peer.vtep != data_path && peer.vtep.is_ipv4() == data_path.is_ipv4() && is_remote_unicast(peer.vtep);
         let multicast_or_zero = peer.mac.0[0] & 1 == 1 || peer.mac.0 == [0; 6];
-        if !there || multicast_or_zero || !taken_macs.insert(peer.mac) {
+        if !is_remote || multicast_or_zero || !taken_macs.insert(peer.mac) {
             continue;
         }
         forwarding.insert(ForwardingEntry { mac: peer.mac, to: ForwardTo::Port });
@@ -428,8 +433,8 @@ mod tests {
 
     fn planned(peers: &[RemotePort], ports: &[OverlayPort]) -> NetPlan {
         let peers = peers.iter().cloned().collect();
-        let around = Surroundings { data_path: node(1), port: 4789, peers: Some(&peers), virtual_ips: None };
-        namespace(&network(), around, ports)
+        let surroundings = Surroundings { data_path: node(1), port: 4789, peers: Some(&peers), virtual_ips: None };
+        namespace(&network(), surroundings, ports)
     }
 
     fn known(plan: &NetPlan) -> Vec<IpAddr> {
@@ -474,15 +479,15 @@ mod tests {
     fn the_first_of_two_claims_to_an_address_wins() {
         let plan = planned(&[peer(3, node(3)), peer(3, node(2))], &[]);
         let entry = |to| ForwardingEntry { mac: Mac::of_ip(ip(3)), to };
-        let one = BTreeSet::from([entry(ForwardTo::Port), entry(ForwardTo::Remote(node(2)))]);
-        assert_eq!(plan.forwarding[VXLAN], one);
+        let expected = BTreeSet::from([entry(ForwardTo::Port), entry(ForwardTo::Remote(node(2)))]);
+        assert_eq!(plan.forwarding[VXLAN], expected);
         assert_eq!(known(&plan), [ip(3)]);
     }
 
     #[test]
     fn existing_state_is_kept_while_peers_and_services_are_unknown() {
-        let around = Surroundings { data_path: node(1), port: 4789, peers: None, virtual_ips: None };
-        let plan = namespace(&network(), around, []);
+        let surroundings = Surroundings { data_path: node(1), port: 4789, peers: None, virtual_ips: None };
+        let plan = namespace(&network(), surroundings, []);
         assert!(plan.neighbors.is_empty() && plan.forwarding.is_empty());
         assert!(!plan.links[1].only_these_addresses);
     }
@@ -490,8 +495,9 @@ mod tests {
     #[test]
     fn the_bridge_has_gateway_balancer_and_virtual_addresses_and_the_balancers_mac() {
         let virtual_ips = BTreeSet::from([ip(7), Ipv4Addr::new(10, 9, 9, 9).into()]);
-        let around = Surroundings { data_path: node(1), port: 4789, peers: None, virtual_ips: Some(&virtual_ips) };
-        let plan = namespace(&network(), around, []);
+        let surroundings =
+            Surroundings { data_path: node(1), port: 4789, peers: None, virtual_ips: Some(&virtual_ips) };
+        let plan = namespace(&network(), surroundings, []);
         let bridge = &plan.links[1];
         let addresses: Vec<String> = bridge.addresses.iter().map(ToString::to_string).collect();
         assert_eq!(addresses, ["10.0.1.1/24", "fd00::1/64", "10.0.1.9/24", "10.0.1.7/32"]);
@@ -512,17 +518,17 @@ mod tests {
     #[test]
     fn invalid_configurations_are_rejected_with_a_reason() {
         assert_eq!(network().check(), Ok(()));
-        let wrong = |change: fn(&mut OverlayNetwork), why: &str| {
+        let assert_rejected = |change: fn(&mut OverlayNetwork), reason: &str| {
             let mut network = network();
             change(&mut network);
             let error = network.check().unwrap_err();
-            assert!(error.contains(why), "{error}");
+            assert!(error.contains(reason), "{error}");
         };
-        wrong(|network| network.vni = 0, "VXLAN id 0");
-        wrong(|network| network.vni = 1 << 24, "VXLAN id 16777216");
-        wrong(|network| network.mtu = 1000, "1000 bytes");
-        wrong(|network| network.id = "../../etc/passwd".into(), "not a valid overlay network ID");
-        wrong(|network| network.subnets[0].gateway = node(1), "not in its subnet");
+        assert_rejected(|network| network.vni = 0, "VXLAN id 0");
+        assert_rejected(|network| network.vni = 1 << 24, "VXLAN id 16777216");
+        assert_rejected(|network| network.mtu = 1000, "1000 bytes");
+        assert_rejected(|network| network.id = "../../etc/passwd".into(), "not a valid overlay network ID");
+        assert_rejected(|network| network.subnets[0].gateway = node(1), "not in its subnet");
     }
 
     #[test]

@@ -32,14 +32,14 @@ mod tests {
     #[test]
     fn pools_are_handed_out_in_dockers_order_until_none_is_left() {
         let mut used: Vec<Cidr> = vec!["0.0.0.0/0".parse().unwrap()];
-        let mut given = Vec::new();
+        let mut allocated = Vec::new();
         while let Some(next) = choose_local(&used) {
             used.push(next);
-            given.push(next.to_string());
+            allocated.push(next.to_string());
         }
-        assert_eq!(given.len(), 31);
-        assert_eq!((given[0].as_str(), given[14].as_str()), ("172.17.0.0/16", "172.31.0.0/16"));
-        assert_eq!((given[15].as_str(), given[30].as_str()), ("192.168.0.0/20", "192.168.240.0/20"));
+        assert_eq!(allocated.len(), 31);
+        assert_eq!((allocated[0].as_str(), allocated[14].as_str()), ("172.17.0.0/16", "172.31.0.0/16"));
+        assert_eq!((allocated[15].as_str(), allocated[30].as_str()), ("192.168.0.0/20", "192.168.240.0/20"));
     }
 
     #[test]

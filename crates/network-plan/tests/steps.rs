@@ -24,20 +24,20 @@ fn advance(model: &mut ModelNamespace, plan: &NetPlan, limit: usize) -> usize {
 fn satisfies(model: &ModelNamespace, plan: &NetPlan) -> Result<(), TestCaseError> {
     let seen = model.observe(plan);
     for link in &plan.links {
-        let there = seen.links.get(&link.name);
-        prop_assert!(there.is_some(), "{} is missing", link.name);
-        let there = there.unwrap();
-        prop_assert!(there.up);
-        prop_assert!(link.mac.is_none() || there.mac == link.mac);
-        prop_assert!(link.mtu.is_none_or(|mtu| there.mtu == mtu));
+        let observed_link = seen.links.get(&link.name);
+        prop_assert!(observed_link.is_some(), "{} is missing", link.name);
+        let observed_link = observed_link.unwrap();
+        prop_assert!(observed_link.up);
+        prop_assert!(link.mac.is_none() || observed_link.mac == link.mac);
+        prop_assert!(link.mtu.is_none_or(|mtu| observed_link.mtu == mtu));
         if link.master.is_some() {
-            prop_assert_eq!((&there.master, there.port), (&link.master, link.port));
+            prop_assert_eq!((&observed_link.master, observed_link.port), (&link.master, link.port));
         }
         if let LinkKind::Vxlan(vxlan) = link.kind {
-            prop_assert_eq!(there.vxlan, Some(vxlan));
+            prop_assert_eq!(observed_link.vxlan, Some(vxlan));
         }
         let (wanted, has): (BTreeSet<_>, BTreeSet<_>) =
-            (link.addresses.iter().collect(), there.addresses.iter().collect());
+            (link.addresses.iter().collect(), observed_link.addresses.iter().collect());
         prop_assert!(wanted.is_subset(&has), "{}: {wanted:?}, has {has:?}", link.name);
         prop_assert!(!link.only_these_addresses || wanted == has, "{}: {wanted:?}, has {has:?}", link.name);
         for (key, value) in &link.sysctls {
@@ -48,7 +48,7 @@ fn satisfies(model: &ModelNamespace, plan: &NetPlan) -> Result<(), TestCaseError
         prop_assert_eq!(seen.sysctls.get(key), Some(value), "{}", key);
     }
     for (key, value) in &plan.sysctls_if_present {
-        prop_assert!(seen.sysctls.get(key).is_none_or(|there| there == value), "{key}");
+        prop_assert!(seen.sysctls.get(key).is_none_or(|current| current == value), "{key}");
     }
     prop_assert!(plan.routes.iter().all(|route| seen.routes.contains(route)), "{:?}", seen.routes);
     prop_assert_eq!(&seen.neighbors, &plan.neighbors);
@@ -65,7 +65,7 @@ enum Drift {
     Step(Step),
 }
 
-fn a_drift() -> impl Strategy<Value = Drift> {
+fn any_drift() -> impl Strategy<Value = Drift> {
     let name = || {
         let index = 0..BRIDGES.len() + VXLANS.len() + VETHS.len();
         index.prop_map(|n| *BRIDGES.iter().chain(&VXLANS).chain(&VETHS).nth(n).unwrap())
@@ -76,12 +76,12 @@ fn a_drift() -> impl Strategy<Value = Drift> {
     });
     let neighbor = (a_mac(), 1..4_u8).prop_map(|(mac, n)| Neighbor { ip: ip(10, n), mac });
     let change = prop_oneof![
-        (name(), entry.clone()).prop_map(|(name, one)| Step::Forwarding(name.into(), vec![one], vec![])),
-        (name(), entry).prop_map(|(name, one)| Step::Forwarding(name.into(), vec![], vec![one])),
-        (name(), neighbor.clone()).prop_map(|(name, one)| Step::Neighbors(name.into(), vec![one], vec![])),
-        (name(), neighbor).prop_map(|(name, one)| Step::Neighbors(name.into(), vec![], vec![one])),
-        (name(), an_address()).prop_map(|(name, one)| Step::AddAddress(name.into(), one)),
-        (name(), an_address()).prop_map(|(name, one)| Step::RemoveAddress(name.into(), one)),
+        (name(), entry.clone()).prop_map(|(name, item)| Step::Forwarding(name.into(), vec![item], vec![])),
+        (name(), entry).prop_map(|(name, item)| Step::Forwarding(name.into(), vec![], vec![item])),
+        (name(), neighbor.clone()).prop_map(|(name, item)| Step::Neighbors(name.into(), vec![item], vec![])),
+        (name(), neighbor).prop_map(|(name, item)| Step::Neighbors(name.into(), vec![], vec![item])),
+        (name(), any_address()).prop_map(|(name, item)| Step::AddAddress(name.into(), item)),
+        (name(), any_address()).prop_map(|(name, item)| Step::RemoveAddress(name.into(), item)),
         (name(), a_mac()).prop_map(|(name, mac)| Step::SetMac(name.into(), mac)),
         (name(), Just(BridgePort::default())).prop_map(|(name, port)| Step::SetPort(name.into(), port)),
     ];
@@ -136,13 +136,13 @@ proptest! {
     fn external_changes_are_repaired(
         a in a_plan(),
         b in a_plan(),
-        drifts in proptest::collection::vec(a_drift(), 1..6),
+        drifts in proptest::collection::vec(any_drift(), 1..6),
         limit in 0..30_usize,
     ) {
         let mut model = ModelNamespace::default();
         advance(&mut model, &a, usize::MAX);
         advance(&mut model, &b, limit);
-        drifts.into_iter().for_each(|one| drift(&mut model, one));
+        drifts.into_iter().for_each(|change| drift(&mut model, change));
         advance(&mut model, &b, usize::MAX);
         satisfies(&model, &b)?;
         prop_assert_eq!(diff(&model.observe(&b), &b), vec![]);

@@ -142,7 +142,7 @@ impl Agent {
                 if now >= self.session_deadline() {
                     self.drop_connection(now);
                 } else {
-                    self.beat(now);
+                    self.send_heartbeat(now);
                 }
             }
             _ => {}
@@ -150,16 +150,16 @@ impl Agent {
         self.flush(now);
     }
 
-    /// Shifts pending deadlines after the clock was adjusted by `by` nanoseconds, so that their remaining time is
+    /// Shifts pending deadlines after the clock was adjusted by `offset_nanos`, so that their remaining time is
     /// unchanged.
-    pub fn clock_set(&mut self, by: i64) {
+    pub fn clock_set(&mut self, offset_nanos: i64) {
         let link = match &mut self.link {
             Link::Waiting { until } => until.as_mut(),
             Link::Connecting { deadline } | Link::Opening { deadline } => Some(deadline),
             Link::Open => None,
         };
         let Heartbeat { next, last_received, resend, period: _ } = &mut self.heartbeat;
-        link.into_iter().chain([next, last_received, resend]).for_each(|at| *at = at.moved(by));
+        link.into_iter().chain([next, last_received, resend]).for_each(|at| *at = at.moved(offset_nanos));
     }
 
     /// Returns the next output, if any.
@@ -268,7 +268,7 @@ impl Agent {
                 self.set_period(heartbeat_period);
                 self.managers.update(managers.clone());
                 if self.link != Link::Open || self.session != Some(session) {
-                    self.opened(now, session);
+                    self.on_session_opened(now, session);
                 }
                 let facts = SessionFacts { node, managers, network_keys, data_path_port, trust_root, issuer };
                 self.outputs.push_back(Output::Session(Box::new(facts)));
@@ -294,7 +294,7 @@ impl Agent {
         }
     }
 
-    fn opened(&mut self, now: Timestamp, session: SessionId) {
+    fn on_session_opened(&mut self, now: Timestamp, session: SessionId) {
         self.link = Link::Open;
         self.session = Some(session);
         self.managers.succeeded();
@@ -302,7 +302,7 @@ impl Agent {
         self.reporter.resend();
         self.worker.report_all(&mut self.reporter);
         self.heartbeat.last_received = now;
-        self.schedule_beat(now);
+        self.schedule_heartbeat(now);
     }
 
     /// Sets the heartbeat period, clamped in case the manager is broken. Zero would cause a busy loop, and a period of
@@ -313,18 +313,18 @@ impl Agent {
 
     /// Schedules the next heartbeat at a random point in the second half of the period, so that agents don't
     /// synchronize.
-    fn schedule_beat(&mut self, now: Timestamp) {
+    fn schedule_heartbeat(&mut self, now: Timestamp) {
         let half = self.heartbeat.period / 2;
         let jitter = Duration::from_millis(self.random.below(half.as_millis() as u64 + 1));
         self.heartbeat.next = now.plus(half + jitter);
     }
 
-    fn beat(&mut self, now: Timestamp) {
+    fn send_heartbeat(&mut self, now: Timestamp) {
         if now >= self.heartbeat.next {
             if let Some(session) = self.session {
                 self.outputs.push_back(Output::Send(AgentMessage::Heartbeat { session }));
             }
-            self.schedule_beat(now);
+            self.schedule_heartbeat(now);
         }
         if self.reporter.awaits_answer() && now >= self.heartbeat.resend {
             self.reporter.resend();

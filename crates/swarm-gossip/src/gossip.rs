@@ -118,9 +118,9 @@ impl Gossip {
             Input::Publish(record) => self.stats.refused += u64::from(!self.ledger.publish(record)),
             Input::Withdraw { network, id } => self.ledger.withdraw((network, id)),
             Input::Seeds(seeds) => {
-                let own = self.membership.me().peer.addr;
+                let own_addr = self.membership.me().peer.addr;
                 let distinct: BTreeSet<SocketAddr> =
-                    seeds.into_iter().filter(|seed| limits::target_is_valid(*seed) && *seed != own).collect();
+                    seeds.into_iter().filter(|seed| limits::target_is_valid(*seed) && *seed != own_addr).collect();
                 self.seeds = distinct.into_iter().take(limits::MAX_SEEDS).collect();
                 self.answered.retain(|addr, _| self.seeds.contains(addr));
                 self.greet();
@@ -160,8 +160,8 @@ impl Gossip {
         }
         self.membership.tick(self.now);
         self.drain_membership();
-        let over = |(node, (until, _)): (&NodeId, &(Timestamp, Identity))| (*until <= self.now).then_some(*node);
-        for node in self.missing.iter().filter_map(over).collect::<Vec<_>>() {
+        let expired = |(node, (until, _)): (&NodeId, &(Timestamp, Identity))| (*until <= self.now).then_some(*node);
+        for node in self.missing.iter().filter_map(expired).collect::<Vec<_>>() {
             self.evict(node);
         }
         self.resend();
@@ -177,8 +177,8 @@ impl Gossip {
     /// Returns the records of all live nodes, including this one, each with its owner.
     pub fn records(&self) -> impl Iterator<Item = (NodeId, &EndpointRecord)> {
         let me = self.membership.me().node();
-        let own = self.ledger.records().map(move |record| (me, record));
-        own.chain(self.replicas.iter().flat_map(|(owner, replica)| replica.records().map(|record| (*owner, record))))
+        let local = self.ledger.records().map(move |record| (me, record));
+        local.chain(self.replicas.iter().flat_map(|(owner, replica)| replica.records().map(|record| (*owner, record))))
     }
 
     /// Returns the other nodes that are alive or can still refute being declared down.
@@ -261,8 +261,8 @@ impl Gossip {
         true
     }
 
-    fn learn(&mut self, who: &Identity) -> bool {
-        let live = self.membership.learn(self.now, who, false);
+    fn learn(&mut self, identity: &Identity) -> bool {
+        let live = self.membership.learn(self.now, identity, false);
         self.drain_membership();
         live
     }
@@ -393,7 +393,8 @@ impl Gossip {
 
     fn forward(&mut self, from: NodeId, mut delta: Delta) {
         delta.hops -= 1;
-        let others: Vec<NodeId> = self.live.keys().copied().filter(|one| *one != from && *one != delta.owner).collect();
+        let others: Vec<NodeId> =
+            self.live.keys().copied().filter(|member| *member != from && *member != delta.owner).collect();
         let chosen = self.choose(others, FAN_OUT);
         let Some(payload) = self.encode(Body::Delta(delta)) else { return };
         chosen.into_iter().for_each(|member| self.send_to(member, payload.clone()));
@@ -402,46 +403,46 @@ impl Gossip {
     /// Compares a member's digest with the local state, and exchanges whatever either side lacks.
     fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, answer: bool) {
         let member = from.node();
-        let mut lacking = Vec::new();
-        for theirs in summaries {
-            if theirs.owner == self.membership.me().node() {
-                self.handle_own_summary(member, *theirs);
+        let mut behind_on = Vec::new();
+        for remote in summaries {
+            if remote.owner == self.membership.me().node() {
+                self.handle_own_summary(member, *remote);
                 continue;
             }
-            let Some(replica) = self.replicas.get_mut(&theirs.owner) else { continue };
-            if replica.generation() != theirs.generation {
+            let Some(replica) = self.replicas.get_mut(&remote.owner) else { continue };
+            if replica.generation() != remote.generation {
                 continue;
             }
-            if theirs.owner == member {
-                replica.forget(theirs.floor);
+            if remote.owner == member {
+                replica.forget(remote.floor);
             }
-            if theirs.complete > replica.complete() {
-                lacking.push(theirs.owner);
-            } else if theirs.complete < replica.complete() && theirs.owner != member {
-                self.relay(member, theirs.owner, theirs.complete);
+            if remote.complete > replica.complete() {
+                behind_on.push(remote.owner);
+            } else if remote.complete < replica.complete() && remote.owner != member {
+                self.relay(member, remote.owner, remote.complete);
             }
         }
         // SWIM spreads membership updates randomly and a limited number of times, so repair any that were missed.
-        let mine = self.members_digest();
-        let differ = members.is_some_and(|theirs| theirs != mine);
+        let local_digest = self.members_digest();
+        let differ = members.is_some_and(|remote| remote != local_digest);
         if differ {
             self.membership.ask_for_members(self.now, from);
         }
-        if answer && (differ || !lacking.is_empty()) {
-            let summaries = lacking.into_iter().filter_map(|owner| self.summary(owner)).collect();
-            self.send(member, Body::Digest { summaries, members: differ.then_some(mine), answer: false });
+        if answer && (differ || !behind_on.is_empty()) {
+            let summaries = behind_on.into_iter().filter_map(|owner| self.summary(owner)).collect();
+            self.send(member, Body::Digest { summaries, members: differ.then_some(local_digest), answer: false });
         }
     }
 
     /// Processes a member's summary of this node's own records.
-    fn handle_own_summary(&mut self, member: NodeId, theirs: Summary) {
-        let mine = self.ledger.generation();
-        if theirs.generation > mine {
-            self.renew_beyond(Epoch { generation: theirs.generation, renewal: 0 });
-        } else if theirs.generation == mine && !self.ledger.acknowledge(self.now, member, theirs.complete) {
+    fn handle_own_summary(&mut self, member: NodeId, remote: Summary) {
+        let local_generation = self.ledger.generation();
+        if remote.generation > local_generation {
+            self.renew_beyond(Epoch { generation: remote.generation, renewal: 0 });
+        } else if remote.generation == local_generation && !self.ledger.acknowledge(self.now, member, remote.complete) {
             // The member claims a version that this node never issued. It is forged, or from a generation that started
             // at the same instant.
-            self.renew_beyond(Epoch { generation: mine.saturating_add(1), renewal: 0 });
+            self.renew_beyond(Epoch { generation: local_generation.saturating_add(1), renewal: 0 });
         }
     }
 

@@ -79,7 +79,7 @@ impl Ledger {
     }
 
     pub(crate) fn records(&self) -> impl Iterator<Item = &EndpointRecord> {
-        self.entries.values().filter_map(|own| own.record.as_ref())
+        self.entries.values().filter_map(|entry| entry.record.as_ref())
     }
 
     /// Adds or replaces a record. Returns `false` if the record, or all records together, would exceed the limits.
@@ -87,11 +87,11 @@ impl Ledger {
     pub(crate) fn publish(&mut self, record: EndpointRecord) -> bool {
         let key = (record.network, record.id.clone());
         let before = self.entries.get(&key);
-        if before.is_some_and(|own| own.record.as_ref() == Some(&record)) {
+        if before.is_some_and(|entry| entry.record.as_ref() == Some(&record)) {
             return true;
         }
         let bytes = encoded_len(&record);
-        let (held, held_bytes) = before.map_or((0, 0), |own| (usize::from(own.record.is_some()), own.bytes));
+        let (held, held_bytes) = before.map_or((0, 0), |entry| (usize::from(entry.record.is_some()), entry.bytes));
         if !limits::record_is_valid(&record)
             || bytes > limits::MAX_RECORD_BYTES
             || self.entries.len() - self.removals.len() + 1 - held > limits::MAX_RECORDS
@@ -105,7 +105,7 @@ impl Ledger {
 
     /// Removes a record, leaving a tombstone.
     pub(crate) fn withdraw(&mut self, key: Key) {
-        if self.entries.get(&key).is_some_and(|own| own.record.is_some()) {
+        if self.entries.get(&key).is_some_and(|entry| entry.record.is_some()) {
             self.append(key, None, 0);
         }
     }
@@ -204,19 +204,19 @@ impl Ledger {
 
     /// Returns whether every member has acknowledged the latest update for this endpoint.
     pub(crate) fn acknowledged(&self, network: NetworkId, id: &str) -> bool {
-        let Some(own) = self.entries.get(&(network, id.to_owned())) else { return true };
-        self.readers.values().all(|reader| reader.acknowledged >= own.version)
+        let Some(entry) = self.entries.get(&(network, id.to_owned())) else { return true };
+        self.readers.values().all(|reader| reader.acknowledged >= entry.version)
     }
 
     /// Returns the updates with versions greater than `after`, in order.
     pub(crate) fn listing(&self, after: u64) -> Vec<Entry> {
         let range = (std::ops::Bound::Excluded(after), std::ops::Bound::Unbounded);
         let keys = self.order.range(range);
-        let entries = keys.filter_map(|(version, key)| self.entries.get(key).map(|own| (version, key, own)));
+        let entries = keys.filter_map(|(version, key)| self.entries.get(key).map(|entry| (version, key, entry)));
         entries
-            .map(|(version, (network, id), own)| Entry {
+            .map(|(version, (network, id), entry)| Entry {
                 version: *version,
-                update: own.record.clone().map_or_else(|| Update::Gone(*network, id.clone()), Update::Here),
+                update: entry.record.clone().map_or_else(|| Update::Gone(*network, id.clone()), Update::Here),
             })
             .collect()
     }

@@ -185,7 +185,7 @@ impl Membership {
     /// Processes a SWIM packet. Returns `false` if it is malformed or would exceed the node limit.
     pub(crate) fn packet(&mut self, now: Timestamp, packet: &[u8]) -> bool {
         let Ok(identities) = packet::identities(packet) else { return false };
-        if !self.have_room(&identities) {
+        if !self.has_room_for(&identities) {
             return false;
         }
         match self.drive(now, |foca, runtime| foca.handle_data(packet, runtime)) {
@@ -196,29 +196,29 @@ impl Membership {
         }
     }
 
-    fn have_room(&self, identities: &[Identity]) -> bool {
+    fn has_room_for(&self, identities: &[Identity]) -> bool {
         let known = self.foca.iter_membership_state().len();
         if known + identities.len() <= limits::MAX_NODES {
             return true;
         }
-        let is_unknown = |one: &&Identity| self.status(one.node()).is_none();
+        let is_unknown = |identity: &&Identity| self.status(identity.node()).is_none();
         known + identities.iter().filter(is_unknown).count() <= limits::MAX_NODES
     }
 
     /// Records that a node is alive or, if `leaves` is set, leaving. Returns whether it is then a live member with
     /// exactly this identity.
-    pub(crate) fn learn(&mut self, now: Timestamp, who: &Identity, leaves: bool) -> bool {
-        if who.node() == self.me().node() || !self.have_room(std::slice::from_ref(who)) {
+    pub(crate) fn learn(&mut self, now: Timestamp, identity: &Identity, leaves: bool) -> bool {
+        if identity.node() == self.me().node() || !self.has_room_for(std::slice::from_ref(identity)) {
             return false;
         }
         let state = if leaves { State::Down } else { State::Alive };
-        let member = Member::new(who.clone(), 0, state);
-        let known = self.foca.iter_members().any(|member| member.id() == who);
+        let member = Member::new(identity.clone(), 0, state);
+        let known = self.foca.iter_members().any(|member| member.id() == identity);
         if known && !leaves {
             return true;
         }
         let _ = self.drive(now, |foca, runtime| foca.apply_many(std::iter::once(member), true, runtime));
-        self.foca.iter_members().any(|member| member.id() == who)
+        self.foca.iter_members().any(|member| member.id() == identity)
     }
 
     /// Returns our view of a node's state.
@@ -227,8 +227,8 @@ impl Membership {
     }
 
     /// Asks a member for some of the members that it knows.
-    pub(crate) fn ask_for_members(&mut self, now: Timestamp, of: &Identity) {
-        let _ = self.drive(now, |foca, runtime| foca.announce(of.clone(), runtime));
+    pub(crate) fn ask_for_members(&mut self, now: Timestamp, member: &Identity) {
+        let _ = self.drive(now, |foca, runtime| foca.announce(member.clone(), runtime));
     }
 
     /// Refutes a member's suspicion of this node, both through gossip and directly to that member.

@@ -181,8 +181,7 @@ mod tests {
     use super::*;
 
     fn identities() -> impl Strategy<Value = Identity> {
-        let address =
-            any::<IpAddr>().prop_filter("unicast address", |one| !one.is_unspecified() && !one.is_multicast());
+        let address = any::<IpAddr>().prop_filter("unicast address", |ip| !ip.is_unspecified() && !ip.is_multicast());
         let parts =
             (any::<u128>(), "[a-zä]{1,30}", address.clone(), 1..=u16::MAX, address, 1..=1_000_000_u64, 0..9_u32);
         let identity = |(id, name, addr, port, data_path, generation, renewal)| Identity {

@@ -166,30 +166,35 @@ impl Replica {
 
     /// Returns whether the owner stays within its limits after adding `fresh` and removing the `dead` entries.
     fn has_room(&self, fresh: &[Fresh], dead: impl Fn(&Key, &StoredEntry) -> bool) -> bool {
-        let within = |count: usize, bytes: usize| count <= limits::MAX_ENTRIES && bytes <= limits::MAX_RECORDS_BYTES;
+        let within_limits =
+            |count: usize, bytes: usize| count <= limits::MAX_ENTRIES && bytes <= limits::MAX_RECORDS_BYTES;
         let added: usize = fresh.iter().map(|fresh| fresh.bytes).sum();
         if fresh.iter().any(|fresh| fresh.bytes > limits::MAX_RECORD_BYTES) {
             return false;
         }
-        if within(self.entries.len() + fresh.len(), self.bytes + added) {
+        if within_limits(self.entries.len() + fresh.len(), self.bytes + added) {
             return true;
         }
         // The quick estimate is over the limit, so count exactly. Exclude dead and replaced entries, and those of
         // earlier generations.
         let replaced: BTreeSet<&Key> = fresh.iter().map(|fresh| &fresh.key).collect();
-        let stays = |(key, stored): &(&Key, &StoredEntry)| {
+        let is_retained = |(key, stored): &(&Key, &StoredEntry)| {
             stored.generation == self.generation && !dead(key, stored) && !replaced.contains(key)
         };
         let (mut count, mut bytes) = (fresh.len(), added);
-        for (_, stored) in self.entries.iter().filter(stays) {
+        for (_, stored) in self.entries.iter().filter(is_retained) {
             (count, bytes) = (count + 1, bytes + stored.bytes);
         }
-        within(count, bytes)
+        within_limits(count, bytes)
     }
 
-    fn remove_where(&mut self, gone: impl Fn(&Key, &StoredEntry) -> bool) -> Vec<Change> {
-        let keys: Vec<Key> =
-            self.entries.iter().filter(|(key, stored)| gone(key, stored)).map(|(key, _)| key.clone()).collect();
+    fn remove_where(&mut self, should_remove: impl Fn(&Key, &StoredEntry) -> bool) -> Vec<Change> {
+        let keys: Vec<Key> = self
+            .entries
+            .iter()
+            .filter(|(key, stored)| should_remove(key, stored))
+            .map(|(key, _)| key.clone())
+            .collect();
         let mut changes = Vec::new();
         for key in keys {
             let Some(stored) = self.entries.remove(&key) else { continue };

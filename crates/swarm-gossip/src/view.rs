@@ -132,7 +132,8 @@ impl<'a> MergedService<'a> {
     /// Merges in another task's binding. Bindings can differ briefly during a service update. The one with more virtual
     /// IPs and aliases wins, regardless of the order in which they are merged.
     fn merge(&mut self, binding: &'a ServiceBinding) {
-        let rank = |one: &ServiceBinding| (one.virtual_ips.len(), one.aliases.len(), one.virtual_ips.clone());
+        let rank =
+            |binding: &ServiceBinding| (binding.virtual_ips.len(), binding.aliases.len(), binding.virtual_ips.clone());
         if rank(binding) > rank(self.binding) {
             self.binding = binding;
         }
@@ -205,7 +206,7 @@ mod tests {
     }
 
     fn addresses_of(view: &NetworkView, name: &str) -> Vec<IpAddr> {
-        let entries = view.names.iter().filter(|entry| entry.names.iter().any(|one| one == name));
+        let entries = view.names.iter().filter(|entry| entry.names.iter().any(|candidate| candidate == name));
         entries.flat_map(|entry| entry.addresses.clone()).collect()
     }
 
@@ -220,7 +221,7 @@ mod tests {
     }
 
     #[test]
-    fn a_service_is_known_by_its_virtual_address_and_its_tasks_by_their_own() {
+    fn a_service_resolves_to_its_vip_and_its_tasks_to_their_own_addresses() {
         let seen = view(&[
             (node(1), task('a', "10.0.1.3", true, &["10.0.1.2"])),
             (node(2), task('b', "10.0.1.4", true, &["10.0.1.2"])),
@@ -257,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn without_a_virtual_address_the_name_means_the_serving_tasks() {
+    fn without_a_vip_the_name_resolves_to_the_serving_tasks() {
         let seen = view(&[
             (node(1), task('a', "10.0.1.3", true, &[])),
             (node(2), task('b', "10.0.1.4", true, &[])),

@@ -218,14 +218,14 @@ impl Delta {
         let ascending = self.entries.windows(2).all(|pair| pair[0].version < pair[1].version);
         let above = self.entries.first().is_none_or(|entry| entry.version > self.after);
         let end = self.entries.last().is_none_or(|entry| entry.version <= Epoch::MAX_GENERATION);
-        let whole =
+        let valid_if_whole =
             !self.whole || (self.after == 0 && self.entries.iter().all(|e| matches!(e.update, Update::Here(_))));
         let keys: std::collections::BTreeSet<_> = self.entries.iter().map(|entry| entry.update.key()).collect();
         bounds
             && ascending
             && above
             && end
-            && whole
+            && valid_if_whole
             && self.hops <= MAX_HOPS
             && self.entries.len() <= limits::MAX_ENTRIES
             && keys.len() == self.entries.len()
@@ -240,9 +240,11 @@ impl Body {
             Self::Bye => true,
             Self::Delta(delta) => delta.is_valid(),
             Self::Digest { summaries, .. } => {
-                let sound = |one: &Summary| one.floor <= one.complete && one.complete <= Epoch::MAX_GENERATION;
-                let alive = |one: &Summary| (1..=Epoch::MAX_GENERATION).contains(&one.generation);
-                summaries.len() <= MAX_SUMMARIES && summaries.iter().all(|one| sound(one) && alive(one))
+                let valid_bounds =
+                    |summary: &Summary| summary.floor <= summary.complete && summary.complete <= Epoch::MAX_GENERATION;
+                let valid_generation = |summary: &Summary| (1..=Epoch::MAX_GENERATION).contains(&summary.generation);
+                summaries.len() <= MAX_SUMMARIES
+                    && summaries.iter().all(|summary| valid_bounds(summary) && valid_generation(summary))
             }
         }
     }

@@ -24,12 +24,16 @@ fn main() {
     if std::env::args().any(|arg| arg == "--test") {
         return;
     }
-    let asked: Vec<u64> = std::env::args().filter_map(|arg| arg.parse().ok()).collect();
-    let cases = if let [nodes, tasks] = asked[..] { vec![(nodes, tasks)] } else { CASES.to_vec() };
+    let args: Vec<u64> = std::env::args().filter_map(|arg| arg.parse().ok()).collect();
+    let cases = if let [nodes, tasks] = args[..] { vec![(nodes, tasks)] } else { CASES.to_vec() };
     println!("{:>8} {:>9} {:>9} {:>9}", "nodes", "tasks", "seconds", "waits");
     for (nodes, tasks) in cases {
-        let (worked, waited) = measure(nodes, tasks);
-        println!("{nodes:>8} {tasks:>9} {:>9.3} {:>9.3}", (worked + waited).as_secs_f64(), waited.as_secs_f64());
+        let (work_time, wait_time) = measure(nodes, tasks);
+        println!(
+            "{nodes:>8} {tasks:>9} {:>9.3} {:>9.3}",
+            (work_time + wait_time).as_secs_f64(),
+            wait_time.as_secs_f64()
+        );
     }
 }
 
@@ -75,14 +79,14 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
         rollback: None,
         endpoint: None,
     };
-    let began = Instant::now();
+    let started = Instant::now();
     harness.manager.control(now, &ControlRequest::CreateService(Box::new(service))).unwrap();
     loop {
         harness.settle();
         let all = harness.manager.store().tasks();
         let placed = all.len() as u64 == tasks && all.iter().all(|task| task.node_id.is_some());
         if placed {
-            return (began.elapsed(), harness.now.since(now));
+            return (started.elapsed(), harness.now.since(now));
         }
         harness.now = harness.manager.poll_timeout();
         assert!(

@@ -5,7 +5,7 @@ use std::net::Ipv6Addr;
 use swarm_types::Cidr;
 
 use crate::store::Store;
-use crate::subnet::free_part;
+use crate::subnet::first_free_subnet;
 
 /// The prefix length of IPv6 subnets, regardless of the swarm's IPv4 setting.
 pub(crate) const IPV6_PREFIX: u8 = 64;
@@ -69,12 +69,12 @@ pub(crate) fn ipv6(store: &Store) -> Vec<Cidr> {
 /// Returns the first free IPv4 subnet.
 pub(crate) fn free_ipv4(store: &Store, used: &[Cidr]) -> Option<Cidr> {
     let (pools, size) = ipv4(store);
-    pools.iter().find_map(|pool| free_part(*pool, size, used))
+    pools.iter().find_map(|pool| first_free_subnet(*pool, size, used))
 }
 
 /// Returns the first free IPv6 subnet.
 pub(crate) fn free_ipv6(store: &Store, used: &[Cidr]) -> Option<Cidr> {
-    ipv6(store).iter().find_map(|pool| free_part(*pool, IPV6_PREFIX, used))
+    ipv6(store).iter().find_map(|pool| first_free_subnet(*pool, IPV6_PREFIX, used))
 }
 
 /// Returns the subnets of all networks, including requested subnets that aren't allocated yet.

@@ -33,10 +33,10 @@ pub trait Component {
     /// Returns when to call `tick` next, if at all.
     fn poll_timeout(&self) -> Option<Timestamp>;
 
-    /// Shifts pending deadlines after the clock was adjusted by `by` nanoseconds. The default implementation does
+    /// Shifts pending deadlines after the clock was adjusted by `offset_nanos`. The default implementation does
     /// nothing, which suits components without timers.
-    fn clock_set(&mut self, by: i64) {
-        let _ = by;
+    fn clock_set(&mut self, offset_nanos: i64) {
+        let _ = offset_nanos;
     }
 }
 

@@ -22,7 +22,7 @@ pub(crate) fn numbers(subnet: Cidr) -> (u128, u128) {
 }
 
 /// Returns the first subnet in `pool` with prefix length `size` that doesn't overlap any in `used`.
-pub(crate) fn free_part(pool: Cidr, size: u8, used: &[Cidr]) -> Option<Cidr> {
+pub(crate) fn first_free_subnet(pool: Cidr, size: u8, used: &[Cidr]) -> Option<Cidr> {
     if size < pool.prefix {
         return None;
     }
@@ -56,17 +56,20 @@ mod tests {
     fn the_first_non_overlapping_subnet_is_chosen() {
         let free = |used: &[&str]| {
             let used: Vec<Cidr> = used.iter().map(|s| subnet(s)).collect();
-            free_part(subnet("10.0.0.0/8"), 24, &used).map(|s| s.to_string())
+            first_free_subnet(subnet("10.0.0.0/8"), 24, &used).map(|s| s.to_string())
         };
         assert_eq!(free(&[]).unwrap(), "10.0.0.0/24");
         assert_eq!(free(&["10.0.0.0/24"]).unwrap(), "10.0.1.0/24");
         assert_eq!(free(&["10.0.0.0/16", "10.1.0.128/25"]).unwrap(), "10.1.1.0/24");
         assert_eq!(free(&["192.168.0.0/16", "fd00::/8"]).unwrap(), "10.0.0.0/24");
         assert_eq!(free(&["10.0.0.0/8"]), None);
-        assert_eq!(free_part(subnet("10.0.0.0/24"), 16, &[]), None);
-        assert_eq!(free_part(subnet("fd00::/48"), 64, &[subnet("fd00::/64")]).unwrap().to_string(), "fd00:0:0:1::/64");
+        assert_eq!(first_free_subnet(subnet("10.0.0.0/24"), 16, &[]), None);
+        assert_eq!(
+            first_free_subnet(subnet("fd00::/48"), 64, &[subnet("fd00::/64")]).unwrap().to_string(),
+            "fd00:0:0:1::/64"
+        );
         let all = subnet("255.255.255.0/24");
-        assert_eq!(free_part(all, 25, &[subnet("255.255.255.0/25"), subnet("255.255.255.128/25")]), None);
+        assert_eq!(first_free_subnet(all, 25, &[subnet("255.255.255.0/25"), subnet("255.255.255.128/25")]), None);
     }
 
     #[test]

@@ -247,7 +247,7 @@ mod tests {
         FileTarget { name: name.into(), ..FileTarget::default() }
     }
 
-    fn filled(text: &str, driver: &str) -> Result<String, String> {
+    fn render(text: &str, driver: &str) -> Result<String, String> {
         let (secret_id, config_id) = (SecretId::from_bits(1), ConfigId::from_bits(2));
         let spec = ContainerSpec {
             env: vec!["FOO=bar=1".into(), "EMPTY".into()],
@@ -267,8 +267,8 @@ mod tests {
     #[test]
     fn content_templates_can_read_the_environment_and_secrets() {
         let text = "{{env \"FOO\"}}|{{env \"EMPTY\"}}|{{env \"NOPE\"}}|{{secret \"key\"}}|{{.Node.Hostname}}\n";
-        assert_eq!(filled(text, "golang").unwrap(), "bar=1|||s3cret|worker1\n");
-        assert_eq!(filled(text, "jinja").unwrap_err(), "unrecognized template type");
+        assert_eq!(render(text, "golang").unwrap(), "bar=1|||s3cret|worker1\n");
+        assert_eq!(render(text, "jinja").unwrap_err(), "unrecognized template type");
         for (bad, end) in [
             ("{{secret \"pw\"}}", "error calling secret: secret target pw not found"),
             ("{{config \"c\"}}", "error calling config: config target c not found"),
@@ -282,7 +282,7 @@ mod tests {
             ("{{.Node.Hostname.X}}", "at <.Node.Hostname.X>: can't evaluate field X in type string"),
             ("{{.Node.Platform.X}}", "can't evaluate field X in type template.Platform"),
         ] {
-            let error = filled(bad, "golang").unwrap_err();
+            let error = render(bad, "golang").unwrap_err();
             assert!(error.ends_with(end), "{bad}: {error}");
         }
     }

@@ -82,12 +82,12 @@ impl TaskRunner for FakeRunner {
 fn cpu_time() -> f64 {
     let threads = std::fs::read_dir("/proc/self/task").unwrap().flatten().map(|thread| thread.path().join("stat"));
     let stats = threads.filter_map(|path| std::fs::read_to_string(path).ok());
-    let of_manager = stats.filter(|stat| stat.contains(&format!("({NAME})")));
+    let manager_stats = stats.filter(|stat| stat.contains(&format!("({NAME})")));
     let ticks = |stat: String| -> f64 {
         let fields: Vec<&str> = stat.rsplit_once(')').unwrap().1.split_whitespace().collect();
         fields[11].parse::<f64>().unwrap() + fields[12].parse::<f64>().unwrap()
     };
-    of_manager.map(ticks).sum::<f64>() / 100.0
+    manager_stats.map(ticks).sum::<f64>() / 100.0
 }
 
 fn node(dir: &Path, ip: IpAddr) -> NodeHandle {
@@ -187,21 +187,21 @@ fn main() {
     let nodes = std::env::args().find_map(|arg| arg.parse().ok()).unwrap_or(NODES);
     let dir = tempfile::tempdir().unwrap();
     let (handle, token) = manager(dir.path());
-    let began = Instant::now();
+    let started = Instant::now();
     let runtimes: Vec<Handle> = (0..WORKER_THREADS).map(|_| worker_runtime()).collect();
-    let here = Builder::new_current_thread().enable_all().build().unwrap();
+    let main_runtime = Builder::new_current_thread().enable_all().build().unwrap();
     for first in (0..nodes).step_by(CONCURRENT_JOINS) {
         let joining = |number: usize| {
             let (dir, token) = (dir.path().to_owned(), token.clone());
             runtimes[number % WORKER_THREADS].spawn(async move { join(&dir, number, token).await })
         };
         let joined: Vec<_> = (first..nodes.min(first + CONCURRENT_JOINS)).map(joining).collect();
-        joined.into_iter().for_each(|one| here.block_on(one).unwrap());
+        joined.into_iter().for_each(|join_handle| main_runtime.block_on(join_handle).unwrap());
     }
-    here.block_on(until(&handle, || ControlRequest::ListNodes(NodeFilters::default()), is_ready, nodes + 1));
+    main_runtime.block_on(until(&handle, || ControlRequest::ListNodes(NodeFilters::default()), is_ready, nodes + 1));
     println!(
         "{nodes} nodes joined in {:.1} s; {:.1} s of CPU time on the manager",
-        began.elapsed().as_secs_f64(),
+        started.elapsed().as_secs_f64(),
         cpu_time()
     );
 
@@ -219,14 +219,14 @@ fn main() {
         rollback: None,
         endpoint: None,
     };
-    let (before, began) = (cpu_time(), Instant::now());
-    here.block_on(async {
+    let (before, started) = (cpu_time(), Instant::now());
+    main_runtime.block_on(async {
         handle.control(ControlRequest::CreateService(Box::new(spec))).await.unwrap();
         until(&handle, || ControlRequest::ListTasks(TaskFilters::default()), runs, nodes).await;
     });
     println!(
         "a task on each node runs after {:.1} s; {:.1} s of CPU time on the manager",
-        began.elapsed().as_secs_f64(),
+        started.elapsed().as_secs_f64(),
         cpu_time() - before
     );
     // Skip the graceful shutdown of a thousand nodes.

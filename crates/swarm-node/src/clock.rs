@@ -30,9 +30,9 @@ pub fn calm() -> u32 {
 /// A node's clock, shared by all clones. It is monotonic except for calls to [`Clock::follow`].
 #[derive(Debug, Clone)]
 pub struct Clock {
-    began: Instant,
-    /// The time at `began`, in nanoseconds since the Unix epoch.
-    at: Arc<AtomicI64>,
+    base_instant: Instant,
+    /// The time at `base_instant`, in nanoseconds since the Unix epoch.
+    base_nanos: Arc<AtomicI64>,
     /// The offset that a test has applied to the system clock.
     #[cfg(test)]
     set: Arc<AtomicI64>,
@@ -42,8 +42,8 @@ impl Default for Clock {
     /// Returns a clock that is set to the system time.
     fn default() -> Self {
         Self {
-            began: Instant::now(),
-            at: Arc::new(now().as_nanos().into()),
+            base_instant: Instant::now(),
+            base_nanos: Arc::new(now().as_nanos().into()),
             #[cfg(test)]
             set: Arc::default(),
         }
@@ -53,20 +53,20 @@ impl Default for Clock {
 impl Clock {
     /// Returns the current time.
     pub fn now(&self) -> Timestamp {
-        Timestamp::from_nanos(self.at.load(Ordering::Relaxed)).plus(self.began.elapsed())
+        Timestamp::from_nanos(self.base_nanos.load(Ordering::Relaxed)).plus(self.base_instant.elapsed())
     }
 
     /// Converts a timestamp to an `Instant`, assuming that the clock doesn't jump before then.
     pub fn instant(&self, time: Timestamp) -> Instant {
-        self.began + time.since(Timestamp::from_nanos(self.at.load(Ordering::Relaxed)))
+        self.base_instant + time.since(Timestamp::from_nanos(self.base_nanos.load(Ordering::Relaxed)))
     }
 
     /// Resynchronizes with the system clock. Returns the difference in nanoseconds if it exceeds 50 ms, which happens
     /// when the system clock is set or the machine is suspended.
     pub fn follow(&self) -> Option<i64> {
-        let by = self.system_time().as_nanos().saturating_sub(self.now().as_nanos());
-        self.at.fetch_add(by, Ordering::Relaxed);
-        (u128::from(by.unsigned_abs()) > MAX_UNREPORTED_JUMP.as_nanos()).then_some(by)
+        let offset_nanos = self.system_time().as_nanos().saturating_sub(self.now().as_nanos());
+        self.base_nanos.fetch_add(offset_nanos, Ordering::Relaxed);
+        (u128::from(offset_nanos.unsigned_abs()) > MAX_UNREPORTED_JUMP.as_nanos()).then_some(offset_nanos)
     }
 
     #[cfg(not(test))]
@@ -79,9 +79,9 @@ impl Clock {
         now().moved(self.set.load(Ordering::Relaxed))
     }
 
-    /// Simulates a jump of the system clock by `by` nanoseconds.
+    /// Simulates a jump of the system clock by `offset_nanos`.
     #[cfg(test)]
-    pub fn set(&self, by: i64) {
-        self.set.fetch_add(by, Ordering::Relaxed);
+    pub fn set(&self, offset_nanos: i64) {
+        self.set.fetch_add(offset_nanos, Ordering::Relaxed);
     }
 }

@@ -203,7 +203,7 @@ mod tests {
         }
 
         #[test]
-        fn overlapping_is_having_an_address_in_common(a: u32, b: u32, p in 0u8..=32, q in 0u8..=32) {
+        fn networks_overlap_exactly_when_they_share_an_address(a: u32, b: u32, p in 0u8..=32, q in 0u8..=32) {
             let one = Cidr::new(Ipv4Addr::from_bits(a), p).unwrap();
             let other = Cidr::new(Ipv4Addr::from_bits(b), q).unwrap();
             let ((first, last), (begin, end)) = (one.range(), other.range());

@@ -32,8 +32,8 @@ impl Timestamp {
 
     /// Adds a duration, saturating at the maximum timestamp.
     #[must_use]
-    pub fn plus(self, by: Duration) -> Self {
-        Self(self.0.saturating_add(i64::try_from(by.as_nanos()).unwrap_or(i64::MAX)))
+    pub fn plus(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(i64::try_from(duration.as_nanos()).unwrap_or(i64::MAX)))
     }
 
     /// Returns the time elapsed since `earlier`, or zero if `earlier` is in the future.
@@ -41,10 +41,10 @@ impl Timestamp {
         Duration::from_nanos(u64::try_from(self.0.saturating_sub(earlier.0)).unwrap_or(0))
     }
 
-    /// Shifts the timestamp by `by` nanoseconds, forward or backward, to follow a clock adjustment.
+    /// Shifts the timestamp by `offset_nanos`, forward or backward, to follow a clock adjustment.
     #[must_use]
-    pub const fn moved(self, by: i64) -> Self {
-        Self(self.0.saturating_add(by))
+    pub const fn moved(self, offset_nanos: i64) -> Self {
+        Self(self.0.saturating_add(offset_nanos))
     }
 
     /// Returns whether the timestamp is unset.

@@ -61,9 +61,9 @@ pub struct ModelNamespace {
 impl Default for ModelNamespace {
     /// Creates a namespace that contains only `lo`, which is down.
     fn default() -> Self {
-        let mut made = Self { links: BTreeMap::new(), routes: BTreeMap::new(), settings: Settings::default() };
-        made.insert_link("lo", Kind::Other, None, 65536);
-        made
+        let mut model = Self { links: BTreeMap::new(), routes: BTreeMap::new(), settings: Settings::default() };
+        model.insert_link("lo", Kind::Other, None, 65536);
+        model
     }
 }
 
@@ -84,18 +84,18 @@ impl ModelNamespace {
             carrier: link.up,
             ..ObservedLink::default()
         };
-        let of_links = plan.links.iter().flat_map(|link| &link.sysctls);
-        let settings = plan.sysctls.iter().chain(&plan.sysctls_if_present).chain(of_links);
-        let there = |name: &&String| self.links.contains_key(*name);
+        let link_sysctls = plan.links.iter().flat_map(|link| &link.sysctls);
+        let settings = plan.sysctls.iter().chain(&plan.sysctls_if_present).chain(link_sysctls);
+        let exists = |name: &&String| self.links.contains_key(*name);
         Observed {
-            links: self.links.iter().map(|(name, one)| (name.clone(), link(one))).collect(),
+            links: self.links.iter().map(|(name, state)| (name.clone(), link(state))).collect(),
             routes: self.routes.values().cloned().collect(),
             sysctls: settings.filter_map(|(key, _)| Some((key.clone(), self.settings.get(key)?.to_owned()))).collect(),
-            neighbors: plan.neighbors.keys().filter(there).map(|name| (name.clone(), self.neighbors(name))).collect(),
+            neighbors: plan.neighbors.keys().filter(exists).map(|name| (name.clone(), self.neighbors(name))).collect(),
             forwarding: plan
                 .forwarding
                 .keys()
-                .filter(there)
+                .filter(exists)
                 .map(|name| (name.clone(), self.forwarding(name)))
                 .collect(),
         }
@@ -152,10 +152,10 @@ impl ModelNamespace {
             Step::Sysctl(key, value) => self.set(key, value),
             Step::Neighbors(name, remove, add) => {
                 let link = self.link(name)?;
-                for one in remove {
-                    link.neighbors.remove(&one.ip);
+                for neighbor in remove {
+                    link.neighbors.remove(&neighbor.ip);
                 }
-                link.neighbors.extend(add.iter().map(|one| (one.ip, one.mac)));
+                link.neighbors.extend(add.iter().map(|neighbor| (neighbor.ip, neighbor.mac)));
                 Ok(())
             }
             Step::Forwarding(name, remove, add) => {
@@ -270,8 +270,8 @@ impl ModelNamespace {
         let Some(link) = self.links.get(name) else { return BTreeSet::new() };
         let mut entries = BTreeSet::new();
         if let Some(Kind::Bridge(table)) = link.master.as_ref().and_then(|at| self.links.get(at)).map(|at| &at.kind) {
-            let here = table.iter().filter(|(_, port)| *port == name);
-            entries.extend(here.map(|(mac, _)| ForwardingEntry { mac: *mac, to: ForwardTo::Port }));
+            let on_port = table.iter().filter(|(_, port)| *port == name);
+            entries.extend(on_port.map(|(mac, _)| ForwardingEntry { mac: *mac, to: ForwardTo::Port }));
         }
         if let Kind::Vxlan(_, table) = &link.kind {
             entries.extend(table.iter().map(|(mac, at)| ForwardingEntry { mac: *mac, to: ForwardTo::Remote(*at) }));
@@ -349,13 +349,13 @@ impl ModelNamespace {
 
     /// Adds an address. Adding an existing IPv6 address doesn't change its prefix length (`inet6_addr_modify`).
     fn add_address(&mut self, name: &str, cidr: Cidr) -> Result<(), String> {
-        let off = self.settings.get(&format!("net/ipv6/conf/{name}/disable_ipv6")) == Some("1");
+        let ipv6_disabled = self.settings.get(&format!("net/ipv6/conf/{name}/disable_ipv6")) == Some("1");
         let link = self.link(name)?;
-        if cidr.is_ipv6() && off {
+        if cidr.is_ipv6() && ipv6_disabled {
             return Err(format!("IPv6 is disabled on {name}"));
         }
-        let there = |one: &Cidr| *one == cidr || (cidr.is_ipv6() && one.address == cidr.address);
-        if !link.addresses.iter().any(there) {
+        let is_duplicate = |existing: &Cidr| *existing == cidr || (cidr.is_ipv6() && existing.address == cidr.address);
+        if !link.addresses.iter().any(is_duplicate) {
             link.addresses.push(cidr);
         }
         Ok(())
@@ -364,13 +364,14 @@ impl ModelNamespace {
     /// Removes an address. Removing a primary IPv4 address also removes its secondaries, unless the
     /// `promote_secondaries` sysctl is set (`__inet_del_ifa`).
     fn remove_address(&mut self, name: &str, cidr: Cidr) -> Result<(), String> {
-        let on = |scope: &str| self.settings.get(&format!("net/ipv4/conf/{scope}/promote_secondaries")) == Some("1");
-        let promoted = cidr.is_ipv6() || on("all") || on(name);
+        let promotes =
+            |scope: &str| self.settings.get(&format!("net/ipv4/conf/{scope}/promote_secondaries")) == Some("1");
+        let promoted = cidr.is_ipv6() || promotes("all") || promotes(name);
         let link = self.link(name)?;
-        let same_subnet = |one: &Cidr| one.prefix == cidr.prefix && one.network() == cidr.network();
-        let first = link.addresses.iter().find(|one| same_subnet(one)) == Some(&cidr);
+        let same_subnet = |existing: &Cidr| existing.prefix == cidr.prefix && existing.network() == cidr.network();
+        let first = link.addresses.iter().find(|existing| same_subnet(existing)) == Some(&cidr);
         let removes_secondaries = first && !promoted;
-        link.addresses.retain(|one| *one != cidr && !(removes_secondaries && same_subnet(one)));
+        link.addresses.retain(|existing| *existing != cidr && !(removes_secondaries && same_subnet(existing)));
         Ok(())
     }
 

@@ -35,10 +35,10 @@ fn key(family: &str, scope: &str, name: &str) -> String {
 impl Default for Settings {
     fn default() -> Self {
         let all = PER_NAMESPACE.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned()));
-        let of_links = PER_LINK.iter().flat_map(|(family, name, value)| {
+        let per_link = PER_LINK.iter().flat_map(|(family, name, value)| {
             ["all", "default"].map(|scope| (key(family, scope, name), (*value).to_owned()))
         });
-        Self { values: all.chain(of_links).collect(), explicit: BTreeSet::new() }
+        Self { values: all.chain(per_link).collect(), explicit: BTreeSet::new() }
     }
 }
 
@@ -53,11 +53,12 @@ impl Settings {
         self.explicit.insert(wanted.to_owned());
         // An IPv4 default propagates to existing links (`devinet_copy_dflt_conf`). An IPv6 default doesn't.
         if let Some(name) = wanted.strip_prefix("net/ipv4/conf/default/") {
-            let of_link = |key: &String| {
+            let is_link_key = |key: &String| {
                 let rest = key.strip_prefix("net/ipv4/conf/").and_then(|rest| rest.split_once('/'));
                 rest.is_some_and(|(scope, setting)| scope != "all" && setting == name)
             };
-            for (_, held) in self.values.iter_mut().filter(|(key, _)| of_link(key) && !self.explicit.contains(*key)) {
+            for (_, held) in self.values.iter_mut().filter(|(key, _)| is_link_key(key) && !self.explicit.contains(*key))
+            {
                 value.clone_into(held);
             }
         }
@@ -73,9 +74,9 @@ impl Settings {
 
     pub fn link_deleted(&mut self, link: &str) {
         for (family, name, _) in PER_LINK {
-            let gone = key(family, link, name);
-            self.values.remove(&gone);
-            self.explicit.remove(&gone);
+            let removed_key = key(family, link, name);
+            self.values.remove(&removed_key);
+            self.explicit.remove(&removed_key);
         }
     }
 }

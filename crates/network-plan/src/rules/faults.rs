@@ -29,13 +29,13 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
         Chain::base(name, false, hook, PRIORITY, rules)
     };
     // A forwarded packet is both incoming and outgoing, but each fault must apply to it only once.
-    let mut through = chain("forward", Hook::Forward, &[Side::In]);
+    let mut forward = chain("forward", Hook::Forward, &[Side::In]);
     let out = faults.iter().filter(|fault| !is_symmetric(fault)).flat_map(|fault| drop_matches(fault, Side::Out));
-    through.rules.extend(out.map(|matches| {
+    forward.rules.extend(out.map(|matches| {
         let loopback = Match::Interface(Side::Out, "lo".into(), false);
         Rule::new([vec![loopback], matches].concat(), Action::Drop)
     }));
-    let chains = vec![chain("input", Hook::Input, &[Side::In]), through, chain("output", Hook::Output, &[Side::Out])];
+    let chains = vec![chain("input", Hook::Input, &[Side::In]), forward, chain("output", Hook::Output, &[Side::Out])];
     Some(Table { name: TABLE.into(), sets: Vec::new(), chains })
 }
 
@@ -70,7 +70,7 @@ fn drop_matches(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
         }
         FaultRule::Drop { peer, protocol, port: Some(port), .. } => {
             let all = [Protocol::Tcp, Protocol::Udp, Protocol::Sctp];
-            let protocols = all.into_iter().filter(|one| protocol.is_none_or(|protocol| protocol == *one));
+            let protocols = all.into_iter().filter(|candidate| protocol.is_none_or(|protocol| protocol == *candidate));
             let ends = |protocol| [End::Destination, End::Source].map(|end| Match::Port(protocol, end, *port));
             protocols.flat_map(ends).map(|port| [from(peer), vec![port]].concat()).collect()
         }

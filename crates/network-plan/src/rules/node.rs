@@ -121,10 +121,10 @@ fn members<const N: usize>(name: &str, key: [Kind; N], elements: impl IntoIterat
     Set { name: name.into(), key: key.into(), mapped: Mapped::Nothing, elements }
 }
 
-/// Returns the name of the map of published ports: those bound to one address if `at` is set, otherwise the wildcard
-/// ones.
-fn published_map(family: Family, at: bool) -> &'static str {
-    match (family, at) {
+/// Returns the name of the map of published ports: those bound to one address if `per_address` is set, otherwise the
+/// wildcard ones.
+fn published_map(family: Family, per_address: bool) -> &'static str {
+    match (family, per_address) {
         (Family::V4, false) => "published-ports",
         (Family::V6, false) => "published-ports6",
         (Family::V4, true) => "published-addresses",
@@ -214,19 +214,19 @@ fn untracked() -> Rule {
 /// reach a container only through a published port. Docker implements the last two with isolation chains and the policy
 /// of its `FORWARD` chain.
 fn forward(has: &impl Fn(&str) -> bool) -> Vec<Rule> {
-    let by = |side, set: &str| Match::Member(vec![Field::Interface(side)], set.into());
+    let interface_in = |side, set: &str| Match::Member(vec![Field::Interface(side)], set.into());
     let mut rules = vec![Rule::new([Match::Established], Action::Accept)];
     if has(SAME) {
         let both = vec![Field::Interface(Side::In), Field::Interface(Side::Out)];
         rules.push(Rule::new([Match::Member(both, SAME.into())], Action::Accept));
     }
     if has(INTERNAL) {
-        rules.push(Rule::new([by(Side::In, INTERNAL)], Action::Drop));
-        rules.push(Rule::new([by(Side::Out, INTERNAL)], Action::Drop));
+        rules.push(Rule::new([interface_in(Side::In, INTERNAL)], Action::Drop));
+        rules.push(Rule::new([interface_in(Side::Out, INTERNAL)], Action::Drop));
     }
     rules.push(Rule::new([Match::Translated], Action::Accept));
     if has(BRIDGES) {
-        rules.push(Rule::new([by(Side::Out, BRIDGES)], Action::Drop));
+        rules.push(Rule::new([interface_in(Side::Out, BRIDGES)], Action::Drop));
     }
     rules
 }
@@ -244,10 +244,10 @@ fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has: &impl Fn(&str) -> bo
         let nets: BTreeSet<(IpAddr, u8)> = bridge.subnets.iter().map(|subnet| network(*subnet)).collect();
         for (address, prefix) in nets {
             let from = Match::Network(End::Source, address, prefix);
-            let by = |is| Match::Interface(Side::Out, bridge.name.clone(), is);
-            rules.push(Rule::new([from.clone(), by(true), Match::Translated], Action::Masquerade));
+            let via_bridge = |is| Match::Interface(Side::Out, bridge.name.clone(), is);
+            rules.push(Rule::new([from.clone(), via_bridge(true), Match::Translated], Action::Masquerade));
             if bridge.masquerade {
-                rules.push(Rule::new([from, by(false)], Action::Masquerade));
+                rules.push(Rule::new([from, via_bridge(false)], Action::Masquerade));
             }
         }
     }

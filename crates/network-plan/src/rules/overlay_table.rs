@@ -10,7 +10,7 @@ use std::net::IpAddr;
 
 use super::model::network;
 use super::table::*;
-use super::text::word;
+use super::text::protocol_keyword;
 use super::{OverlayRules, Protocol, VirtualService};
 
 /// The table's name.
@@ -115,13 +115,13 @@ impl Builder {
         let chain = format!("service-{name}");
         let mut rules = Vec::new();
         for family in Family::ALL {
-            let mine: Vec<IpAddr> = service
+            let claimed: Vec<IpAddr> = service
                 .virtual_ips
                 .iter()
                 .copied()
                 .filter(|address| Family::of(*address) == family && self.addresses.insert(*address))
                 .collect();
-            if mine.is_empty() {
+            if claimed.is_empty() {
                 continue;
             }
             let backends = backends(family);
@@ -129,7 +129,7 @@ impl Builder {
                 true => (refused_set(family), Target::Nothing),
                 false => (services_map(family), Target::Chain(chain.clone())),
             };
-            for address in mine {
+            for address in claimed {
                 self.insert(set, vec![Kind::Address(family)], vec![Datum::Address(address)], target.clone());
             }
             if !backends.is_empty() {
@@ -146,7 +146,7 @@ impl Builder {
             if !self.taken.insert((port.protocol, port.published)) {
                 continue;
             }
-            let chain = format!("port-{}-{}-{name}", word(port.protocol), port.published);
+            let chain = format!("port-{}-{}-{name}", protocol_keyword(port.protocol), port.published);
             let rules: Vec<Rule> = Family::ALL
                 .into_iter()
                 .map(|family| (family, backends(family)))

@@ -7,7 +7,7 @@ use super::table::*;
 
 impl Family {
     /// Returns the nftables keyword that precedes an address field.
-    fn word(self) -> &'static str {
+    fn keyword(self) -> &'static str {
         match self {
             Self::V4 => "ip",
             Self::V6 => "ip6",
@@ -16,7 +16,7 @@ impl Family {
 }
 
 impl Kind {
-    fn word(self) -> &'static str {
+    fn keyword(self) -> &'static str {
         match self {
             Self::Address(Family::V4) => "ipv4_addr",
             Self::Address(Family::V6) => "ipv6_addr",
@@ -37,7 +37,7 @@ impl End {
 }
 
 impl Side {
-    fn word(self) -> &'static str {
+    fn keyword(self) -> &'static str {
         match self {
             Self::In => "iifname",
             Self::Out => "oifname",
@@ -46,7 +46,7 @@ impl Side {
 }
 
 impl Hook {
-    fn word(self) -> &'static str {
+    fn keyword(self) -> &'static str {
         match self {
             Self::Prerouting => "prerouting",
             Self::Input => "input",
@@ -68,10 +68,10 @@ fn joined<T: Display>(f: &mut fmt::Formatter<'_>, values: impl IntoIterator<Item
 impl Display for Field {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Address(family, end) => write!(f, "{} {}addr", family.word(), end.letter()),
+            Self::Address(family, end) => write!(f, "{} {}addr", family.keyword(), end.letter()),
             Self::Protocol => write!(f, "meta l4proto"),
             Self::Port(end) => write!(f, "th {}port", end.letter()),
-            Self::Interface(side) => f.write_str(side.word()),
+            Self::Interface(side) => f.write_str(side.keyword()),
         }
     }
 }
@@ -80,7 +80,7 @@ impl Display for Datum {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Address(address) => write!(f, "{address}"),
-            Self::Protocol(protocol) => f.write_str(word(*protocol)),
+            Self::Protocol(protocol) => f.write_str(protocol_keyword(*protocol)),
             Self::Port(port) => write!(f, "{port}"),
             Self::Interface(name) => write!(f, "\"{name}\""),
         }
@@ -88,7 +88,7 @@ impl Display for Datum {
 }
 
 /// Returns a protocol's name in nftables syntax.
-pub fn word(protocol: Protocol) -> &'static str {
+pub fn protocol_keyword(protocol: Protocol) -> &'static str {
     match protocol {
         Protocol::Tcp => "tcp",
         Protocol::Udp => "udp",
@@ -106,17 +106,17 @@ impl Display for Match {
                 if protocols.len() > 1 {
                     f.write_str("{ ")?;
                 }
-                joined(f, protocols.iter().map(|protocol| word(*protocol)), ", ")?;
+                joined(f, protocols.iter().map(|protocol| protocol_keyword(*protocol)), ", ")?;
                 if protocols.len() > 1 { f.write_str(" }") } else { Ok(()) }
             }
-            Self::Port(protocol, end, port) => write!(f, "{} {}port {port}", word(*protocol), end.letter()),
+            Self::Port(protocol, end, port) => write!(f, "{} {}port {port}", protocol_keyword(*protocol), end.letter()),
             Self::Network(end, address, prefix) => {
-                write!(f, "{} {}addr {address}", Family::of(*address).word(), end.letter())?;
-                let whole = if address.is_ipv4() { 32 } else { 128 };
-                if *prefix < whole { write!(f, "/{prefix}") } else { Ok(()) }
+                write!(f, "{} {}addr {address}", Family::of(*address).keyword(), end.letter())?;
+                let host_prefix = if address.is_ipv4() { 32 } else { 128 };
+                if *prefix < host_prefix { write!(f, "/{prefix}") } else { Ok(()) }
             }
             Self::Interface(side, name, is) => {
-                write!(f, "{} {}\"{name}\"", side.word(), if *is { "" } else { "!= " })
+                write!(f, "{} {}\"{name}\"", side.keyword(), if *is { "" } else { "!= " })
             }
             Self::Member(fields, set) => {
                 joined(f, fields, " . ")?;
@@ -145,16 +145,16 @@ impl Display for Action {
                 write!(f, " vmap @{map}")
             }
             Self::Masquerade => f.write_str("masquerade"),
-            Self::Source(address) => write!(f, "snat {} to {address}", Family::of(*address).word()),
-            Self::Destination(address) => write!(f, "dnat {} to {address}", Family::of(*address).word()),
+            Self::Source(address) => write!(f, "snat {} to {address}", Family::of(*address).keyword()),
+            Self::Destination(address) => write!(f, "dnat {} to {address}", Family::of(*address).keyword()),
             Self::Translate(family, fields, map) => {
-                write!(f, "dnat {} to ", family.word())?;
+                write!(f, "dnat {} to ", family.keyword())?;
                 joined(f, fields, " . ")?;
                 write!(f, " map @{map}")
             }
             Self::Balance(backends, port) => {
                 let family = backends.first().map_or(Family::V4, |first| Family::of(*first));
-                write!(f, "dnat {} to numgen inc mod {} map {{ ", family.word(), backends.len())?;
+                write!(f, "dnat {} to numgen inc mod {} map {{ ", family.keyword(), backends.len())?;
                 joined(f, backends.iter().enumerate().map(|(index, backend)| format!("{index} : {backend}")), ", ")?;
                 f.write_str(" }")?;
                 port.map_or(Ok(()), |port| write!(f, ":{port}"))
@@ -175,7 +175,7 @@ impl Display for Rule {
 impl Display for Base {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let kind = if self.nat { "nat" } else { "filter" };
-        write!(f, "type {kind} hook {} priority ", self.hook.word())?;
+        write!(f, "type {kind} hook {} priority ", self.hook.keyword())?;
         match (self.priority, self.hook) {
             (RAW, _) => f.write_str("raw")?,
             (DSTNAT, Hook::Prerouting) => f.write_str("dstnat")?,
@@ -191,13 +191,13 @@ impl Display for Set {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let what = if self.mapped == Mapped::Nothing { "set" } else { "map" };
         write!(f, "\t{what} {} {{\n\t\ttype ", self.name)?;
-        joined(f, self.key.iter().map(|kind| kind.word()), " . ")?;
+        joined(f, self.key.iter().map(|kind| kind.keyword()), " . ")?;
         match &self.mapped {
             Mapped::Nothing => {}
             Mapped::Chain => f.write_str(" : verdict")?,
             Mapped::Values(kinds) => {
                 f.write_str(" : ")?;
-                joined(f, kinds.iter().map(|kind| kind.word()), " . ")?;
+                joined(f, kinds.iter().map(|kind| kind.keyword()), " . ")?;
             }
         }
         if !self.elements.is_empty() {

@@ -24,11 +24,13 @@ pub fn a_mac() -> impl Strategy<Value = Mac> + Clone {
     (1..6_u8).prop_map(|n| Mac([2, 0x42, 10, 0, 0, n]))
 }
 
-pub fn an_address() -> impl Strategy<Value = Cidr> {
-    let of = |text: String| text.parse().unwrap();
+pub fn any_address() -> impl Strategy<Value = Cidr> {
+    let parse_cidr = |text: String| text.parse().unwrap();
     prop_oneof![
-        (1..5_u8, prop_oneof![Just(24), Just(32)]).prop_map(move |(n, prefix)| of(format!("10.0.0.{n}/{prefix}"))),
-        (1..4_u8, prop_oneof![Just(64), Just(128)]).prop_map(move |(n, prefix)| of(format!("fd00::{n}/{prefix}"))),
+        (1..5_u8, prop_oneof![Just(24), Just(32)])
+            .prop_map(move |(n, prefix)| parse_cidr(format!("10.0.0.{n}/{prefix}"))),
+        (1..4_u8, prop_oneof![Just(64), Just(128)])
+            .prop_map(move |(n, prefix)| parse_cidr(format!("fd00::{n}/{prefix}"))),
     ]
 }
 
@@ -42,7 +44,7 @@ fn basics() -> impl Strategy<Value = Basics> {
     let port = any::<[bool; 4]>();
     let port =
         port.prop_map(|[isolated, learning, flooding, hairpin]| BridgePort { isolated, learning, flooding, hairpin });
-    let addresses = proptest::collection::vec(an_address(), 0..5);
+    let addresses = proptest::collection::vec(any_address(), 0..5);
     (proptest::option::of(mac), addresses, any::<bool>(), any::<bool>(), 0..3_usize, port)
 }
 
@@ -51,7 +53,7 @@ fn link(name: &str, kind: LinkKind, mtu: u32, basics: Basics, ipv6: bool, bridge
     let mut link = LinkPlan::new(name, kind);
     (link.mac, link.mtu, link.only_these_addresses) = (mac, Some(mtu), only);
     for cidr in addresses.into_iter().filter(|cidr| ipv6 || !cidr.is_ipv6()) {
-        if !link.addresses.iter().any(|there| there.address == cidr.address) {
+        if !link.addresses.iter().any(|existing| existing.address == cidr.address) {
             link.addresses.push(cidr);
         }
     }

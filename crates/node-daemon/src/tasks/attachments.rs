@@ -69,12 +69,17 @@ impl Attachments {
         let mut tasks = self.tasks.subscribe();
         let arrived = tokio::time::timeout(ATTACH_TIMEOUT, tasks.wait_for(|tasks| tasks.contains_key(&task))).await;
         match arrived {
-            Ok(Ok(tasks)) => tasks.get(&task).map(|(_, one)| one.clone()).ok_or_else(|| timed_out(task)),
+            Ok(Ok(tasks)) => tasks.get(&task).map(|(_, attachment)| attachment.clone()).ok_or_else(|| timed_out(task)),
             _ => Err(timed_out(task)),
         }
     }
 
-    async fn ask(&self, container: &str, network: &str, addresses: Vec<String>) -> Result<(SwarmAttachment, String)> {
+    async fn request_attachment(
+        &self,
+        container: &str,
+        network: &str,
+        addresses: Vec<String>,
+    ) -> Result<(SwarmAttachment, String)> {
         let unknown = || Error::new(Kind::NotFound, format!("network {network} not found"));
         let node = self.node.get().ok_or_else(unknown)?;
         if node.swarm_info().await.node_id.is_none() {
@@ -114,7 +119,7 @@ impl SwarmNetworks for Attachments {
         network: &'a str,
         addresses: Vec<String>,
     ) -> SwarmFuture<'a, Result<(SwarmAttachment, String)>> {
-        Box::pin(self.ask(container, network, addresses))
+        Box::pin(self.request_attachment(container, network, addresses))
     }
 
     fn release(&self, container: &str, reservations: Vec<String>) {

@@ -31,8 +31,12 @@ pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) 
     fs::remove_dir_all(&checkpoint)?;
     let opened = i64::try_from(opened.duration_since(UNIX_EPOCH).unwrap_or_default().as_nanos()).unwrap_or(i64::MAX);
     let all = tasks.engine.runtime().list().into_iter();
-    let interrupted = all.filter(|one| one.state.status == Status::Exited && one.state.finished_at >= Some(opened));
-    futures_util::future::join_all(interrupted.map(|one| restart(tasks, one.id, one.healthcheck.is_some()))).await;
+    let interrupted =
+        all.filter(|container| container.state.status == Status::Exited && container.state.finished_at >= Some(opened));
+    futures_util::future::join_all(
+        interrupted.map(|container| restart(tasks, container.id, container.healthcheck.is_some())),
+    )
+    .await;
     Ok(())
 }
 

@@ -31,8 +31,8 @@ pub(super) fn container(
     for mount in &mut mounts {
         mount.source = expand("mount", &mount.source)?;
         mount.target = expand("mount", &mount.target)?;
-        if let Some(why) = mount_error(mount) {
-            return Err(refused(why));
+        if let Some(reason) = mount_error(mount) {
+            return Err(refused(reason));
         }
     }
     let no_new_privileges = spec.privileges_json.as_deref().is_some_and(|text| {
@@ -161,9 +161,9 @@ fn resources(task: &Task) -> Resources {
 fn extra_hosts(lines: &[String]) -> Result<Vec<HostEntry>, RunnerError> {
     let mut all = Vec::new();
     for line in lines {
-        let mut words = line.split_whitespace();
-        let Some(address) = words.next() else { continue };
-        for name in words {
+        let mut fields = line.split_whitespace();
+        let Some(address) = fields.next() else { continue };
+        for name in fields {
             all.push(extra_host(name, address).map_err(failed)?);
         }
     }
@@ -174,12 +174,12 @@ fn extra_hosts(lines: &[String]) -> Result<Vec<HostEntry>, RunnerError> {
 fn host_ports(task: &Task) -> Vec<DesiredPort> {
     let ports = task.endpoint.iter().flat_map(|endpoint| &endpoint.ports);
     let on_node = ports.filter(|port| port.publish_mode == PublishMode::Host);
-    let wish = |port: &PortConfig| {
+    let port_binding = |port: &PortConfig| {
         let target = Port { number: port.target_port, protocol: port.protocol };
         let host_ports = (port.published_port, port.published_port);
         (port.target_port > 0).then_some(DesiredPort { port: target, host_ip: None, host_ports })
     };
-    on_node.filter_map(wish).collect()
+    on_node.filter_map(port_binding).collect()
 }
 
 #[cfg(test)]

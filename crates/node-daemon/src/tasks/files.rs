@@ -46,27 +46,27 @@ pub(super) fn write(
     let spec = &task.spec.container;
     let mut wanted: Vec<(String, &FileTarget, Cow<'_, [u8]>)> = Vec::new();
     // Files without templating are borrowed instead of copied.
-    let filled = |what: &str, id: &dyn Display, data, templating: Option<&Driver>| match templating {
+    let render = |kind: &str, id: &dyn Display, data, templating: Option<&Driver>| match templating {
         None => Ok(Cow::Borrowed(data)),
         Some(driver) => {
             let content = context.content(data, driver, spec, &inputs.secrets, &inputs.configs);
             content.map(Cow::Owned).map_err(|error| {
-                let why = format!("unable to get {what} from {what} store: failed to expand templated {what} {id}");
-                refused(format!("starting container failed: {why}: {error}"))
+                let reason = format!("unable to get {kind} from {kind} store: failed to expand templated {kind} {id}");
+                refused(format!("starting container failed: {reason}: {error}"))
             })
         }
     };
     for reference in &spec.secrets {
         let secret = inputs.secrets.iter().find(|secret| secret.id == reference.secret_id);
         let secret = secret.ok_or_else(|| refused(format!("secret not found: {}", reference.secret_name)))?;
-        let data = filled("secret", &secret.id, &secret.spec.data.0, secret.spec.templating.as_ref())?;
+        let data = render("secret", &secret.id, &secret.spec.data.0, secret.spec.templating.as_ref())?;
         wanted.push((joined("/run/secrets", &reference.target.name), &reference.target, data));
     }
     for reference in &spec.configs {
         let config = inputs.configs.iter().find(|config| config.id == reference.config_id);
         let config = config.ok_or_else(|| refused(format!("config not found: {}", reference.config_name)))?;
         if let Some(target) = &reference.target {
-            let data = filled("config", &config.id, &config.spec.data, config.spec.templating.as_ref())?;
+            let data = render("config", &config.id, &config.spec.data, config.spec.templating.as_ref())?;
             wanted.push((joined("/", &target.name), target, data));
         }
     }

@@ -127,11 +127,11 @@ impl EngineTasks {
     /// Returns the task's host ports, listing each once rather than once per address family.
     fn host_ports(&self, inspect: &Inspect) -> Vec<PortConfig> {
         let mut ports: Vec<PortConfig> = Vec::new();
-        for one in self.engine.published(&inspect.id) {
+        for binding in self.engine.published(&inspect.id) {
             let port = PortConfig {
-                protocol: one.protocol,
-                target_port: one.port,
-                published_port: one.host_port,
+                protocol: binding.protocol,
+                target_port: binding.port,
+                published_port: binding.host_port,
                 publish_mode: PublishMode::Host,
                 ..PortConfig::default()
             };
@@ -255,11 +255,14 @@ impl TaskRunner for EngineTasks {
                     Err(RecvError::Lagged(lost)) => {
                         tracing::warn!(lost, "missed some container events; rechecking all tasks");
                         // Reporting an exit or a health status twice is harmless.
-                        for one in runtime.list() {
-                            let Some(task) = task_of(&one.labels) else { continue };
-                            match (one.state.status, one.state.health.as_ref().map(|health| health.status)) {
-                                (Status::Exited, _) => drop(send.send((task, RunnerEvent::Exited(exit(one.state))))),
-                                (Status::Running, Some(HealthStatus::Healthy)) => healthy(task, one.id.as_str()),
+                        for container in runtime.list() {
+                            let Some(task) = task_of(&container.labels) else { continue };
+                            match (container.state.status, container.state.health.as_ref().map(|health| health.status))
+                            {
+                                (Status::Exited, _) => {
+                                    drop(send.send((task, RunnerEvent::Exited(exit(container.state)))))
+                                }
+                                (Status::Running, Some(HealthStatus::Healthy)) => healthy(task, container.id.as_str()),
                                 (Status::Running, Some(HealthStatus::Unhealthy)) => {
                                     let _ = send.send((task, RunnerEvent::Unhealthy));
                                 }
@@ -279,7 +282,7 @@ impl TaskRunner for EngineTasks {
                     Some(EventKind::Health(HealthStatus::Unhealthy)) => RunnerEvent::Unhealthy,
                     Some(EventKind::Exited { code, oom }) => {
                         let inspect = runtime.resolve(&event.id).and_then(|id| runtime.inspect(&id));
-                        let message = inspect.ok().and_then(|one| one.state.error).unwrap_or_default();
+                        let message = inspect.ok().and_then(|container| container.state.error).unwrap_or_default();
                         RunnerEvent::Exited(Exit { code: *code, oom: *oom, message })
                     }
                     _ => continue,

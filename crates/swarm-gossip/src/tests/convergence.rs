@@ -11,13 +11,13 @@ use crate::Input;
 #[test]
 fn nodes_find_each_other_from_one_address() {
     let mut net = Net::new(5, 1);
-    let took = net.until(secs(10), "all are up", Net::all_up);
-    assert!(took < secs(3), "{took:?}");
+    let elapsed = net.until(secs(10), "all are up", Net::all_up);
+    assert!(elapsed < secs(3), "{elapsed:?}");
     net.check_events();
 }
 
 #[test]
-fn a_change_reaches_all_in_one_trip() {
+fn a_change_reaches_all_nodes_in_one_trip() {
     let mut net = Net::joined(5, 2);
     net.publish(1, "a", 0);
     assert!(!net.node(1).acknowledged(NETWORK, "a"));
@@ -43,9 +43,9 @@ fn burst(net: &mut Net) {
 fn a_thousand_records_converge_within_200_ms_without_loss() {
     let mut net = Net::joined(5, 3);
     burst(&mut net);
-    let took = net.until(secs(2), "known", Net::converged);
-    assert!(took < ms(200), "{took:?}");
-    assert_eq!(net.holds(0).len(), 1000);
+    let elapsed = net.until(secs(2), "known", Net::converged);
+    assert!(elapsed < ms(200), "{elapsed:?}");
+    assert_eq!(net.records_on(0).len(), 1000);
     net.check_events();
 }
 
@@ -55,8 +55,8 @@ fn a_thousand_records_converge_within_2_s_at_20_per_cent_loss() {
         let mut net = Net::joined(5, seed);
         (net.loss, net.delay) = (20, (ms(1), ms(20)));
         burst(&mut net);
-        let took = net.until(secs(10), "known", Net::converged);
-        assert!(took < secs(2), "seed {seed}: {took:?}");
+        let elapsed = net.until(secs(10), "known", Net::converged);
+        assert!(elapsed < secs(2), "seed {seed}: {elapsed:?}");
         net.check_events();
     }
 }
@@ -82,8 +82,8 @@ fn changes_are_forwarded_in_a_thirty_node_cluster() {
     let before = net.datagrams;
     net.publish(7, "a", 0);
     assert!(net.datagrams - before <= 8, "the owner should not send directly to every member");
-    let took = net.until(secs(3), "known", Net::converged);
-    assert!(took < secs(1), "{took:?}");
+    let elapsed = net.until(secs(3), "known", Net::converged);
+    assert!(elapsed < secs(1), "{elapsed:?}");
     net.until(secs(3), "acknowledged", |net| net.node(7).acknowledged(NETWORK, "a"));
 }
 
@@ -92,11 +92,11 @@ fn records_reach_nodes_that_their_owner_does_not_reach() {
     let mut net = Net::joined(4, 6);
     net.cut = [(0, 3), (3, 0)].into();
     net.publish(0, "a", 0);
-    net.until(secs(8), "the record is relayed", |net| net.holds(3).len() == 1);
+    net.until(secs(8), "the record is relayed", |net| net.records_on(3).len() == 1);
     net.run(secs(30));
     assert!(net.all_up(), "indirect probes should keep all members up");
     net.withdraw(0, "a");
-    net.until(secs(8), "the removal is relayed", |net| net.holds(3).is_empty());
+    net.until(secs(8), "the removal is relayed", |net| net.records_on(3).is_empty());
 }
 
 #[test]
@@ -113,14 +113,14 @@ fn a_node_that_joins_gets_everything() {
         }
     }
     net.start(3);
-    let took = net.until(secs(5), "known", Net::converged);
-    assert!(took < secs(2), "{took:?}");
-    assert_eq!(net.holds(3).len(), 75);
+    let elapsed = net.until(secs(5), "known", Net::converged);
+    assert!(elapsed < secs(2), "{elapsed:?}");
+    assert_eq!(net.records_on(3).len(), 75);
     net.check_events();
 }
 
 #[test]
-fn when_nothing_changes_little_is_sent() {
+fn an_idle_cluster_sends_little_traffic() {
     let mut net = Net::joined(5, 8);
     burst(&mut net);
     net.run(secs(30));
@@ -224,7 +224,7 @@ proptest! {
             prop_assert!(seen.downs.is_empty());
             prop_assert!(seen.removals <= 20, "{} removals", seen.removals);
         }
-        prop_assert_eq!(net.holds(0).len(), 20);
+        prop_assert_eq!(net.records_on(0).len(), 20);
         net.check_events();
     }
 }

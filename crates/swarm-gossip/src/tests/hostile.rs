@@ -21,7 +21,7 @@ fn delta(owner: usize, generation: u64, entries: Vec<Entry>) -> Delta {
     Delta { owner: node(owner), generation, floor: 0, after: 0, through, whole: false, hops: 0, entries }
 }
 
-fn here(version: u64, id: &str) -> Entry {
+fn live_entry(version: u64, id: &str) -> Entry {
     Entry { version, update: Update::Here(record(id, 0)) }
 }
 
@@ -41,14 +41,14 @@ fn deltas_for_the_receiver_or_an_unknown_owner_are_ignored() {
     let entries = vec![Entry { version: 9, update: Update::Gone(NETWORK, "a".into()) }];
     // A delta for the receiver's own records is ignored.
     send(&mut net, 1, &Frame { from: from.clone(), body: Body::Delta(delta(1, now, entries.clone())) });
-    assert_eq!(net.holds(1).len(), 1);
+    assert_eq!(net.records_on(1).len(), 1);
     // A delta for an unknown generation is ignored.
     for generation in [now - 1, now + 1] {
         send(&mut net, 0, &Frame { from: from.clone(), body: Body::Delta(delta(1, generation, entries.clone())) });
     }
     // A delta for a node that isn't a member is ignored.
-    send(&mut net, 0, &Frame { from, body: Body::Delta(delta(8, now, vec![here(1, "x")])) });
-    assert_eq!(net.holds(0), net.truth());
+    send(&mut net, 0, &Frame { from, body: Body::Delta(delta(8, now, vec![live_entry(1, "x")])) });
+    assert_eq!(net.records_on(0), net.expected_records());
     assert!(net.converged());
 }
 
@@ -61,9 +61,9 @@ fn an_older_update_changes_nothing() {
     net.publish(1, "b", 0);
     net.run(secs(5));
     let now = generation(&net);
-    let mut whole = delta(1, now, vec![here(1, "a")]);
+    let mut whole = delta(1, now, vec![live_entry(1, "a")]);
     whole.whole = true;
-    for old in [delta(1, now, vec![here(1, "a")]), delta(1, now, vec![here(2, "a")]), whole] {
+    for old in [delta(1, now, vec![live_entry(1, "a")]), delta(1, now, vec![live_entry(2, "a")]), whole] {
         send(&mut net, 0, &Frame { from: identity(2, now), body: Body::Delta(old) });
     }
     assert!(net.converged());
@@ -76,13 +76,13 @@ fn a_forged_future_version_triggers_a_new_generation() {
     net.publish(1, "a", 0);
     net.until(secs(1), "known", Net::converged);
     let now = generation(&net);
-    let mut future = delta(1, now, vec![here(u64::MAX >> 2, "ghost")]);
+    let mut future = delta(1, now, vec![live_entry(u64::MAX >> 2, "ghost")]);
     future.through = u64::MAX >> 2;
     send(&mut net, 0, &Frame { from: identity(2, now), body: Body::Delta(future) });
-    assert_eq!(net.holds(0).len(), 2, "a relayed update is trusted");
+    assert_eq!(net.records_on(0).len(), 2, "a relayed update is trusted");
     net.publish(1, "b", 0);
-    let took = net.until(secs(20), "the owner starts a new generation", Net::converged);
-    assert!(took < secs(10), "{took:?}");
+    let elapsed = net.until(secs(20), "the owner starts a new generation", Net::converged);
+    assert!(elapsed < secs(10), "{elapsed:?}");
 }
 
 #[test]
@@ -94,7 +94,7 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
         let bytes = wire::frame_payload(&Frame { from, body }).unwrap();
         net.input(0, Input::Stream { from: addr(9), bytes });
         assert_eq!(net.node(0).stats().malformed, before + 1);
-        assert!(net.converged() && net.holds(0).is_empty());
+        assert!(net.converged() && net.records_on(0).is_empty());
     };
     let honest = || identity(1, now);
     let mut long_id = record("a", 0);
@@ -109,10 +109,10 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
         let entries = vec![Entry { version: 1, update: Update::Here(bad) }];
         refused(&mut net, Body::Delta(delta(1, now, entries)), honest());
     }
-    let many = (1..=limits::MAX_ENTRIES as u64 + 1).map(|version| here(version, &version.to_string())).collect();
+    let many = (1..=limits::MAX_ENTRIES as u64 + 1).map(|version| live_entry(version, &version.to_string())).collect();
     refused(&mut net, Body::Delta(delta(1, now, many)), honest());
-    refused(&mut net, Body::Delta(delta(1, now, vec![here(2, "a"), here(1, "b")])), honest());
-    refused(&mut net, Body::Delta(delta(1, now, vec![here(1, "a"), here(2, "a")])), honest());
+    refused(&mut net, Body::Delta(delta(1, now, vec![live_entry(2, "a"), live_entry(1, "b")])), honest());
+    refused(&mut net, Body::Delta(delta(1, now, vec![live_entry(1, "a"), live_entry(2, "a")])), honest());
     refused(&mut net, Body::Delta(Delta { after: 2, through: 1, ..delta(1, now, vec![]) }), honest());
     refused(&mut net, Body::Delta(Delta { hops: 200, ..delta(1, now, vec![]) }), honest());
     let summary = Summary { owner: node(1), generation: now, complete: 0, floor: 0 };
@@ -134,12 +134,12 @@ fn records_per_owner_are_limited() {
     let mut net = Net::joined(2, 5);
     let now = generation(&net);
     for after in (0..30_000).step_by(1000) {
-        let entries = (after + 1..=after + 1000).map(|version| here(version, &version.to_string())).collect();
+        let entries = (after + 1..=after + 1000).map(|version| live_entry(version, &version.to_string())).collect();
         let delta = Delta { after, ..delta(1, now, entries) };
         let bytes = wire::frame_payload(&Frame { from: identity(1, now), body: Body::Delta(delta) }).unwrap();
         net.input(0, Input::Stream { from: addr(1), bytes });
     }
-    assert!(net.holds(0).len() <= limits::MAX_ENTRIES);
+    assert!(net.records_on(0).len() <= limits::MAX_ENTRIES);
     assert!(net.node(0).stats().malformed > 0);
 }
 
@@ -174,7 +174,7 @@ fn hello_replies_are_rate_limited() {
 }
 
 #[test]
-fn an_own_record_that_others_would_refuse_is_not_published() {
+fn a_local_record_that_peers_would_reject_is_not_published() {
     let mut net = Net::joined(2, 8);
     let mut bad = record("a", 0);
     bad.aliases = vec!["x".into(); 1000];
@@ -183,7 +183,7 @@ fn an_own_record_that_others_would_refuse_is_not_published() {
         net.publish(0, &i.to_string(), 0);
     }
     assert_eq!(net.node(0).stats().refused, 11);
-    assert_eq!(net.holds(0).len(), limits::MAX_RECORDS);
+    assert_eq!(net.records_on(0).len(), limits::MAX_RECORDS);
     net.until(secs(5), "the rest is known", Net::converged);
     net.check_events();
 }
@@ -191,9 +191,9 @@ fn an_own_record_that_others_would_refuse_is_not_published() {
 /// Returns valid payloads for the tests to corrupt.
 fn honest_payloads() -> Vec<Vec<u8>> {
     let now = 1_000_000_000_000_000;
-    let mut whole = delta(1, now, vec![here(1, "a"), here(4, "b")]);
+    let mut whole = delta(1, now, vec![live_entry(1, "a"), live_entry(4, "b")]);
     whole.whole = true;
-    let gone = Entry { version: 3, update: Update::Gone(NETWORK, "c".into()) };
+    let tombstone = Entry { version: 3, update: Update::Gone(NETWORK, "c".into()) };
     let bodies = [
         Body::Hello {
             you: Some(MemberStatus {
@@ -204,7 +204,7 @@ fn honest_payloads() -> Vec<Vec<u8>> {
             }),
             answer: true,
         },
-        Body::Delta(delta(1, now, vec![here(1, "a"), gone])),
+        Body::Delta(delta(1, now, vec![live_entry(1, "a"), tombstone])),
         Body::Delta(whole),
         Body::Digest {
             summaries: vec![Summary { owner: node(0), generation: now, complete: 4, floor: 2 }],
@@ -242,25 +242,25 @@ fn payloads_survive_their_encoding() {
 
 proptest! {
     #[test]
-    fn no_bytes_make_a_node_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), kind in 0..3u8) {
+    fn arbitrary_bytes_never_make_a_node_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), kind in 0..3u8) {
         let mut net = Net::joined(2, 1);
         let bytes = if kind < 2 { [&[1, kind], &bytes[..]].concat() } else { bytes };
         net.input(0, Input::Datagram { from: addr(1), bytes: bytes.clone() });
         net.input(0, Input::Stream { from: addr(1), bytes });
         net.run(secs(2));
-        prop_assert!(net.holds(0).is_empty());
+        prop_assert!(net.records_on(0).is_empty());
     }
 
     #[test]
     fn nodes_recover_from_corrupted_payloads_without_panicking(
-        which in 0..5usize,
+        payload_index in 0..5usize,
         damage in proptest::collection::vec((any::<proptest::sample::Index>(), any::<u8>()), 0..6),
         cut in any::<proptest::sample::Index>(),
         whether_cut: bool,
     ) {
         let mut net = Net::joined(3, 1);
         net.publish(2, "kept", 0);
-        let mut bytes = honest_payloads().swap_remove(which);
+        let mut bytes = honest_payloads().swap_remove(payload_index);
         for (at, byte) in damage {
             let at = at.index(bytes.len());
             bytes[at] = byte;
@@ -271,8 +271,8 @@ proptest! {
         net.input(0, Input::Datagram { from: addr(1), bytes });
         net.run(secs(1));
         net.until(secs(40), "the honest nodes converge again", |net| {
-            let truth = net.truth();
-            net.live().iter().all(|n| net.holds(*n).into_iter().all(|held| truth.contains_key(&held.0) || held.0.0 == node(1)))
+            let expected_records = net.expected_records();
+            net.live().iter().all(|n| net.records_on(*n).into_iter().all(|held| expected_records.contains_key(&held.0) || held.0.0 == node(1)))
         });
     }
 }

@@ -8,16 +8,16 @@ use super::net::*;
 use crate::{Config, Input};
 
 #[test]
-fn a_dead_node_is_noticed_within_about_5_s_and_its_records_go() {
+fn a_dead_node_is_detected_within_about_5_s_and_its_records_are_removed() {
     for seed in 0..10 {
         for count in [2, 3, 5] {
             let mut net = Net::joined(count, seed);
             net.publish(1, "a", 0);
             net.until(secs(1), "known", Net::converged);
             net.crash(1);
-            let took = net.until(secs(10), "noticed", Net::converged);
-            assert!(took <= secs(6), "{count} nodes, seed {seed}: {took:?}");
-            assert!(net.holds(0).is_empty());
+            let elapsed = net.until(secs(10), "noticed", Net::converged);
+            assert!(elapsed <= secs(6), "{count} nodes, seed {seed}: {elapsed:?}");
+            assert!(net.records_on(0).is_empty());
             net.check_events();
         }
     }
@@ -46,9 +46,9 @@ fn a_restarted_node_rejoins_immediately_and_keeps_its_records_meanwhile() {
     net.publish(1, "a", 0);
     net.until(secs(1), "back", Net::all_up);
     assert_eq!(net.seen[0].removals, 0, "a restart should not remove records");
-    let took = net.until(secs(5), "records that were not republished are removed", Net::converged);
-    assert!(took > secs(1), "{took:?}");
-    assert_eq!((net.holds(2).len(), net.seen[0].removals), (1, 1));
+    let elapsed = net.until(secs(5), "records that were not republished are removed", Net::converged);
+    assert!(elapsed > secs(1), "{elapsed:?}");
+    assert_eq!((net.records_on(2).len(), net.seen[0].removals), (1, 1));
     assert!(net.seen[0].downs.is_empty());
     net.check_events();
 }
@@ -65,9 +65,9 @@ fn a_node_whose_clock_went_back_learns_its_earlier_generation() {
     net.start_with(1, Config::new(peer(1), 0));
     net.now = real;
     net.publish(1, "new", 0);
-    let took = net.until(secs(8), "converged", Net::converged);
-    assert!(took < secs(5), "{took:?}");
-    assert_eq!(net.holds(0).len(), 1);
+    let elapsed = net.until(secs(8), "converged", Net::converged);
+    assert!(elapsed < secs(5), "{elapsed:?}");
+    assert_eq!(net.records_on(0).len(), 1);
 }
 
 #[test]
@@ -81,13 +81,13 @@ fn an_evicted_node_rejoins_with_its_records() {
         net.partition(&partition);
         net.run(secs(20));
         for n in partition.iter() {
-            assert_eq!(net.holds(*n).len(), partition.len());
+            assert_eq!(net.records_on(*n).len(), partition.len());
         }
         net.publish(0, "0", 1);
         net.cut.clear();
-        let took = net.until(secs(10), "together again", Net::converged);
-        assert!(took < secs(5), "{took:?}");
-        assert_eq!(net.holds(0).len(), count);
+        let elapsed = net.until(secs(10), "together again", Net::converged);
+        assert!(elapsed < secs(5), "{elapsed:?}");
+        assert_eq!(net.records_on(0).len(), count);
         net.check_events();
     }
 }
@@ -101,29 +101,29 @@ fn a_paused_node_learns_about_removals_it_missed() {
     net.until(secs(1), "known", Net::converged);
     // Pause the node rather than crash it. It still believes that all members are alive, and it never receives the
     // tombstone.
-    let sleeper = net.nodes[2].take();
+    let paused = net.nodes[2].take();
     net.run(secs(20));
     net.withdraw(0, "a");
     net.until(secs(5), "known", Net::converged);
     net.publish(0, "c", 0);
     net.run(secs(5));
-    net.nodes[2] = sleeper;
+    net.nodes[2] = paused;
     net.until(secs(10), "converged", Net::converged);
-    let ids: Vec<String> = net.holds(2).into_keys().map(|(_, id)| id).collect();
+    let ids: Vec<String> = net.records_on(2).into_keys().map(|(_, id)| id).collect();
     assert_eq!(ids, ["b", "c"]);
     net.check_events();
 }
 
 #[test]
-fn a_node_that_leaves_is_gone_at_once() {
+fn a_node_that_leaves_is_removed_immediately() {
     let mut net = Net::joined(5, 16);
     net.publish(1, "a", 0);
     net.until(secs(1), "known", Net::converged);
     net.input(1, Input::Leave);
     assert_eq!(net.node(1).poll_timeout(), None);
     net.crash(1);
-    let took = net.until(secs(1), "gone", Net::converged);
-    assert!(took < ms(5), "{took:?}");
+    let elapsed = net.until(secs(1), "gone", Net::converged);
+    assert!(elapsed < ms(5), "{elapsed:?}");
     net.start(1);
     net.until(secs(2), "back", Net::converged);
     net.check_events();
@@ -135,8 +135,8 @@ fn nodes_reconnect_after_all_of_them_restart() {
     (0..4).for_each(|n| net.crash(n));
     net.run(secs(60));
     (0..4).for_each(|n| net.start(n));
-    let took = net.until(secs(5), "all up", Net::converged);
-    assert!(took < secs(3), "{took:?}");
+    let elapsed = net.until(secs(5), "all up", Net::converged);
+    assert!(elapsed < secs(3), "{elapsed:?}");
 }
 
 #[test]
@@ -188,7 +188,7 @@ fn a_new_node_at_the_same_address_replaces_the_old_one() {
         net.until(secs(10), "the new one is in, the old one out", |net| (0..4).all(|n| sees_all(net, n)));
         net.run(secs(5));
         for n in 0..4 {
-            assert!(sees_all(&net, n) && net.holds(n).is_empty(), "seed {seed}, node {n}");
+            assert!(sees_all(&net, n) && net.records_on(n).is_empty(), "seed {seed}, node {n}");
             // Packets for the old node reach the new one, including some that it sent itself. They must not count as
             // malformed.
             assert_eq!(net.node(n).stats().malformed, 0, "seed {seed}, node {n}");

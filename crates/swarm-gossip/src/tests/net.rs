@@ -300,34 +300,34 @@ impl Net {
     }
 
     /// Returns the records that node `n` holds, by owner and ID.
-    pub fn holds(&self, n: usize) -> BTreeMap<(NodeId, String), EndpointRecord> {
+    pub fn records_on(&self, n: usize) -> BTreeMap<(NodeId, String), EndpointRecord> {
         self.node(n).records().map(|(owner, record)| ((owner, record.id.clone()), record.clone())).collect()
     }
 
     /// Returns the records that the live nodes own.
-    pub fn truth(&self) -> BTreeMap<(NodeId, String), EndpointRecord> {
-        let own = |n: usize| self.holds(n).into_iter().filter(move |((owner, _), _)| *owner == node(n));
-        self.live().into_iter().flat_map(own).collect()
+    pub fn expected_records(&self) -> BTreeMap<(NodeId, String), EndpointRecord> {
+        let owned_by = |n: usize| self.records_on(n).into_iter().filter(move |((owner, _), _)| *owner == node(n));
+        self.live().into_iter().flat_map(owned_by).collect()
     }
 
     /// Returns whether all live nodes see each other and hold exactly the owners' records.
     pub fn converged(&self) -> bool {
         let live = self.live();
-        let own = |n: &usize| self.node(*n).records().filter(|(owner, _)| *owner == node(*n)).count();
-        let count: usize = live.iter().map(own).sum();
+        let own_count = |n: &usize| self.node(*n).records().filter(|(owner, _)| *owner == node(*n)).count();
+        let count: usize = live.iter().map(own_count).sum();
         // Do the cheap checks first, because this runs after every step.
         if !self.all_up() || live.iter().any(|n| self.node(*n).records().count() != count) {
             return false;
         }
-        let truth = self.truth();
-        self.live().iter().all(|n| self.holds(*n) == truth)
+        let expected_records = self.expected_records();
+        self.live().iter().all(|n| self.records_on(*n) == expected_records)
     }
 
     /// Asserts that replaying each node's events yields the node's state.
     pub fn check_events(&self) {
         for n in self.live() {
-            let of_others = |((owner, _), _): &((NodeId, String), EndpointRecord)| *owner != node(n);
-            let held: BTreeMap<_, _> = self.holds(n).into_iter().filter(of_others).collect();
+            let is_remote = |((owner, _), _): &((NodeId, String), EndpointRecord)| *owner != node(n);
+            let held: BTreeMap<_, _> = self.records_on(n).into_iter().filter(is_remote).collect();
             let seen = &self.seen[n].records;
             let seen: BTreeMap<_, _> =
                 seen.iter().map(|((owner, _, id), record)| ((*owner, id.clone()), record.clone())).collect();

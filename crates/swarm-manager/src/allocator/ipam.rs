@@ -124,13 +124,13 @@ mod tests {
     const OWNER: Owner = Owner::Task(TaskId::from_bits(1));
 
     fn all(pool: &mut Pool) -> Vec<String> {
-        let mut given = Vec::new();
+        let mut allocated = Vec::new();
         while let Some(address) = pool.free(|_| false) {
             pool.claim(address, OWNER);
             pool.advance_cursor(address);
-            given.push(address.to_string());
+            allocated.push(address.to_string());
         }
-        given
+        allocated
     }
 
     #[test]

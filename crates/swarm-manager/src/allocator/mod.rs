@@ -90,9 +90,9 @@ impl Allocator {
     /// updated or removed.
     fn release_virtual_ips(&mut self, service: ServiceId, endpoint: &ServiceEndpoint, store: &Store) {
         let current = || store.services().get(service).and_then(|service| service.endpoint.as_ref());
-        let of_tasks = || store.service_tasks(service).filter(|task| !task.status.state.is_terminal());
+        let live_tasks = || store.service_tasks(service).filter(|task| !task.status.state.is_terminal());
         for vip in &endpoint.virtual_ips {
-            let mut endpoints = current().into_iter().chain(of_tasks().filter_map(|task| task.endpoint.as_deref()));
+            let mut endpoints = current().into_iter().chain(live_tasks().filter_map(|task| task.endpoint.as_deref()));
             if !endpoints.any(|endpoint| endpoint.virtual_ips.contains(vip)) {
                 self.networks.release(vip.network_id, vip.address, Owner::Service(service));
             }
@@ -188,9 +188,9 @@ impl Allocator {
         }
         let networks = service_networks(service, store)?;
         // Keep the existing virtual IPs, in the same order.
-        let kept = before.into_iter().flat_map(|endpoint| &endpoint.virtual_ips);
+        let previous_vips = before.into_iter().flat_map(|endpoint| &endpoint.virtual_ips);
         let mut virtual_ips: Vec<VirtualIp> =
-            kept.filter(|vip| networks.iter().any(|network| network.id == vip.network_id)).cloned().collect();
+            previous_vips.filter(|vip| networks.iter().any(|network| network.id == vip.network_id)).cloned().collect();
         for network in networks {
             if virtual_ips.iter().any(|vip| vip.network_id == network.id) {
                 continue;
@@ -441,11 +441,11 @@ impl Component for Allocator {
 
 impl Allocator {
     fn task_updated(&mut self, old: &Task, new: &Task, store: &Store) {
-        let ended = new.status.state.is_terminal() && !old.status.state.is_terminal();
-        if !new.networks.is_empty() && (old.node_id != new.node_id || old.networks != new.networks || ended) {
+        let terminated = new.status.state.is_terminal() && !old.status.state.is_terminal();
+        if !new.networks.is_empty() && (old.node_id != new.node_id || old.networks != new.networks || terminated) {
             self.new_nodes.extend(new.node_id);
         }
-        if old.networks != new.networks || old.endpoint != new.endpoint || ended {
+        if old.networks != new.networks || old.endpoint != new.endpoint || terminated {
             self.release_task(old, store);
             self.claim_task(new);
             if !old.networks.is_empty() {
@@ -498,13 +498,13 @@ fn has_endpoint(service: &Service, store: &Store) -> bool {
     }
     let wanted: BTreeSet<NetworkId> = match (endpoint.spec.mode, service_networks(service, store)) {
         (EndpointMode::DnsRoundRobin, _) => BTreeSet::new(),
-        (EndpointMode::Vip, Ok(networks)) => networks.iter().filter(|n| gives_addresses(n)).map(|n| n.id).collect(),
+        (EndpointMode::Vip, Ok(networks)) => networks.iter().filter(|n| allocates_addresses(n)).map(|n| n.id).collect(),
         (EndpointMode::Vip, Err(_)) => return false,
     };
     endpoint.virtual_ips.iter().map(|vip| vip.network_id).collect::<BTreeSet<_>>() == wanted
 }
 
-fn gives_addresses(network: &Network) -> bool {
+fn allocates_addresses(network: &Network) -> bool {
     network.ipam.as_ref().is_none_or(|ipam| !ipam.configs.is_empty())
 }
 

@@ -88,7 +88,7 @@ impl Networks {
     pub fn release_network(&mut self, network: NetworkId) {
         self.pools.remove(&network);
         self.vxlan_ids.retain(|_, holder| *holder != network);
-        self.tentative.retain(|(of, _)| *of != network);
+        self.tentative.retain(|(id, _)| *id != network);
     }
 
     /// Calls [`Pool::reposition_cursor`] on every pool. A new leader does this after claiming all addresses.
@@ -97,10 +97,10 @@ impl Networks {
     }
 
     pub fn claim(&mut self, network: NetworkId, Cidr { address, .. }: Cidr, owner: Owner) {
-        let given = self.tentative.remove(&(network, address));
+        let was_tentative = self.tentative.remove(&(network, address));
         if let Some(pool) = self.pool_of(network, address) {
             pool.claim(address, owner);
-            if given {
+            if was_tentative {
                 pool.advance_cursor(address);
             }
         }
@@ -138,22 +138,22 @@ impl Networks {
         let taken = |address: IpAddr| self.tentative.contains(&(network.id, address));
         let mut chosen: Vec<(IpAddr, &Pool)> = Vec::new();
         for ipv4 in [true, false] {
-            let mut of_family = pools.iter().filter(|pool| pool.subnet.is_ipv6() != ipv4).peekable();
-            if of_family.peek().is_none() {
+            let mut family_pools = pools.iter().filter(|pool| pool.subnet.is_ipv6() != ipv4).peekable();
+            if family_pools.peek().is_none() {
                 continue;
             }
             let requested =
                 requested.iter().filter_map(|text| address_of(text)).find(|address| address.is_ipv4() == ipv4);
             chosen.push(match requested {
                 Some(address) => {
-                    let pool = of_family.find(|pool| pool.subnet.contains(address));
+                    let pool = family_pools.find(|pool| pool.subnet.contains(address));
                     let pool = pool.ok_or_else(|| NetworkError::OutOfRange(address.to_string(), name()))?;
                     if !pool.is_free(address) || taken(address) {
                         return Err(NetworkError::AddressTaken(address.to_string()));
                     }
                     (address, pool)
                 }
-                None => of_family
+                None => family_pools
                     .find_map(|pool| pool.free(taken).map(|address| (address, pool)))
                     .ok_or_else(|| NetworkError::NoAddress(name()))?,
             });
@@ -252,9 +252,11 @@ fn is_ipv6(config: &IpamConfig) -> bool {
 /// Creates the pool for an allocated subnet, with the gateway and reserved addresses already claimed.
 fn pool(config: &IpamConfig) -> Option<Pool> {
     let mut pool = Pool::new(config.subnet.parse::<Cidr>().ok()?.network(), config.range.parse().ok());
-    let own = std::iter::once(&config.gateway).chain(config.reserved.values());
-    for address in
-        own.filter_map(|text| address_of(text)).filter(|address| pool.subnet.contains(*address)).collect::<Vec<_>>()
+    let reserved = std::iter::once(&config.gateway).chain(config.reserved.values());
+    for address in reserved
+        .filter_map(|text| address_of(text))
+        .filter(|address| pool.subnet.contains(*address))
+        .collect::<Vec<_>>()
     {
         pool.claim(address, Owner::Network);
     }

@@ -38,7 +38,7 @@ impl Allocator {
             let mut attachments = BTreeMap::new();
             for network in wanted(id, store) {
                 let attachment = match node.attachments.get(&network.id) {
-                    Some(kept) => kept.clone(),
+                    Some(existing) => existing.clone(),
                     None => match self.networks.allocate(network, &[]) {
                         Ok(addresses) => NetworkAttachment { network_id: network.id, addresses, aliases: Vec::new() },
                         // The node's tasks still run, but they can't reach virtual IPs until it has an address.
@@ -62,8 +62,9 @@ impl Allocator {
 /// tasks. Global tasks count even before they are assigned, because they are created with a node.
 fn wanted(node: NodeId, store: &Store) -> Vec<&Network> {
     let tasks = store.node_tasks(node).filter(|task| !task.status.state.is_terminal());
-    let of_tasks: BTreeSet<NetworkId> = tasks.flat_map(|task| task.networks.iter().map(|a| a.network_id)).collect();
-    let networks = of_tasks.into_iter().filter_map(|id| store.networks().get(id).map(|network| network.as_ref()));
+    let task_networks: BTreeSet<NetworkId> =
+        tasks.flat_map(|task| task.networks.iter().map(|a| a.network_id)).collect();
+    let networks = task_networks.into_iter().filter_map(|id| store.networks().get(id).map(|network| network.as_ref()));
     let mut wanted: Vec<&Network> = networks.chain(ingress(store)).collect();
     wanted.retain(|network| network.ipam.is_some() && is_overlay(network));
     wanted.sort_by_key(|network| network.id);

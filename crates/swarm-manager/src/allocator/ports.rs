@@ -69,8 +69,8 @@ impl Ports {
                     && DYNAMIC.contains(&old.published_port)
                     && (old.protocol, old.target_port, &old.name) == (port.protocol, port.target_port, &port.name)
             };
-            let kept = before.iter().filter(same).map(|old| old.published_port);
-            let number = kept
+            let previous = before.iter().filter(same).map(|old| old.published_port);
+            let number = previous
                 .chain(DYNAMIC)
                 .find(|number| {
                     let key = (port.protocol, *number);

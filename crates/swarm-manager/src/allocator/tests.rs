@@ -305,17 +305,17 @@ fn a_new_leader_does_not_reuse_recently_freed_addresses() {
     let front = Object::Network(network(2, "front").into());
     let mut swarm = Swarm::new(vec![front, Object::Service(web.clone().into())]);
     let mut freed = std::collections::BTreeSet::new();
-    for begun in 0..4 {
-        let tasks = [10 * begun + 1, 10 * begun + 2, 10 * begun + 3];
+    for round in 0..4 {
+        let tasks = [10 * round + 1, 10 * round + 2, 10 * round + 3];
         swarm.apply(tasks.map(|bits| StoreAction::Create(Object::Task(task(bits, &web).into()))).into());
         swarm.settle();
-        let given = tasks.map(|bits| swarm.task(bits).networks[0].addresses[0]);
-        assert!(given.iter().all(|address| !freed.contains(address)), "{given:?} of {freed:?}");
+        let allocated = tasks.map(|bits| swarm.task(bits).networks[0].addresses[0]);
+        assert!(allocated.iter().all(|address| !freed.contains(address)), "{allocated:?} of {freed:?}");
         // Remove the newest tasks so that the store has no record of their addresses.
         swarm.apply(
             tasks[1..].iter().map(|bits| StoreAction::Remove(ObjectId::Task(TaskId::from_bits(*bits)))).collect(),
         );
-        freed.extend(given[1..].iter().copied());
+        freed.extend(allocated[1..].iter().copied());
         swarm.allocator.start(Timestamp::ZERO, &swarm.store);
         swarm.settle();
     }
@@ -329,8 +329,8 @@ fn a_node_change_does_not_rewind_the_address_cursor() {
     let services = [&web, &db].map(|service| Object::Service(service.clone().into()));
     let objects = [Object::Network(front.into()), Object::Network(back.into()), Object::Node(node(7).into())];
     let mut swarm = Swarm::new(objects.into_iter().chain(services).collect());
-    let run = |swarm: &mut Swarm, bits: u128, of: &Service| {
-        swarm.apply(vec![StoreAction::Create(Object::Task(task(bits, of).into()))]);
+    let run = |swarm: &mut Swarm, bits: u128, owner: &Service| {
+        swarm.apply(vec![StoreAction::Create(Object::Task(task(bits, owner).into()))]);
         swarm.settle();
         swarm.place(bits, 7);
         swarm.task(bits).networks[0].addresses[0]
@@ -364,16 +364,16 @@ fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
             StoreAction::Update(Object::Service(web.into()))
         }]);
         swarm.settle();
-        let given = |swarm: &mut Swarm, bits: u128| {
+        let allocate_vip = |swarm: &mut Swarm, bits: u128| {
             let other = service(bits, &format!("other{bits}"), Vec::new(), &["front"]);
             swarm.apply(vec![StoreAction::Create(Object::Service(other.into()))]);
             swarm.settle();
-            let made = swarm.store.services().get(ServiceId::from_bits(bits)).unwrap();
-            made.endpoint.as_ref().map(|endpoint| endpoint.virtual_ips[0].address)
+            let created = swarm.store.services().get(ServiceId::from_bits(bits)).unwrap();
+            created.endpoint.as_ref().map(|endpoint| endpoint.virtual_ips[0].address)
         };
         // A new leader must also keep the virtual IP reserved.
         swarm.allocator.start(Timestamp::ZERO, &swarm.store);
-        let others: Vec<_> = (10..16).filter_map(|bits| given(&mut swarm, bits)).collect();
+        let others: Vec<_> = (10..16).filter_map(|bits| allocate_vip(&mut swarm, bits)).collect();
         assert_eq!(others.len(), 3, "{others:?}: the network is full");
         assert!(!others.contains(&vip), "{others:?}");
         swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);

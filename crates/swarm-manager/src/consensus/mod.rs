@@ -611,8 +611,8 @@ impl Consensus {
                 self.committed.push_back(Committed::TermBegan { term: entry.term });
             }
             EntryType::EntryNormal => {
-                let own = self.proposed.remove(&entry.index).filter(|(term, _)| *term == entry.term);
-                let proposal = match own {
+                let proposed_here = self.proposed.remove(&entry.index).filter(|(term, _)| *term == entry.term);
+                let proposal = match proposed_here {
                     Some((_, proposal)) => {
                         debug_assert_eq!(decode("entry", entry.index, &entry.data).as_ref(), Ok(&*proposal));
                         proposal

@@ -25,7 +25,7 @@ fn proposal(serial: u64) -> Proposal {
 }
 
 impl Cluster {
-    fn of_one() -> Self {
+    fn single_member() -> Self {
         let data = SnapshotData { members: BTreeMap::from([(1, member(1))]), ..SnapshotData::default() };
         let state = Consensus::bootstrap_state(1, &data).unwrap();
         let mut cluster = Self { members: BTreeMap::new(), disks: BTreeMap::new(), applied: BTreeMap::new() };
@@ -122,7 +122,7 @@ impl Cluster {
 
 #[test]
 fn a_single_member_leads_immediately_and_commits() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     assert!(cluster.members[&1].is_leader());
     cluster.propose(1);
     assert_eq!(cluster.applied[&1], [1]);
@@ -130,7 +130,7 @@ fn a_single_member_leads_immediately_and_commits() {
 
 #[test]
 fn a_restart_replays_the_entries_after_the_snapshot() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     (1..=3).for_each(|serial| cluster.propose(serial));
     cluster.restart(1);
     assert_eq!(cluster.applied[&1], [1, 2, 3]);
@@ -139,7 +139,7 @@ fn a_restart_replays_the_entries_after_the_snapshot() {
 
 #[test]
 fn a_snapshot_takes_the_place_of_old_entries() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     (1..=20).for_each(|serial| cluster.propose(serial));
     assert!(cluster.disks[&1].snapshot.as_ref().unwrap().index > 5);
     assert!(cluster.disks[&1].entries.len() < 10);
@@ -150,7 +150,7 @@ fn a_snapshot_takes_the_place_of_old_entries() {
 
 #[test]
 fn members_that_join_receive_snapshot_and_log() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     (1..=20).for_each(|serial| cluster.propose(serial));
     cluster.add(2);
     cluster.add(3);
@@ -164,7 +164,7 @@ fn members_that_join_receive_snapshot_and_log() {
 
 #[test]
 fn the_others_elect_a_new_leader_when_the_leader_dies() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     cluster.add(2);
     cluster.add(3);
     cluster.propose(1);
@@ -181,7 +181,7 @@ fn the_others_elect_a_new_leader_when_the_leader_dies() {
 #[test]
 fn a_restarted_cluster_elects_a_leader_before_the_election_timeout() {
     for members in [2, 3, 5] {
-        let mut cluster = Cluster::of_one();
+        let mut cluster = Cluster::single_member();
         (2..=members).for_each(|id| cluster.add(id));
         cluster.members.clear();
         (1..=members).for_each(|id| cluster.restart(id));
@@ -194,7 +194,7 @@ fn a_restarted_cluster_elects_a_leader_before_the_election_timeout() {
 
 #[test]
 fn members_that_come_back_without_their_leader_elect_another_early() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     (2..=3).for_each(|id| cluster.add(id));
     cluster.members.clear();
     (2..=3).for_each(|id| cluster.restart(id));
@@ -204,7 +204,7 @@ fn members_that_come_back_without_their_leader_elect_another_early() {
 
 #[test]
 fn a_restarted_member_does_not_disrupt_the_leader() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     (2..=3).for_each(|id| cluster.add(id));
     let (leader, term) = (cluster.leader().raft_id(), cluster.leader().term());
     cluster.restart(3);
@@ -220,7 +220,7 @@ fn a_restarted_member_does_not_disrupt_the_leader() {
 
 #[test]
 fn a_leader_without_quorum_steps_down() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     cluster.add(2);
     cluster.members.remove(&2);
     cluster.ticks(60);
@@ -229,7 +229,7 @@ fn a_leader_without_quorum_steps_down() {
 
 #[test]
 fn a_removed_member_leaves_the_others_a_quorum() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     cluster.add(2);
     cluster.leader().propose_member(9, 2, None).unwrap();
     cluster.settle();
@@ -240,7 +240,7 @@ fn a_removed_member_leaves_the_others_a_quorum() {
 
 #[test]
 fn a_malformed_message_changes_nothing() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     assert!(cluster.members.get_mut(&1).unwrap().step(b"\xff\xff\xff").is_err());
     cluster.propose(1);
     assert_eq!(cluster.applied[&1], [1]);
@@ -250,13 +250,13 @@ fn a_malformed_message_changes_nothing() {
 fn leadership_is_confirmed_once_no_other_majority_is_possible() {
     // Each case is the group size and the number of responses needed, not counting the waiting member.
     for (members, others) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
-        let mut cluster = Cluster::of_one();
+        let mut cluster = Cluster::single_member();
         (2..=members).for_each(|id| cluster.add(id));
         assert!(cluster.members[&1].is_leader());
-        let away: Vec<_> = (2..=members).map(|id| (id, cluster.members.remove(&id).unwrap())).collect();
+        let offline: Vec<_> = (2..=members).map(|id| (id, cluster.members.remove(&id).unwrap())).collect();
         cluster.members.get_mut(&1).unwrap().ask_confirmation(77).unwrap();
         cluster.settle();
-        for (index, (id, other)) in away.into_iter().enumerate() {
+        for (index, (id, other)) in offline.into_iter().enumerate() {
             let leader = cluster.members.get_mut(&1).unwrap();
             assert!(!leader.take_confirmation(76, members));
             // A confirmation can only be taken once.
@@ -270,7 +270,7 @@ fn leadership_is_confirmed_once_no_other_majority_is_possible() {
 
 #[test]
 fn a_deposed_leader_in_a_partition_gets_no_confirmation() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     cluster.add(2);
     cluster.add(3);
     let mut cut_off = cluster.members.remove(&1).unwrap();
@@ -286,7 +286,7 @@ fn a_deposed_leader_in_a_partition_gets_no_confirmation() {
 
 #[test]
 fn confirmation_is_retried_when_the_excluded_member_completes_the_majority() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     cluster.add(2);
     cluster.add(3);
     let other = cluster.members.remove(&2).unwrap();
@@ -300,7 +300,7 @@ fn confirmation_is_retried_when_the_excluded_member_completes_the_majority() {
 
 #[test]
 fn forcing_a_new_cluster_keeps_every_entry_on_disk() {
-    let mut cluster = Cluster::of_one();
+    let mut cluster = Cluster::single_member();
     cluster.add(2);
     cluster.add(3);
     (1..=7).for_each(|serial| cluster.propose(serial));

@@ -48,17 +48,20 @@ pub(super) fn attach(
             return Err(invalid(format!("invalid IP address: {shown}")));
         }
     }
-    let own: Vec<&Arc<Task>> = store.node_tasks(node).filter(|task| task.spec.attachment.is_some()).collect();
+    let existing: Vec<&Arc<Task>> = store.node_tasks(node).filter(|task| task.spec.attachment.is_some()).collect();
     // The request must be idempotent, because the response to an earlier attempt may have been lost.
-    let same = own.iter().find(|task| {
-        let of_container = task.spec.attachment.as_ref().is_some_and(|a| a.container_id == container_id);
-        let of_network = task.spec.networks.iter().any(|config| config.target == network.id.to_string());
-        of_container && of_network && !task.status.state.is_terminal() && task.desired_state == DesiredState::Running
+    let same = existing.iter().find(|task| {
+        let same_container = task.spec.attachment.as_ref().is_some_and(|a| a.container_id == container_id);
+        let same_network = task.spec.networks.iter().any(|config| config.target == network.id.to_string());
+        same_container
+            && same_network
+            && !task.status.state.is_terminal()
+            && task.desired_state == DesiredState::Running
     });
     if let Some(task) = same {
         return Ok(Decision::Answer(ControlResponse::Created { id: ObjectId::Task(task.id), warnings: Vec::new() }));
     }
-    if own.len() >= MAX_ATTACHMENTS {
+    if existing.len() >= MAX_ATTACHMENTS {
         return Err(rpc(
             ControlErrorKind::FailedPrecondition,
             format!("node {node} has reached the limit of {MAX_ATTACHMENTS} attached containers"),

@@ -150,8 +150,8 @@ fn token_of(digest: &str, secret: &SecretString) -> Result<SecretString, Control
     Ok(token)
 }
 
-fn no_token(why: &str) -> ControlError {
-    ControlError::new(ControlErrorKind::Internal, format!("cannot create a join token: {why}"))
+fn no_token(reason: &str) -> ControlError {
+    ControlError::new(ControlErrorKind::Internal, format!("cannot create a join token: {reason}"))
 }
 
 /// Drops removed nodes whose certificates expired more than `REVOKED_GRACE` ago.

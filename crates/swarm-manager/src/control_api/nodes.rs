@@ -28,7 +28,7 @@ pub(super) fn update(
     let current = lookup::node(store, text)?;
     validate::size("node spec", spec)?;
     if current.spec.desired_role == NodeRole::Manager && spec.desired_role == NodeRole::Worker {
-        may_demote(store, view, current)?;
+        check_demotion(store, view, current)?;
     }
     if current.meta.version != version {
         return Err(out_of_sequence());
@@ -37,11 +37,11 @@ pub(super) fn update(
     Ok(Decision::done(vec![StoreAction::Update(Object::Node(Arc::new(node)))]))
 }
 
-fn may_demote(store: &Store, view: &ClusterView, node: &Node) -> Result<(), ControlError> {
-    let stays = |other: &&Arc<Node>| {
+fn check_demotion(store: &Store, view: &ClusterView, node: &Node) -> Result<(), ControlError> {
+    let remains_manager = |other: &&Arc<Node>| {
         other.id != node.id && other.role == NodeRole::Manager && other.spec.desired_role == NodeRole::Manager
     };
-    if !store.nodes().iter().any(|other| stays(&other)) {
+    if !store.nodes().iter().any(|other| remains_manager(&other)) {
         return Err(precondition("attempting to demote the last manager of the swarm"));
     }
     if !view.managers.contains_key(&node.id) {

@@ -247,12 +247,16 @@ fn check_none_missing(kind: &str, missing: Vec<&str>) -> Result<(), ControlError
 ///
 /// An ingress port is open on every node, so it conflicts with both publish modes. Several services may publish the
 /// same port in host mode, as they can run on different nodes.
-pub(super) fn check_ports_free(store: &Store, spec: &ServiceSpec, own: Option<ServiceId>) -> Result<(), ControlError> {
+pub(super) fn check_ports_free(
+    store: &Store,
+    spec: &ServiceSpec,
+    own_id: Option<ServiceId>,
+) -> Result<(), ControlError> {
     let wanted: BTreeMap<_, _> = ports(spec).map(|port| ((port.published_port, port.protocol), port)).collect();
     if wanted.is_empty() {
         return Ok(());
     }
-    for service in store.services().iter().filter(|service| Some(service.id) != own) {
+    for service in store.services().iter().filter(|service| Some(service.id) != own_id) {
         for port in ports(&service.spec) {
             let Some(want) = wanted.get(&(port.published_port, port.protocol)) else { continue };
             let what = match (port.publish_mode, want.publish_mode) {

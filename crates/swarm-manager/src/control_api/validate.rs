@@ -112,10 +112,10 @@ fn is_path_component(text: &str) -> bool {
 }
 
 fn is_tag(text: &str) -> bool {
-    let word = |b: u8| b.is_ascii_alphanumeric() || b == b'_';
+    let is_word_byte = |b: u8| b.is_ascii_alphanumeric() || b == b'_';
     (1..=128).contains(&text.len())
-        && text.bytes().next().is_some_and(word)
-        && text.bytes().all(|b| word(b) || b == b'.' || b == b'-')
+        && text.bytes().next().is_some_and(is_word_byte)
+        && text.bytes().all(|b| is_word_byte(b) || b == b'.' || b == b'-')
 }
 
 fn is_digest(text: &str) -> bool {
@@ -132,11 +132,11 @@ fn is_digest(text: &str) -> bool {
 /// Validates the templates in a container spec by expanding them for a sample task.
 pub(super) fn templates(service: &Annotations, container: &ContainerSpec) -> Result<(), ControlError> {
     let context = TaskContext::sample(service);
-    let expansion_error = |what: &str, why: String| invalid(format!("expanding {what}: {why}"));
-    let check = |what: &str, text: &str| context.expand(text).map(drop).map_err(|why| expansion_error(what, why));
+    let expansion_error = |what: &str, reason: String| invalid(format!("expanding {what}: {reason}"));
+    let check = |what: &str, text: &str| context.expand(text).map(drop).map_err(|reason| expansion_error(what, reason));
     for env in &container.env {
         let what = format!("env failed: expanding env {env:?}");
-        context.expand_variable(env).map_err(|why| expansion_error(&what, why))?;
+        context.expand_variable(env).map_err(|reason| expansion_error(&what, reason))?;
     }
     for mount in &container.mounts {
         for (part, text) in [("source", &mount.source), ("target", &mount.target)] {

@@ -106,9 +106,10 @@ fn update(task: &Task, store: &Store) -> AssignmentChange {
 fn dependencies(node: NodeId, store: &Store) -> BTreeMap<ObjectId, (Version, Assignment)> {
     let mut found = BTreeMap::new();
     let not_ended = |task: &&Arc<Task>| is_assigned(task, node) && !task.status.state.is_terminal();
-    let of_tasks = store.node_tasks(node).filter(not_ended).flat_map(|task| task.networks.iter().map(|a| a.network_id));
-    let of_node = store.nodes().get(node).into_iter().flat_map(|node| node.attachments.keys().copied());
-    for network in of_tasks.chain(of_node).filter_map(|id| store.networks().get(id)) {
+    let task_networks =
+        store.node_tasks(node).filter(not_ended).flat_map(|task| task.networks.iter().map(|a| a.network_id));
+    let node_networks = store.nodes().get(node).into_iter().flat_map(|node| node.attachments.keys().copied());
+    for network in task_networks.chain(node_networks).filter_map(|id| store.networks().get(id)) {
         let entry = found.entry(ObjectId::Network(network.id));
         entry.or_insert_with(|| (network.meta.version, Assignment::Network(Box::new(Network::clone(network)))));
     }

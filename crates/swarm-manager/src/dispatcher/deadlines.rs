@@ -34,8 +34,8 @@ impl Deadlines {
         }
     }
 
-    pub fn clock_set(&mut self, by: i64) {
-        self.by_node.values_mut().for_each(|(at, _)| *at = at.moved(by));
+    pub fn clock_set(&mut self, offset_nanos: i64) {
+        self.by_node.values_mut().for_each(|(at, _)| *at = at.moved(offset_nanos));
         self.by_time = self.by_node.iter().map(|(node, (at, _))| (*at, *node)).collect();
     }
 
@@ -45,7 +45,7 @@ impl Deadlines {
 
     /// Returns the nodes that have a deadline of this kind.
     pub fn nodes_with(&self, kind: DeadlineKind) -> impl Iterator<Item = NodeId> {
-        self.by_node.iter().filter(move |(_, (_, of))| *of == kind).map(|(node, _)| *node)
+        self.by_node.iter().filter(move |(_, (_, entry_kind))| *entry_kind == kind).map(|(node, _)| *node)
     }
 
     /// Removes and returns the earliest deadline if it has passed.

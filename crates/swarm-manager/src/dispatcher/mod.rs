@@ -459,10 +459,10 @@ impl Component for Dispatcher {
         [self.dirty_since, self.deadlines.first()].into_iter().flatten().min()
     }
 
-    fn clock_set(&mut self, by: i64) {
-        self.deadlines.clock_set(by);
-        self.rate_limit.clock_set(by);
-        self.dirty_since = self.dirty_since.map(|at| at.moved(by));
+    fn clock_set(&mut self, offset_nanos: i64) {
+        self.deadlines.clock_set(offset_nanos);
+        self.rate_limit.clock_set(offset_nanos);
+        self.dirty_since = self.dirty_since.map(|at| at.moved(offset_nanos));
     }
 }
 

@@ -43,8 +43,8 @@ impl RateLimit {
         *count <= SESSIONS_IN_WINDOW
     }
 
-    pub fn clock_set(&mut self, by: i64) {
-        self.windows.values_mut().for_each(|(start, _)| *start = start.moved(by));
+    pub fn clock_set(&mut self, offset_nanos: i64) {
+        self.windows.values_mut().for_each(|(start, _)| *start = start.moved(offset_nanos));
     }
 
     pub fn forget(&mut self, node: NodeId) {

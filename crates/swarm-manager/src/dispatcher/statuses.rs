@@ -33,11 +33,11 @@ impl Statuses {
         for (id, mut status) in reported {
             // Only managers may set `ORPHANED` or a state below `ACCEPTED`.
             let valid = status.state > TaskState::Assigned && status.state < TaskState::Orphaned;
-            let own = store
+            let owns_task = store
                 .tasks()
                 .get(id)
                 .is_some_and(|task| task.node_id == Some(node) && task.status.state >= TaskState::Assigned);
-            if !valid || !own {
+            if !valid || !owns_task {
                 settled.push((node, id, status.state));
                 continue;
             }

@@ -281,8 +281,8 @@ fn a_new_leader_gives_nodes_time_to_reconnect() {
 fn sessions_are_rate_limited() {
     let mut swarm = Swarm::new(vec![]);
     (0..3).for_each(|_| drop(swarm.open(WORKER)));
-    let again = || AgentMessage::Session { session: None, description: Box::default() };
-    assert!(matches!(swarm.send(WORKER, again())[..], [DispatcherMessage::SessionInvalid { .. }]));
+    let new_session = || AgentMessage::Session { session: None, description: Box::default() };
+    assert!(matches!(swarm.send(WORKER, new_session())[..], [DispatcherMessage::SessionInvalid { .. }]));
     swarm.after(8);
     swarm.open(WORKER);
 }
@@ -302,8 +302,8 @@ fn resuming_a_session_skips_the_rate_limit_and_resends_everything() {
 fn unknown_and_removed_nodes_are_rejected() {
     let mut swarm = Swarm::new(vec![]);
     let hello = || AgentMessage::Session { session: None, description: Box::default() };
-    let stranger = NodeId::from_bits(9);
-    assert!(matches!(swarm.send(stranger, hello())[..], [DispatcherMessage::SessionInvalid { .. }]));
+    let unknown_node = NodeId::from_bits(9);
+    assert!(matches!(swarm.send(unknown_node, hello())[..], [DispatcherMessage::SessionInvalid { .. }]));
     swarm.open(WORKER);
     swarm.apply(vec![StoreAction::Remove(ObjectId::Node(WORKER))]);
     assert!(matches!(swarm.received(WORKER)[..], [DispatcherMessage::SessionInvalid { .. }]));
@@ -398,9 +398,9 @@ fn a_change_of_availability_reaches_the_agent() {
 fn a_task_without_a_log_driver_gets_the_cluster_default() {
     let driver = |name: &str| Some(Driver { name: name.to_owned(), ..Driver::default() });
     let spec = ClusterSpec { default_log_driver: driver("none"), ..ClusterSpec::default() };
-    let mut own = task(2, WORKER, &[]);
-    Arc::make_mut(&mut own.spec).log_driver = driver("json-file");
-    let tasks = [task(1, WORKER, &[]), own].map(|task| Object::Task(task.into()));
+    let mut with_driver = task(2, WORKER, &[]);
+    Arc::make_mut(&mut with_driver.spec).log_driver = driver("json-file");
+    let tasks = [task(1, WORKER, &[]), with_driver].map(|task| Object::Task(task.into()));
     let mut swarm = Swarm::new([vec![Object::Cluster(cluster(spec).into())], tasks.to_vec()].concat());
     let (_, answers) = swarm.open(WORKER);
     let sent = answers.into_iter().find_map(|message| match message {

@@ -99,13 +99,13 @@ mod tests {
         };
         let first = first_network_keys(&mut draw).unwrap();
         let second = rotated(&first, &mut draw).unwrap();
-        let of = |keys: &[EncryptionKey], subsystem: &str| -> Vec<(u64, u8)> {
+        let subsystem_keys = |keys: &[EncryptionKey], subsystem: &str| -> Vec<(u64, u8)> {
             let ring = keys.iter().filter(|key| key.subsystem == subsystem);
             ring.map(|key| (key.lamport_time, key.key.0[0])).collect()
         };
-        assert_eq!(of(&first, "networking:gossip"), [(1, 1), (3, 3), (5, 5)]);
-        assert_eq!(of(&first, "networking:ipsec"), [(2, 2), (4, 4), (6, 6)]);
-        assert_eq!(of(&second, "networking:gossip"), [(3, 3), (5, 5), (7, 7)]);
-        assert_eq!(of(&second, "networking:ipsec"), [(4, 4), (6, 6), (8, 8)]);
+        assert_eq!(subsystem_keys(&first, "networking:gossip"), [(1, 1), (3, 3), (5, 5)]);
+        assert_eq!(subsystem_keys(&first, "networking:ipsec"), [(2, 2), (4, 4), (6, 6)]);
+        assert_eq!(subsystem_keys(&second, "networking:gossip"), [(3, 3), (5, 5), (7, 7)]);
+        assert_eq!(subsystem_keys(&second, "networking:ipsec"), [(4, 4), (6, 6), (8, 8)]);
     }
 }

@@ -38,11 +38,11 @@ impl Manager {
             let Some(change) = self.member_changes.waiting.pop_front() else { return Ok(false) };
             let id = self.next_proposal();
             let known = known_raft_id(&self.consensus, &change).filter(|_| change.request.is_some());
-            let begun = match known {
+            let submitted = match known {
                 Some(_) => self.consensus.ask_confirmation(id.serial),
                 None => self.consensus.propose_member(id.serial, change.raft_id, change.member.as_ref()),
             };
-            match begun {
+            match submitted {
                 Ok(()) => {
                     self.member_changes.confirming = known.map(|raft_id| (id, raft_id));
                     self.in_flight.insert(Proposer::Members, id);

@@ -311,13 +311,13 @@ impl Manager {
         self.run(now)
     }
 
-    /// Shifts pending deadlines after the clock was adjusted by `by` nanoseconds, so that their remaining time is
+    /// Shifts pending deadlines after the clock was adjusted by `offset_nanos`, so that their remaining time is
     /// unchanged. Later calls must use the adjusted clock.
-    pub fn clock_set(&mut self, by: i64) {
+    pub fn clock_set(&mut self, offset_nanos: i64) {
         for at in [&mut self.next_tick, &mut self.keys_due] {
-            *at = at.moved(by);
+            *at = at.moved(offset_nanos);
         }
-        self.components.iter_mut().for_each(|component| component.clock_set(by));
+        self.components.iter_mut().for_each(|component| component.clock_set(offset_nanos));
     }
 
     /// Handles a Raft message from another manager. The caller must have authenticated the sender.
@@ -553,7 +553,8 @@ impl Manager {
             self.components.iter_mut().enumerate().map(|(index, component)| (Proposer::Component(index), component));
         let idle = idle.filter(|(proposer, _)| !self.in_flight.has(*proposer));
         // Nothing is applied between these calls, so all components see the same store.
-        let decided: Vec<_> = idle.map(|(proposer, one)| (proposer, one.poll_actions(now, &self.store))).collect();
+        let decided: Vec<_> =
+            idle.map(|(proposer, component)| (proposer, component.poll_actions(now, &self.store))).collect();
         for (proposer, actions) in decided {
             proposed |= self.propose_for(proposer, now, actions);
         }

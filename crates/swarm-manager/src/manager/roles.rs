@@ -23,7 +23,7 @@ pub(super) struct Leaving {
     /// The node ID and Raft ID of a demoted manager.
     demoted: Option<(NodeId, u64)>,
     /// The Raft ID of a member whose node was removed, and which must not remain a voter.
-    gone: Option<u64>,
+    removed: Option<u64>,
 }
 
 impl Manager {
@@ -71,19 +71,19 @@ impl Manager {
                 actions.push(StoreAction::Update(Object::Node(Arc::new(node))));
             }
         }
-        let gone = self.members().iter().find(|(_, member)| self.store.nodes().get(member.node_id).is_none());
-        (actions, Leaving { demoted, gone: gone.map(|(raft_id, _)| *raft_id) })
+        let removed = self.members().iter().find(|(_, member)| self.store.nodes().get(member.node_id).is_none());
+        (actions, Leaving { demoted, removed: removed.map(|(raft_id, _)| *raft_id) })
     }
 
     /// Removes a member from the group, if one should leave and that is safe.
-    fn remove_leaving_member(&mut self, Leaving { demoted, gone }: Leaving) -> Result<(), ConsensusError> {
+    fn remove_leaving_member(&mut self, Leaving { demoted, removed }: Leaving) -> Result<(), ConsensusError> {
         // Keep a demoted member until every node has reconnected to this leader and learned the remaining managers.
         // Don't wait for the demoted node itself if it is unreachable.
         let known = |(node, raft_id): &(NodeId, u64)| {
             let is_reachable = self.consensus.recently_active(*raft_id).unwrap_or(false);
             !self.components.dispatcher.awaited().any(|awaited| is_reachable || awaited != *node)
         };
-        let leave = demoted.filter(known).map(|(_, raft_id)| raft_id).or(gone);
+        let leave = demoted.filter(known).map(|(_, raft_id)| raft_id).or(removed);
         let idle = self.member_changes.waiting.is_empty() && !self.in_flight.has(Proposer::Members);
         match leave.filter(|_| idle) {
             Some(raft_id) => self.remove_member(raft_id),

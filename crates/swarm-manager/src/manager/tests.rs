@@ -131,9 +131,9 @@ fn a_swarm_starts_with_the_ingress_and_predefined_networks() {
 fn missing_network_keys_are_generated_and_then_rotated_after_12_hours() {
     let mut manager = first_manager();
     let mut drawn = 0;
-    let mut asked = |manager: &mut Manager, now| {
-        let asked = outputs(manager).contains(&Output::RotateNetworkKeys);
-        if asked {
+    let mut requests_rotation = |manager: &mut Manager, now| {
+        let requested = outputs(manager).contains(&Output::RotateNetworkKeys);
+        if requested {
             let draw = || {
                 drawn += 1;
                 Some([drawn; KEY_BYTES])
@@ -141,11 +141,11 @@ fn missing_network_keys_are_generated_and_then_rotated_after_12_hours() {
             manager.rotate_network_keys(now, draw).unwrap();
             outputs(manager);
         }
-        asked
+        requested
     };
     outputs(&mut manager);
     manager.tick(now()).unwrap();
-    assert!(asked(&mut manager, now()));
+    assert!(requests_rotation(&mut manager, now()));
     let first = manager.store().cluster().unwrap().network_keys.clone();
     assert_eq!(first.len(), 6);
     let mut time = now();
@@ -153,7 +153,7 @@ fn missing_network_keys_are_generated_and_then_rotated_after_12_hours() {
     while time < due {
         time = time.plus(Duration::from_secs(600)).min(due);
         manager.tick(time).unwrap();
-        assert_eq!(asked(&mut manager, time), time == due);
+        assert_eq!(requests_rotation(&mut manager, time), time == due);
     }
     let second = &manager.store().cluster().unwrap().network_keys;
     assert_eq!(
@@ -189,8 +189,8 @@ fn a_write_is_validated_after_earlier_writes_are_applied() {
     outputs(&mut manager);
     let id = manager.store().configs().by_name("motd").unwrap().id;
 
-    let use_it = ControlRequest::CreateService(Box::new(using_config("web", id)));
-    let used = manager.control(now(), &use_it).unwrap();
+    let create_service = ControlRequest::CreateService(Box::new(using_config("web", id)));
+    let used = manager.control(now(), &create_service).unwrap();
     let removed = manager.control(now(), &ControlRequest::RemoveConfig(id.to_string())).unwrap();
     let read = manager.control(now(), &ControlRequest::GetConfig("motd".to_owned())).unwrap();
     assert!(manager.store().services().is_empty(), "nothing is on disk yet");

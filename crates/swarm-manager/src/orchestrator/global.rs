@@ -13,7 +13,7 @@ use crate::outdated::matches_constraints;
 /// Reconciles a global service's tasks with its spec.
 pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option<UpdateProgress>) {
     let slots = slots_of(pass.store, service);
-    let mut kept: Vec<&Slot<'_>> = Vec::new();
+    let mut retained: Vec<&Slot<'_>> = Vec::new();
     for slot in slots.values() {
         let SlotKey::Node(id) = slot.key else { continue };
         let node = pass.store.nodes().get(id);
@@ -25,7 +25,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
         } else if slot.active().next().is_some()
             || slot.newest().is_some_and(|task| !should_restart(service, slot, task))
         {
-            kept.push(slot);
+            retained.push(slot);
         }
     }
 
@@ -35,7 +35,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
         }
         SlotKey::Number(_) => false,
     };
-    let (paused, updatable): (Vec<_>, Vec<_>) = kept.iter().copied().partition(|slot| paused(slot));
+    let (paused, updatable): (Vec<_>, Vec<_>) = retained.iter().copied().partition(|slot| paused(slot));
     let updated = update(pass, service, &updatable, run);
     if updated.reverted {
         return;
@@ -52,7 +52,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
     for slot in updatable.iter().filter(|slot| !updated.slots.contains(&slot.key)) {
         restart_or_start(pass, service, slot, |_, task| task.status.state > TaskState::Running);
     }
-    let served: BTreeSet<SlotKey> = kept.iter().map(|slot| slot.key).collect();
+    let served: BTreeSet<SlotKey> = retained.iter().map(|slot| slot.key).collect();
     for node in pass.store.nodes().iter() {
         let key = SlotKey::Node(node.id);
         if is_eligible(&service.spec.task, node) && !served.contains(&key) {

@@ -89,11 +89,11 @@ impl<'a> Pass<'a> {
     /// A timestamp more than `wait` in the future means that the clock was set back, so it counts as elapsed.
     pub fn has_elapsed(&mut self, since: Timestamp, wait: Duration) -> bool {
         let end = since.plus(wait);
-        let over = self.now >= end || since.since(self.now) > wait;
-        if !over {
+        let elapsed = self.now >= end || since.since(self.now) > wait;
+        if !elapsed {
             self.wake_at(end);
         }
-        over
+        elapsed
     }
 
     /// Builds a task for a slot from the service's current spec.

@@ -34,8 +34,8 @@ pub(super) fn should_restart(service: &Service, slot: &Slot<'_>, task: &Task) ->
     let counted = match policy.window {
         None | Some(Duration::ZERO) => restarts.count(),
         Some(window) => {
-            let ended = task.status.timestamp;
-            restarts.filter(|at| *at < ended && ended.since(*at) < window).count()
+            let ended_at = task.status.timestamp;
+            restarts.filter(|at| *at < ended_at && ended_at.since(*at) < window).count()
         }
     };
     (counted as u64) < policy.max_attempts
@@ -44,24 +44,24 @@ pub(super) fn should_restart(service: &Service, slot: &Slot<'_>, task: &Task) ->
 /// Returns the times of the restarts that led to `task`, newest first. These are the creation times of the consecutive
 /// tasks with the same spec version and job iteration, excluding the first.
 fn restarts_until<'a>(slot: &'a Slot<'_>, task: &'a Task) -> impl Iterator<Item = Timestamp> + 'a {
-    let upto = slot.tasks.iter().position(|t| t.id == task.id).map_or(slot.tasks.len(), |position| position + 1);
+    let end = slot.tasks.iter().position(|t| t.id == task.id).map_or(slot.tasks.len(), |position| position + 1);
     let same = move |t: &Task| t.spec_version == task.spec_version && t.job_iteration == task.job_iteration;
-    let run = slot.tasks[..upto].iter().rev().take_while(move |t| same(t)).count();
-    let first = upto - run + 1;
-    slot.tasks[first.min(upto)..upto].iter().rev().map(|t| t.meta.created_at)
+    let run = slot.tasks[..end].iter().rev().take_while(move |t| same(t)).count();
+    let first = end - run + 1;
+    slot.tasks[first.min(end)..end].iter().rev().map(|t| t.meta.created_at)
 }
 
-/// Restarts the slot's tasks for which `ended` returns true. If none was restarted, starts any waiting tasks that are
-/// due.
+/// Restarts the slot's tasks for which `has_ended` returns true. If none was restarted, starts any waiting tasks that
+/// are due.
 pub(super) fn restart_or_start(
     pass: &mut Pass<'_>,
     service: &Service,
     slot: &Slot<'_>,
-    ended: impl Fn(&Pass<'_>, &Task) -> bool,
+    has_ended: impl Fn(&Pass<'_>, &Task) -> bool,
 ) {
     let mut restarted = false;
     for task in slot.active() {
-        if ended(pass, task) {
+        if has_ended(pass, task) {
             restarted |= restart(pass, service, slot, task);
         }
     }

@@ -95,10 +95,10 @@ impl ServiceOrchestrator {
 
     fn on_node(&mut self, id: NodeId, store: &Store) {
         self.mark_dirty(store.node_tasks(id).filter_map(|task| task.service_id));
-        let everywhere = |service: &&std::sync::Arc<Service>| {
+        let is_global = |service: &&std::sync::Arc<Service>| {
             matches!(service.spec.mode, ServiceMode::Global | ServiceMode::GlobalJob)
         };
-        self.mark_dirty(store.services().iter().filter(everywhere).map(|service| service.id));
+        self.mark_dirty(store.services().iter().filter(is_global).map(|service| service.id));
     }
 
     fn reconcile(&mut self, pass: &mut Pass<'_>, id: ServiceId) {
@@ -223,8 +223,8 @@ impl Component for ServiceOrchestrator {
         self.wakes.values().min().copied()
     }
 
-    fn clock_set(&mut self, by: i64) {
-        self.updates.values_mut().for_each(|run| run.clock_set(by));
+    fn clock_set(&mut self, offset_nanos: i64) {
+        self.updates.values_mut().for_each(|run| run.clock_set(offset_nanos));
         // Recompute these deadlines, because they derive from stored timestamps, which weren't shifted.
         let waiting = std::mem::take(&mut self.wakes);
         self.mark_dirty(waiting.into_keys());

@@ -19,7 +19,7 @@ pub struct TaskReaper {
     /// Services whose history needs to be checked.
     dirty: BTreeSet<ServiceId>,
     /// Tasks that may be ready for deletion.
-    ended: BTreeSet<TaskId>,
+    removable: BTreeSet<TaskId>,
     /// The number of tasks in each slot. A new task only triggers a check if its slot exceeds the limit.
     counts: BTreeMap<History, usize>,
 }
@@ -99,7 +99,7 @@ impl Component for TaskReaper {
 
     fn start(&mut self, _now: Timestamp, store: &Store) {
         self.dirty = store.services().iter().map(|service| service.id).collect();
-        self.ended = store.tasks().iter().filter(|task| is_removable(task)).map(|task| task.id).collect();
+        self.removable = store.tasks().iter().filter(|task| is_removable(task)).map(|task| task.id).collect();
         self.counts.clear();
         for slot in store.tasks().iter().filter_map(|task| history_of(task)) {
             *self.counts.entry(slot).or_default() += 1;
@@ -121,7 +121,7 @@ impl Component for TaskReaper {
             (Event::Removed(_), _) => {}
             (Event::Updated { old: Object::Task(old), .. }, Object::Task(task)) => {
                 if is_removable(task) {
-                    self.ended.insert(task.id);
+                    self.removable.insert(task.id);
                 } else if (is_finished(task) && !is_finished(old)) || task.desired_state != old.desired_state {
                     self.dirty.extend(task.service_id);
                 }
@@ -149,11 +149,11 @@ impl Component for TaskReaper {
 
     fn poll_actions(&mut self, _now: Timestamp, store: &Store) -> Vec<StoreAction> {
         let mut actions = Vec::new();
-        while let Some(id) = self.ended.first().copied() {
+        while let Some(id) = self.removable.first().copied() {
             if actions.len() == MAX_ACTIONS {
                 return actions;
             }
-            self.ended.remove(&id);
+            self.removable.remove(&id);
             if store.tasks().get(id).is_some_and(|task| is_removable(task)) {
                 actions.push(StoreAction::Remove(ObjectId::Task(id)));
             }

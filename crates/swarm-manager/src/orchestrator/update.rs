@@ -238,13 +238,13 @@ impl UpdateProgress {
             slots: 0,
             last_started: Timestamp::ZERO,
         };
-        let began = service.update_status.as_ref().and_then(|status| status.started_at);
+        let started_at = service.update_status.as_ref().and_then(|status| status.started_at);
         let mut done = 0;
         for slot in slots {
             let first = slot.tasks.iter().position(|task| task.spec_version == service.spec_version);
             let Some((index, task)) = first.and_then(|index| Some((index, slot.tasks.get(index)?))) else { continue };
             let replaced = slot.tasks[..index].iter().any(|old| is_dirty(service, old, pass.store));
-            if replaced && began.is_some_and(|began| task.meta.created_at >= began) {
+            if replaced && started_at.is_some_and(|started_at| task.meta.created_at >= started_at) {
                 run.created.insert(task.id, None);
                 done += usize::from(slot.active().count() == 1);
             }
@@ -275,9 +275,9 @@ impl UpdateProgress {
     }
 
     /// See [`Component::clock_set`](crate::component::Component::clock_set).
-    pub fn clock_set(&mut self, by: i64) {
+    pub fn clock_set(&mut self, offset_nanos: i64) {
         let started = self.created.values_mut().flatten();
-        started.chain([&mut self.last_started]).filter(|at| !at.is_zero()).for_each(|at| *at = at.moved(by));
+        started.chain([&mut self.last_started]).filter(|at| !at.is_zero()).for_each(|at| *at = at.moved(offset_nanos));
     }
 
     /// Records tasks that failed or exited early. Returns whether there are new failures.

@@ -288,8 +288,8 @@ impl Scheduler {
             let Some(id) = self.outbox.pop_front() else { break };
             let Some(booking) = self.booked.get_mut(&id).filter(|booking| !booking.proposed) else { continue };
             let info = self.nodes.find(booking.index, booking.node, booking.epoch);
-            let holds = info.is_some_and(|info| info.generation == booking.generation);
-            let Some(task) = store.tasks().get(id).filter(|task| holds && awaits_node(task)) else {
+            let booking_valid = info.is_some_and(|info| info.generation == booking.generation);
+            let Some(task) = store.tasks().get(id).filter(|task| booking_valid && awaits_node(task)) else {
                 self.abandon(id, store);
                 continue;
             };

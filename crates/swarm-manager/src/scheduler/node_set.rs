@@ -154,8 +154,8 @@ impl NodeSet {
 
     /// Returns a node's entry if it has the given epoch. Tries `index` first and falls back to a lookup by ID.
     pub(super) fn find(&self, index: usize, node: NodeId, epoch: u64) -> Option<&NodeInfo> {
-        let there = self.nodes.get(index).filter(|info| info.epoch == epoch);
-        there.or_else(|| self.get(node).filter(|info| info.epoch == epoch))
+        let at_index = self.nodes.get(index).filter(|info| info.epoch == epoch);
+        at_index.or_else(|| self.get(node).filter(|info| info.epoch == epoch))
     }
 
     pub(super) fn get_mut(&mut self, node: NodeId) -> Option<&mut NodeInfo> {

@@ -155,7 +155,7 @@ fn explain(nodes: &NodeSet, requirements: &Requirements) -> String {
 struct Candidate {
     /// The number of recent failures, or zero if it is below `MAX_FAILURES`.
     failures: u32,
-    of_service: u32,
+    service_tasks: u32,
     active: u32,
     id: NodeId,
     /// The node's index in the node set.
@@ -167,7 +167,7 @@ impl Candidate {
         let failures = info.recent_failures(now, group.service, group.spec_version);
         Self {
             failures: if failures >= MAX_FAILURES { failures } else { 0 },
-            of_service: info.tasks_of(group.service),
+            service_tasks: info.tasks_of(group.service),
             active: info.active,
             id: info.node.id,
             index,
@@ -199,7 +199,7 @@ impl Branch {
         let mut open = BTreeSet::new();
         let mut children = Vec::with_capacity(by_value.len());
         for candidates in by_value.into_values() {
-            open.insert((candidates.iter().map(|c| u64::from(c.of_service)).sum(), children.len()));
+            open.insert((candidates.iter().map(|c| u64::from(c.service_tasks)).sum(), children.len()));
             children.push(Self::build(candidates, nodes, rest));
         }
         Self::Split { children, open }
@@ -218,7 +218,7 @@ impl Branch {
                 }
                 let resources = info.usage.claim(info.offered(), &requirements.demand);
                 info.add(requirements.service, true, &requirements.demand, &resources);
-                best.0.of_service += 1;
+                best.0.service_tasks += 1;
                 best.0.active += 1;
                 return Some((best.0, resources));
             },

@@ -122,14 +122,14 @@ impl Swarm {
     }
 }
 
-fn many(from: u128, count: u128, service: u128, spec: &TaskSpec) -> Vec<Task> {
+fn new_tasks(from: u128, count: u128, service: u128, spec: &TaskSpec) -> Vec<Task> {
     (from..from + count).map(|bits| task(bits, service, spec)).collect()
 }
 
 #[test]
 fn tasks_spread_over_all_nodes() {
     let mut swarm = Swarm::new((1..=3).map(node));
-    swarm.create(many(1, 7, 1, &TaskSpec::default()));
+    swarm.create(new_tasks(1, 7, 1, &TaskSpec::default()));
     assert_eq!(swarm.counts(), [3, 2, 2]);
     let status = &swarm.task(1).status;
     assert_eq!((status.state, status.message.as_str()), (TaskState::Assigned, "scheduler assigned task to node"));
@@ -139,9 +139,9 @@ fn tasks_spread_over_all_nodes() {
 fn a_service_spreads_by_its_own_tasks_first() {
     let mut swarm = Swarm::new((1..=2).map(node));
     swarm.update_node(2, |node| node.spec.availability = NodeAvailability::Pause);
-    swarm.create(many(1, 4, 1, &TaskSpec::default()));
+    swarm.create(new_tasks(1, 4, 1, &TaskSpec::default()));
     swarm.update_node(2, |node| node.spec.availability = NodeAvailability::Active);
-    swarm.create(many(10, 2, 2, &TaskSpec::default()));
+    swarm.create(new_tasks(10, 2, 2, &TaskSpec::default()));
     assert_eq!(swarm.counts(), [5, 1], "one each, although node 1 has more of another service");
 }
 
@@ -164,7 +164,7 @@ fn no_suitable_node_is_explained_with_swarmkit_messages() {
 fn reservations_fill_nodes_and_are_given_back() {
     let mut swarm = Swarm::new((1..=2).map(node));
     let spec = reserving(Resources { memory_bytes: 3000, ..Resources::default() });
-    swarm.create(many(1, 3, 1, &spec));
+    swarm.create(new_tasks(1, 3, 1, &spec));
     assert_eq!(swarm.counts(), [1, 1]);
     assert_eq!(swarm.task(3).status.err, "no suitable node (insufficient resources on 2 nodes)");
     swarm.end(1, TaskState::Failed);
@@ -178,7 +178,7 @@ fn generic_resources_are_reserved_by_name() {
     with_gpus.description.as_mut().unwrap().resources.generic = vec![gpu("a"), gpu("b")];
     let mut swarm = Swarm::new([with_gpus, node(2)]);
     let generic = vec![GenericResource::Discrete { kind: "gpu".to_owned(), value: 1 }];
-    swarm.create(many(1, 3, 1, &reserving(Resources { generic, ..Resources::default() })));
+    swarm.create(new_tasks(1, 3, 1, &reserving(Resources { generic, ..Resources::default() })));
     assert_eq!(swarm.task(1).assigned_resources, [gpu("a")]);
     assert_eq!(swarm.task(2).assigned_resources, [gpu("b")]);
     assert_eq!(swarm.node_of(3), None);
@@ -192,7 +192,7 @@ fn a_host_port_is_used_once_per_node() {
     let port =
         PortConfig { target_port: 80, published_port: 8080, publish_mode: PublishMode::Host, ..PortConfig::default() };
     let endpoint = Arc::new(ServiceEndpoint { ports: vec![port], ..ServiceEndpoint::default() });
-    let tasks = many(1, 3, 1, &TaskSpec::default());
+    let tasks = new_tasks(1, 3, 1, &TaskSpec::default());
     swarm.create(tasks.into_iter().map(|task| Task { endpoint: Some(endpoint.clone()), ..task }));
     assert_eq!(swarm.counts(), [1, 1]);
     assert_eq!(swarm.task(3).status.err, "no suitable node (host-mode port already in use on 2 nodes)");
@@ -201,7 +201,7 @@ fn a_host_port_is_used_once_per_node() {
 #[test]
 fn max_replicas_bounds_each_node() {
     let mut swarm = Swarm::new((1..=2).map(node));
-    swarm.create(many(1, 5, 1, &placement(Placement { max_replicas: 2, ..Placement::default() })));
+    swarm.create(new_tasks(1, 5, 1, &placement(Placement { max_replicas: 2, ..Placement::default() })));
     assert_eq!(swarm.counts(), [2, 2]);
     assert_eq!(swarm.task(5).status.err, "no suitable node (max replicas per node limit exceed)");
 }
@@ -219,7 +219,7 @@ fn nodes_are_filtered_by_platform_and_plugins() {
     let mut spec = TaskSpec::default();
     let volume_driver = Some(Driver { name: "nfs".to_owned(), ..Driver::default() });
     spec.container.mounts.push(Mount { volume_driver, ..Mount::default() });
-    swarm.create(many(2, 2, 2, &spec));
+    swarm.create(new_tasks(2, 2, 2, &spec));
     assert_eq!((swarm.node_of(2), swarm.node_of(3)), (Some(2), Some(2)));
 }
 
@@ -232,7 +232,7 @@ fn preferences_spread_over_label_values_before_nodes() {
     };
     let mut swarm = Swarm::new([zoned(1, "a"), zoned(2, "b"), zoned(3, "b"), zoned(4, "b")]);
     let preference = PlacementPreference::Spread { descriptor: "node.labels.zone".to_owned() };
-    swarm.create(many(1, 6, 1, &placement(Placement { preferences: vec![preference], ..Placement::default() })));
+    swarm.create(new_tasks(1, 6, 1, &placement(Placement { preferences: vec![preference], ..Placement::default() })));
     assert_eq!(swarm.counts(), [3, 1, 1, 1]);
 }
 
@@ -280,7 +280,7 @@ fn a_task_that_is_no_longer_wanted_is_not_placed() {
 #[test]
 fn a_lost_proposal_is_retried_and_counted_once() {
     let mut swarm = Swarm::new((1..=2).map(node));
-    let tasks = many(1, 3, 1, &TaskSpec::default());
+    let tasks = new_tasks(1, 3, 1, &TaskSpec::default());
     swarm.apply(tasks.into_iter().map(|task| StoreAction::Create(Object::Task(task.into()))).collect());
     let lost = swarm.scheduler.poll_actions(swarm.now, &swarm.store);
     assert_eq!(lost.len(), 3);
@@ -293,14 +293,14 @@ fn a_lost_proposal_is_retried_and_counted_once() {
 fn batching_does_not_change_how_a_service_is_spread() {
     let spec = reserving(Resources { memory_bytes: 1000, ..Resources::default() });
     let mut whole = Swarm::new((1..=3).map(node));
-    whole.create(many(1, 11, 1, &spec));
+    whole.create(new_tasks(1, 11, 1, &spec));
     let mut parts = Swarm::new((1..=3).map(node));
     for from in [1, 4, 7] {
-        parts.create(many(from, 3, 1, &spec));
+        parts.create(new_tasks(from, 3, 1, &spec));
     }
     // The scheduler must notice resources that another service takes and frees between batches.
-    parts.create(many(100, 3, 2, &spec));
-    parts.create(many(10, 2, 1, &spec));
+    parts.create(new_tasks(100, 3, 2, &spec));
+    parts.create(new_tasks(10, 2, 1, &spec));
     assert_eq!(parts.counts(), [4, 4, 4]);
     (100..103).for_each(|task| parts.end(task, TaskState::Complete));
     assert_eq!(parts.counts(), whole.counts());
@@ -309,7 +309,7 @@ fn batching_does_not_change_how_a_service_is_spread() {
 #[test]
 fn a_booking_for_a_node_that_went_down_is_not_proposed() {
     let mut swarm = Swarm::new((1..=2).map(node));
-    let tasks = many(1, 2 * MAX_ACTIONS as u128, 1, &TaskSpec::default());
+    let tasks = new_tasks(1, 2 * MAX_ACTIONS as u128, 1, &TaskSpec::default());
     swarm.apply(tasks.into_iter().map(|task| StoreAction::Create(Object::Task(task.into()))).collect());
     let first = swarm.scheduler.poll_actions(swarm.now, &swarm.store);
     swarm.apply(first);
@@ -330,7 +330,7 @@ proptest! {
             let some_task = TaskId::from_bits(1 + pick);
             match op {
                 0 | 1 => {
-                    swarm.create(many(next, 1 + pick % 5, pick % 3, &spec));
+                    swarm.create(new_tasks(next, 1 + pick % 5, pick % 3, &spec));
                     next += 1 + pick % 5;
                 }
                 2 if swarm.store.tasks().get(some_task).is_some() => {

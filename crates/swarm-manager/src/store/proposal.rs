@@ -56,8 +56,8 @@ impl Serialize for Proposal {
         let mut kinds: Vec<&StoreAction> = Vec::new();
         let mut each = Vec::with_capacity(self.actions.len());
         for action in &self.actions {
-            let own = own(action);
-            let known = match own {
+            let fields = own_fields(action);
+            let known = match fields {
                 Some(_) => kinds.iter().rev().take(MAX_COMPARED_KINDS).position(|kind| matches_template(kind, action)),
                 None => None,
             };
@@ -65,7 +65,7 @@ impl Serialize for Proposal {
             if known.is_none() {
                 kinds.push(action);
             }
-            each.push(EncodedAction(index, own));
+            each.push(EncodedAction(index, fields));
         }
         let mut encoded = serializer.serialize_struct("Proposal", 5)?;
         encoded.serialize_field("id", &self.id)?;
@@ -96,9 +96,10 @@ impl TryFrom<EncodedProposal> for Proposal {
         let actions = match (kinds, each, actions) {
             (Some(kinds), Some(each), None) => each
                 .into_iter()
-                .map(|EncodedAction(index, own)| {
+                .map(|EncodedAction(index, fields)| {
                     let kind = kinds.get(index).ok_or("an action refers to a missing entry of `kinds`")?;
-                    own.map_or_else(|| Some(kind.clone()), |own| from_template(kind, own))
+                    fields
+                        .map_or_else(|| Some(kind.clone()), |fields| from_template(kind, fields))
                         .ok_or("an action's task fields don't match its entry in `kinds`")
                 })
                 .collect::<Result<_, _>>()?,
@@ -110,17 +111,17 @@ impl TryFrom<EncodedProposal> for Proposal {
 }
 
 /// Returns the fields that a task action doesn't share with its template.
-fn own(action: &StoreAction) -> Option<OwnFields<'_>> {
-    let own = |id: TaskId, slot, node: Option<NodeId>, networks| {
+fn own_fields(action: &StoreAction) -> Option<OwnFields<'_>> {
+    let fields = |id: TaskId, slot, node: Option<NodeId>, networks| {
         Some(OwnFields(id.bits(), slot, node.map(Id::bits), Cow::Borrowed(networks)))
     };
     match action {
-        StoreAction::Create(Object::Task(task)) => own(task.id, task.slot, task.node_id, &task.networks),
-        StoreAction::AllocateTask { id, networks, .. } => own(*id, 0, None, networks),
-        StoreAction::AssignTask { id, node, .. } => own(*id, 0, Some(*node), &[]),
+        StoreAction::Create(Object::Task(task)) => fields(task.id, task.slot, task.node_id, &task.networks),
+        StoreAction::AllocateTask { id, networks, .. } => fields(*id, 0, None, networks),
+        StoreAction::AssignTask { id, node, .. } => fields(*id, 0, Some(*node), &[]),
         StoreAction::SetTaskStatus { id, .. }
         | StoreAction::SetDesiredState { id, .. }
-        | StoreAction::Remove(ObjectId::Task(id)) => own(*id, 0, None, &[]),
+        | StoreAction::Remove(ObjectId::Task(id)) => fields(*id, 0, None, &[]),
         _ => None,
     }
 }

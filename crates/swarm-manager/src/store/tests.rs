@@ -212,10 +212,10 @@ fn assert_indices_consistent(store: &Store) {
         assert_eq!(named.id, service.id);
     }
     assert_eq!(store.services.names().count(), store.services().len());
-    let mut of_services: Vec<TaskId> =
+    let mut service_tasks: Vec<TaskId> =
         (0..4).flat_map(|bits| store.service_tasks(ServiceId::from_bits(bits))).map(|task| task.id).collect();
-    of_services.sort();
-    assert_eq!(of_services, store.tasks().iter().map(|task| task.id).collect::<Vec<_>>());
+    service_tasks.sort();
+    assert_eq!(service_tasks, store.tasks().iter().map(|task| task.id).collect::<Vec<_>>());
     for node in (0..2).map(NodeId::from_bits) {
         let on_node: Vec<TaskId> = store.node_tasks(node).map(|task| task.id).collect();
         let expected: Vec<TaskId> =

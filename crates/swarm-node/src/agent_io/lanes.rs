@@ -37,8 +37,8 @@ impl Lanes {
         wrap: impl Fn(TaskId, RuntimeEvent) -> M + Send + Sync + 'static,
     ) -> Self {
         let report: Report = Arc::new(move |task, event| {
-            let (mailbox, mail) = (mailbox.clone(), wrap(task, event));
-            Box::pin(async move { drop(mailbox.send(mail).await) })
+            let (mailbox, message) = (mailbox.clone(), wrap(task, event));
+            Box::pin(async move { drop(mailbox.send(message).await) })
         });
         Self { runner, report, lanes: BTreeMap::new() }
     }
@@ -53,8 +53,8 @@ impl Lanes {
         };
         let lane = self.lanes.entry(task).or_insert_with(|| {
             let (commands, next) = mpsc::unbounded_channel();
-            let (events, happened) = mpsc::unbounded_channel();
-            tokio::spawn(run(task, self.runner.clone(), next, happened, self.report.clone()));
+            let (events, event_receiver) = mpsc::unbounded_channel();
+            tokio::spawn(run(task, self.runner.clone(), next, event_receiver, self.report.clone()));
             Lane { commands, events }
         });
         // This can't fail, because the lane runs as long as its sender exists.

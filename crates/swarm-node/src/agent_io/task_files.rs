@@ -39,15 +39,15 @@ impl TaskFiles {
             match decode(&bytes) {
                 Some(task) => tasks.push(task),
                 None => {
-                    let aside = path.with_extension("corrupt");
-                    fs::rename(&path, &aside).map_err(|source| StorageError::Io {
+                    let corrupt_path = path.with_extension("corrupt");
+                    fs::rename(&path, &corrupt_path).map_err(|source| StorageError::Io {
                         action: "set aside",
                         path: path.clone(),
                         source,
                     })?;
                     damaged.push(format!(
                         "{}: moved this corrupt task file aside; the managers will send the task again",
-                        aside.display()
+                        corrupt_path.display()
                     ));
                 }
             }

@@ -20,18 +20,20 @@ use x509_parser::prelude::{FromDer, X509Certificate};
 pub(super) struct IgnoreNotBefore(pub Arc<dyn ClientCertVerifier>);
 
 /// Returns the later of `now` and the latest `notBefore` time in the chain.
-fn not_before(own: &CertificateDer<'_>, others: &[CertificateDer<'_>], now: UnixTime) -> UnixTime {
-    let begins = others.iter().chain([own]).filter_map(|der| {
+fn not_before(end_entity: &CertificateDer<'_>, intermediates: &[CertificateDer<'_>], now: UnixTime) -> UnixTime {
+    let start_times = intermediates.iter().chain([end_entity]).filter_map(|der| {
         let (_, certificate) = X509Certificate::from_der(der).ok()?;
         u64::try_from(certificate.validity().not_before.timestamp()).ok()
     });
-    begins.map(|seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds))).fold(now, UnixTime::max)
+    start_times.map(|seconds| UnixTime::since_unix_epoch(Duration::from_secs(seconds))).fold(now, UnixTime::max)
 }
 
 /// Wraps a server certificate verifier so that it accepts certificates that aren't valid yet.
 pub(super) fn servers(provider: Arc<CryptoProvider>, inner: Arc<WebPkiServerVerifier>) -> Arc<dyn ServerCertVerifier> {
-    known_server::judged_by(provider, move |own, others, name, ocsp, now| {
-        inner.verify_server_cert(own, others, name, ocsp, not_before(own, others, now)).map(drop)
+    known_server::judged_by(provider, move |end_entity, intermediates, name, ocsp, now| {
+        inner
+            .verify_server_cert(end_entity, intermediates, name, ocsp, not_before(end_entity, intermediates, now))
+            .map(drop)
     })
 }
 
@@ -46,11 +48,11 @@ impl ClientCertVerifier for IgnoreNotBefore {
 
     fn verify_client_cert(
         &self,
-        own: &CertificateDer<'_>,
-        others: &[CertificateDer<'_>],
+        end_entity: &CertificateDer<'_>,
+        intermediates: &[CertificateDer<'_>],
         now: UnixTime,
     ) -> Result<ClientCertVerified, Error> {
-        self.0.verify_client_cert(own, others, not_before(own, others, now))
+        self.0.verify_client_cert(end_entity, intermediates, not_before(end_entity, intermediates, now))
     }
 
     fn verify_tls12_signature(

@@ -29,16 +29,16 @@ pub fn read_root(given: &GivenRoot, now: Timestamp) -> Result<Root, String> {
     }
     let found: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(given.certificate.as_bytes()).collect();
     let found = found.map_err(|_| NO_CERTIFICATE)?;
-    let [first, more @ ..] = found.as_slice() else { return Err(NO_CERTIFICATE.into()) };
+    let [first, extra @ ..] = found.as_slice() else { return Err(NO_CERTIFICATE.into()) };
     let first = check(first, now)?;
-    for certificate in more {
+    for certificate in extra {
         check(certificate, now)?;
     }
     let key = match given.key.0.trim() {
         "" => SecretString::default(),
         text => read_key(text, first.public_key().raw)?,
     };
-    if !more.is_empty() {
+    if !extra.is_empty() {
         return Err("the desired CA certificate cannot contain multiple certificates".into());
     }
     if first.validity().not_after.timestamp() < seconds(now) + MIN_EXPIRY {
@@ -69,7 +69,7 @@ fn text(error: CaError) -> String {
 
 /// Checks that a certificate is a currently valid, self-signed CA certificate.
 fn check(der: &[u8], now: Timestamp) -> Result<X509Certificate<'_>, String> {
-    let invalid = |why: String| format!("error while validating Root CA Certificate: x509: {why}");
+    let invalid = |reason: String| format!("error while validating Root CA Certificate: x509: {reason}");
     let (_, certificate) = X509Certificate::from_der(der).map_err(|_| NO_CERTIFICATE)?;
     let (from, until) = (certificate.validity().not_before.timestamp(), certificate.validity().not_after.timestamp());
     let time =
@@ -126,17 +126,17 @@ impl Root {
     /// the other.
     pub fn is_signed_as(&self, cross_signed: &str, older: &str, now: Timestamp) -> Result<(), CaError> {
         let failed = CaError::new("check the cross-signed root certificate");
-        let (own, found, older) =
+        let (root, found, older) =
             (pem_certificate(&self.certificate)?, pem_certificate(cross_signed)?, pem_certificate(older)?);
         let read = |der| X509Certificate::from_der(der).map(|(_, read)| read).map_err(|error| failed(&error));
-        let (own, found, older) = (read(&own)?, read(&found)?, read(&older)?);
+        let (root, found, older) = (read(&root)?, read(&found)?, read(&older)?);
         let validity = found.validity();
         let valid = (validity.not_before.timestamp()..=validity.not_after.timestamp()).contains(&seconds(now));
         match () {
-            () if found.subject().as_raw() != own.subject().as_raw() => {
+            () if found.subject().as_raw() != root.subject().as_raw() => {
                 Err(failed(&"its subject differs from the new root's"))
             }
-            () if found.public_key().raw != own.public_key().raw => {
+            () if found.public_key().raw != root.public_key().raw => {
                 Err(failed(&"its public key differs from the new root's"))
             }
             () if !found.is_ca() => Err(failed(&"it is not a CA certificate")),
@@ -153,8 +153,8 @@ impl Root {
         let failed = CaError::new("re-sign a certificate");
         let broken = || failed(&"malformed DER");
         let key = KeyPair::from_pem(&self.key.0).map_err(|error| failed(&error))?;
-        let (own, other) = (pem_certificate(&self.certificate)?, pem_certificate(other)?);
-        let (_, own) = X509Certificate::from_der(&own).map_err(|error| failed(&error))?;
+        let (root, other) = (pem_certificate(&self.certificate)?, pem_certificate(other)?);
+        let (_, root) = X509Certificate::from_der(&root).map_err(|error| failed(&error))?;
         // Sign a throwaway certificate to get the encoded signature algorithm for this key.
         let sample = CertificateParams::default().self_signed(&key).map_err(|error| failed(&error))?;
         let sample = elements(sample.der()).ok_or_else(broken)?;
@@ -163,7 +163,7 @@ impl Root {
         // The fields start with the version, serial number, algorithm and issuer.
         let mut body =
             parts.first().and_then(|body| elements(body)).filter(|body| body.len() > 6).ok_or_else(broken)?;
-        (body[2], body[3]) = (algorithm, own.subject().as_raw());
+        (body[2], body[3]) = (algorithm, root.subject().as_raw());
         let body = element(SEQUENCE, &body);
         let signature = key.sign(&body).map_err(|error| failed(&error))?;
         Ok(pem("CERTIFICATE", &element(SEQUENCE, &[&body, algorithm, &element(BIT_STRING, &[&[0], &signature])])))
@@ -184,7 +184,7 @@ mod tests {
 
     const YEAR: i64 = 365 * 24 * 3600 * 1_000_000_000;
 
-    fn made(years_ago: i64) -> Root {
+    fn root_created(years_ago: i64) -> Root {
         Root::create(Timestamp::from_nanos(now().as_nanos() - years_ago * YEAR)).unwrap()
     }
 
@@ -194,19 +194,19 @@ mod tests {
 
     #[test]
     fn a_root_that_nodes_could_not_trust_is_refused_with_the_reason() {
-        let root = made(0);
-        let intermediate = made(0).re_sign(&root.certificate).unwrap();
+        let root = root_created(0);
+        let intermediate = root_created(0).re_sign(&root.certificate).unwrap();
         let new = NewKey::create().unwrap();
         let (request, _) = read_request(&new.request).unwrap();
         let (cluster, node) = (ClusterId::from_bits(1), NodeId::from_bits(1));
         let leaf = issue_node_certificate(&root, request, cluster, node, NodeRole::Worker, now(), ROOT_EXPIRY).unwrap();
         for (certificate, key, fragment) in [
             (
-                made(21).certificate.as_str(),
+                root_created(21).certificate.as_str(),
                 &root.key,
                 "x509: certificate has expired or is not yet valid: current time",
             ),
-            (&made(-1).certificate, &root.key, " is before "),
+            (&root_created(-1).certificate, &root.key, " is before "),
             (&intermediate, &root.key, "x509: certificate signed by unknown authority"),
             (&leaf, &new.key, "certificate not a CA"),
             ("no certificate", &root.key, "invalid root certificates: "),
@@ -224,7 +224,7 @@ mod tests {
     /// `openssl ecparam -genkey` and CFSSL write keys in SEC 1 format.
     #[test]
     fn a_sec1_key_is_converted() {
-        let root = made(0);
+        let root = root_created(0);
         let key = PrivateKeyDer::from_pem_slice(root.key.0.as_bytes()).unwrap();
         let inner = elements(key.secret_der()).unwrap()[2];
         // Skip the tag and length of the octet string.

@@ -37,9 +37,9 @@ impl CertificateFacts {
     pub fn read(der: &[u8]) -> Result<Self, CaError> {
         let (_, certificate) = X509Certificate::from_der(der).map_err(|_| CaError::NotANode("it cannot be parsed"))?;
         let subject = certificate.subject();
-        let node = one(subject.iter_common_name()).and_then(|name| name.parse().ok());
-        let cluster = one(subject.iter_organization()).and_then(|name| name.parse().ok());
-        let role = match one(subject.iter_organizational_unit()) {
+        let node = single_value(subject.iter_common_name()).and_then(|name| name.parse().ok());
+        let cluster = single_value(subject.iter_organization()).and_then(|name| name.parse().ok());
+        let role = match single_value(subject.iter_organizational_unit()) {
             Some(MANAGER_NAME) => Some(NodeRole::Manager),
             Some(name) if name == role_name(NodeRole::Worker) => Some(NodeRole::Worker),
             _ => None,
@@ -70,7 +70,9 @@ fn issuer_der(name: &X509Name<'_>) -> Vec<u8> {
     name.as_raw().to_vec()
 }
 
-fn one<'a>(mut names: impl Iterator<Item = &'a x509_parser::x509::AttributeTypeAndValue<'a>>) -> Option<&'a str> {
+fn single_value<'a>(
+    mut names: impl Iterator<Item = &'a x509_parser::x509::AttributeTypeAndValue<'a>>,
+) -> Option<&'a str> {
     let first = names.next()?.as_str().ok()?;
     names.next().is_none().then_some(first)
 }

@@ -110,11 +110,11 @@ fn a_node_that_missed_the_end_of_a_rotation_is_accepted_during_the_next() {
         (certificate + &roots[at - 1].re_sign(&roots[at].certificate).unwrap(), key)
     };
     let (chain, key) = issued(1, 1);
-    let away = Credentials::new(&roots[0].certificate, &chain, &key).unwrap();
+    let offline = Credentials::new(&roots[0].certificate, &chain, &key).unwrap();
     let (chain, key) = issued(2, 2);
     let manager = Credentials::new(&roots[1].certificate, &chain, &key).unwrap();
-    assert!(handshake(away.client.clone(), &manager, MANAGER_NAME).unwrap().is_some());
-    assert!(handshake(manager.client.clone(), &away, MANAGER_NAME).unwrap().is_some());
+    assert!(handshake(offline.client.clone(), &manager, MANAGER_NAME).unwrap().is_some());
+    assert!(handshake(manager.client.clone(), &offline, MANAGER_NAME).unwrap().is_some());
 }
 
 #[test]
@@ -129,9 +129,9 @@ fn a_worker_cannot_pass_for_a_manager() {
 fn another_swarm_is_refused_by_both_sides() {
     let (ours, theirs) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
     let manager = credentials(&ours, 1, NodeRole::Manager, now());
-    let stranger = credentials(&theirs, 2, NodeRole::Manager, now());
-    assert!(handshake(stranger.client.clone(), &manager, MANAGER_NAME).is_err());
-    assert!(handshake(manager.client.clone(), &stranger, MANAGER_NAME).is_err());
+    let foreign = credentials(&theirs, 2, NodeRole::Manager, now());
+    assert!(handshake(foreign.client.clone(), &manager, MANAGER_NAME).is_err());
+    assert!(handshake(manager.client.clone(), &foreign, MANAGER_NAME).is_err());
     assert!(handshake(joiner_config(Some(&theirs.certificate)).unwrap(), &manager, MANAGER_NAME).is_err());
 }
 

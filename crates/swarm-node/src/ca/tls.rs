@@ -40,8 +40,8 @@ impl Credentials {
         let root_der = pem_certificate(root)?;
         let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
         let mut chain = chain.map_err(|error| failed(&error))?;
-        let own = chain.first().ok_or_else(|| failed(&"no certificate found"))?;
-        let facts = CertificateFacts::read(own)?;
+        let end_entity = chain.first().ok_or_else(|| failed(&"no certificate found"))?;
+        let facts = CertificateFacts::read(end_entity)?;
         let (subject, public_key) = subject_and_key(chain.get(1).unwrap_or(&root_der))?;
         let private = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
         let mut trusted = roots(root)?;
@@ -103,13 +103,13 @@ pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<Cer
     let failed = CaError::new("check the node's certificate");
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
     let chain = chain.map_err(|error| failed(&error))?;
-    let [own, others @ ..] = chain.as_slice() else { return Err(failed(&"no certificate found")) };
+    let [end_entity, intermediates @ ..] = chain.as_slice() else { return Err(failed(&"no certificate found")) };
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(roots(root)?), provider());
     let verifier = verifier.build().map_err(|error| failed(&error))?;
     let since_epoch = Duration::from_nanos(u64::try_from(now.as_nanos()).unwrap_or(0));
-    let accepted = verifier.verify_client_cert(own, others, UnixTime::since_unix_epoch(since_epoch));
+    let accepted = verifier.verify_client_cert(end_entity, intermediates, UnixTime::since_unix_epoch(since_epoch));
     accepted.map_err(|error| failed(&error))?;
-    CertificateFacts::read(own)
+    CertificateFacts::read(end_entity)
 }
 
 /// Returns a client configuration for a joining node.

@@ -17,17 +17,17 @@ const MAX_CACHED: usize = 4096;
 pub(super) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgorithm] {
     static OWNED: LazyLock<Vec<CachingVerifier>> = LazyLock::new(|| {
         let all = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;
-        all.iter().map(|inner| CachingVerifier { inner: *inner, good: Mutex::default() }).collect()
+        all.iter().map(|inner| CachingVerifier { inner: *inner, verified: Mutex::default() }).collect()
     });
     static ALL: LazyLock<Vec<&dyn SignatureVerificationAlgorithm>> =
-        LazyLock::new(|| OWNED.iter().map(|one| one as _).collect());
+        LazyLock::new(|| OWNED.iter().map(|verifier| verifier as _).collect());
     &ALL
 }
 
 #[derive(Debug)]
 struct CachingVerifier {
     inner: &'static dyn SignatureVerificationAlgorithm,
-    good: Mutex<BTreeSet<[u8; 32]>>,
+    verified: Mutex<BTreeSet<[u8; 32]>>,
 }
 
 impl SignatureVerificationAlgorithm for CachingVerifier {
@@ -35,16 +35,16 @@ impl SignatureVerificationAlgorithm for CachingVerifier {
         // Prefix each part with its length, so that moving bytes between parts changes the digest.
         let add = |digest: Sha256, part: &[u8]| digest.chain_update(part.len().to_le_bytes()).chain_update(part);
         let digest: [u8; 32] = [key, message, signature].into_iter().fold(Sha256::new(), add).finalize().into();
-        let good = || self.good.lock().unwrap_or_else(PoisonError::into_inner);
-        if good().contains(&digest) {
+        let verified = || self.verified.lock().unwrap_or_else(PoisonError::into_inner);
+        if verified().contains(&digest) {
             return Ok(());
         }
         self.inner.verify_signature(key, message, signature)?;
-        let mut good = good();
-        if good.len() >= MAX_CACHED {
-            good.clear();
+        let mut verified = verified();
+        if verified.len() >= MAX_CACHED {
+            verified.clear();
         }
-        good.insert(digest);
+        verified.insert(digest);
         Ok(())
     }
 
@@ -66,17 +66,17 @@ mod tests {
     fn a_cached_signature_does_not_match_another_key_or_message() {
         let (key, other) = (KeyPair::generate().unwrap(), KeyPair::generate().unwrap());
         let signature = key.sign(b"worker").unwrap();
-        let good = |key: &KeyPair, message: &[u8], signature: &[u8]| {
+        let count_valid = |key: &KeyPair, message: &[u8], signature: &[u8]| {
             super::algorithms()
                 .iter()
-                .filter(|one| one.verify_signature(key.public_key_raw(), message, signature).is_ok())
+                .filter(|verifier| verifier.verify_signature(key.public_key_raw(), message, signature).is_ok())
                 .count()
         };
         for _ in 0..2 {
-            assert_eq!(good(&key, b"worker", &signature), 1);
-            assert_eq!(good(&other, b"worker", &signature), 0);
-            assert_eq!(good(&key, b"manager", &signature), 0);
-            assert_eq!(good(&key, b"worke", &[b"r", &signature[..]].concat()), 0);
+            assert_eq!(count_valid(&key, b"worker", &signature), 1);
+            assert_eq!(count_valid(&other, b"worker", &signature), 0);
+            assert_eq!(count_valid(&key, b"manager", &signature), 0);
+            assert_eq!(count_valid(&key, b"worke", &[b"r", &signature[..]].concat()), 0);
         }
     }
 }

@@ -57,9 +57,9 @@ pub(super) struct ActiveNode {
     leaving: Option<(Timestamp, Option<Reply<()>>)>,
     left: bool,
     /// The pending init or join request, answered once the node is active.
-    entering: Option<Reply<NodeId>>,
+    activation_reply: Option<Reply<NodeId>>,
     /// When the pending request times out. The join itself continues in the background.
-    entering_until: Option<Timestamp>,
+    activation_deadline: Option<Timestamp>,
     /// Whether to keep the swarm's state if the pending request fails, because the state predates the request.
     keep: bool,
     /// Tasks that read Raft messages from other managers. Dropping them closes the connections.
@@ -71,11 +71,11 @@ pub(super) struct ActiveNode {
 pub(super) struct GroupJoin {
     /// When to send the next request.
     pub at: Option<Timestamp>,
-    pub asking: bool,
+    pub in_flight: bool,
     /// The address of a manager that has forced a new cluster. If set, the request goes there.
-    pub elsewhere: Option<String>,
+    pub new_cluster_addr: Option<String>,
     /// Whether the new cluster failed to add this manager, so that the next attempt returns to the old group.
-    pub go_back: bool,
+    pub rejoin_old_group: bool,
 }
 
 /// The agent's connection to a manager.
@@ -130,8 +130,8 @@ impl ActiveNode {
             error: None,
             leaving: None,
             left: false,
-            entering: None,
-            entering_until: None,
+            activation_reply: None,
+            activation_deadline: None,
             keep: false,
             raft_readers: JoinSet::new(),
             identity,
@@ -145,8 +145,8 @@ impl ActiveNode {
 
     /// Answers the pending init or join once the node is active.
     pub fn set_entering(&mut self, reply: Reply<NodeId>, until: Timestamp) {
-        self.entering = Some(reply);
-        self.entering_until = Some(until);
+        self.activation_reply = Some(reply);
+        self.activation_deadline = Some(until);
     }
 
     /// Like `set_entering`, but for a node that is already in the swarm and stays in it even if the request fails.
@@ -158,14 +158,14 @@ impl ActiveNode {
     }
 
     /// Returns whether an init or join request is waiting for the node to become active.
-    pub fn is_entering(&self) -> bool {
-        self.entering.is_some()
+    pub fn is_activating(&self) -> bool {
+        self.activation_reply.is_some()
     }
 
     /// Returns whether the node already listens on `addr`, either directly or through a wildcard address.
     pub fn listens_at(&self, addr: SocketAddr) -> bool {
-        let everywhere = |own: SocketAddr| own.ip().is_unspecified() && own.port() == addr.port();
-        self.listener.as_ref().is_some_and(|listener| listener.addr == addr || everywhere(listener.addr))
+        let is_wildcard = |bound: SocketAddr| bound.ip().is_unspecified() && bound.port() == addr.port();
+        self.listener.as_ref().is_some_and(|listener| listener.addr == addr || is_wildcard(listener.addr))
     }
 
     /// Starts the manager from its Raft log, or schedules a request to join the Raft group if it has no Raft ID yet.
@@ -275,19 +275,19 @@ impl ActiveNode {
         let manager = self.managing.as_ref().map(|managing| managing.manager.poll_timeout());
         let leaving = self.leaving.as_ref().map(|(until, _)| *until);
         let times = [manager, leaving, self.agent.poll_timeout(), self.renewal.deadline(), self.group_join.at];
-        times.into_iter().chain([self.entering_until]).flatten().min()
+        times.into_iter().chain([self.activation_deadline]).flatten().min()
     }
 
-    /// Adjusts deadlines after the system clock jumped by `by` nanoseconds. See
+    /// Adjusts deadlines after the system clock jumped by `offset_nanos`. See
     /// [`Core::follow_clock`](super::Core::follow_clock).
-    pub fn clock_set(&mut self, by: i64) {
+    pub fn clock_set(&mut self, offset_nanos: i64) {
         if let Some(managing) = &mut self.managing {
-            managing.manager.clock_set(by);
+            managing.manager.clock_set(offset_nanos);
         }
-        self.agent.clock_set(by);
+        self.agent.clock_set(offset_nanos);
         let leaving = self.leaving.as_mut().map(|(until, _)| until);
-        let waiting = [leaving, self.entering_until.as_mut(), self.group_join.at.as_mut()];
-        waiting.into_iter().flatten().for_each(|at| *at = at.moved(by));
+        let waiting = [leaving, self.activation_deadline.as_mut(), self.group_join.at.as_mut()];
+        waiting.into_iter().flatten().for_each(|at| *at = at.moved(offset_nanos));
         self.renewal.clock_set(&self.credentials.borrow().facts);
     }
 
@@ -312,9 +312,9 @@ impl ActiveNode {
             warn!("timed out waiting for tasks to stop; leaving the swarm anyway");
             self.left = true;
         }
-        if due(self.entering_until) {
-            self.entering_until = None;
-            if let Some(reply) = self.entering.take() {
+        if due(self.activation_deadline) {
+            self.activation_deadline = None;
+            if let Some(reply) = self.activation_reply.take() {
                 let _ = reply.send(Err(messages::join_timed_out()));
             }
         }
@@ -403,7 +403,7 @@ impl ActiveNode {
                 quiet = false;
                 match event {
                     Event::Done => {}
-                    Event::ToOwnAgent(message) => self.own_agent_message(now, *message),
+                    Event::ToOwnAgent(message) => self.handle_local_agent_message(now, *message),
                     Event::Removed => {
                         self.stop_managing();
                         self.check_membership(now);
@@ -426,7 +426,7 @@ impl ActiveNode {
             return Turn::Left(self.leaving.take().and_then(|(_, reply)| reply));
         }
         if let Some(reason) = &self.error
-            && let Some(reply) = self.entering.take()
+            && let Some(reply) = self.activation_reply.take()
         {
             let error = NodeError::new(NodeErrorKind::Internal, reason.clone());
             if !self.keep {
@@ -463,7 +463,7 @@ impl ActiveNode {
         }
     }
 
-    fn own_agent_message(&mut self, now: Timestamp, message: DispatcherMessage) {
+    fn handle_local_agent_message(&mut self, now: Timestamp, message: DispatcherMessage) {
         if matches!(self.link, AgentLink::Local) {
             self.agent.handle(now, Input::Message(message));
         }
@@ -551,8 +551,8 @@ impl ActiveNode {
             self.store_identity();
         }
         self.trust(&facts.trust_root);
-        let wrong = |wanted: &Vec<u8>| *wanted != self.credentials.borrow().tls_info.cert_issuer_public_key;
-        let reissue = facts.issuer.as_ref().is_some_and(wrong);
+        let differs = |wanted: &Vec<u8>| *wanted != self.credentials.borrow().tls_info.cert_issuer_public_key;
+        let reissue = facts.issuer.as_ref().is_some_and(differs);
         if reissue || facts.node.role != self.role() {
             self.renew(now);
         }
@@ -582,15 +582,15 @@ impl ActiveNode {
 
     /// Answers the pending init or join request if the node has become active.
     fn reply_if_active(&mut self) {
-        if self.entering.is_none() {
+        if self.activation_reply.is_none() {
             return;
         }
         let managing = self.managing.as_ref().is_some_and(|managing| {
             managing.manager.leader().is_some() && managing.manager.store().nodes().get(self.identity.node).is_some()
         });
         if self.facts.is_some() && (managing || self.role() == NodeRole::Worker) {
-            self.entering_until = None;
-            if let Some(reply) = self.entering.take() {
+            self.activation_deadline = None;
+            if let Some(reply) = self.activation_reply.take() {
                 let _ = reply.send(Ok(self.identity.node));
             }
         }
@@ -616,8 +616,8 @@ impl ActiveNode {
             let _ = reply.send(Err(NodeError::new(NodeErrorKind::Unavailable, message)));
             return;
         }
-        if let Some(entering) = self.entering.take() {
-            let _ = entering.send(Err(messages::left_while_joining()));
+        if let Some(activation_reply) = self.activation_reply.take() {
+            let _ = activation_reply.send(Err(messages::left_while_joining()));
         }
         self.leaving = Some((now.plus(LEAVE_TIMEOUT), Some(reply)));
         self.agent.handle(now, Input::Leave);

@@ -18,8 +18,8 @@ pub(super) async fn certificate_by_token(
     request: Vec<u8>,
     availability: NodeAvailability,
 ) -> Result<Issued, NodeError> {
-    let stranger = joiner_config(None).map_err(internal)?;
-    let mut connection = dial(addr, stranger).await.map_err(|error| unreachable(&error))?;
+    let anonymous = joiner_config(None).map_err(internal)?;
+    let mut connection = dial(addr, anonymous).await.map_err(|error| unreachable(&error))?;
     let root: String = connection.ask(Request::Root, 0).await.map_err(|error| unreachable(&error))??;
     let found = swarm_manager::ca::token_digest(root_digest(&root).map_err(internal)?);
     if found != digest {
@@ -30,8 +30,8 @@ pub(super) async fn certificate_by_token(
     let mut connection = dial(addr, trusting).await.map_err(|error| unreachable(&error))?;
     let token = Some(token.clone());
     let request = IssueRequest { request, token, availability, node: None };
-    let asked = connection.ask::<Issued>(Request::Issue(Box::new(request)), 0).await;
-    let mut issued = asked.map_err(|error| unreachable(&error))??;
+    let response = connection.ask::<Issued>(Request::Issue(Box::new(request)), 0).await;
+    let mut issued = response.map_err(|error| unreachable(&error))??;
     // Trust the root that was verified against the token, not the one in the response.
     issued.root = root;
     Ok(issued)

@@ -83,7 +83,7 @@ impl ActiveNode {
         }
         warn!("the manager at {} has forced a new cluster; asking to join it", loss.addr);
         self.drop_manager(now);
-        self.group_join.elsewhere = Some(loss.addr);
+        self.group_join.new_cluster_addr = Some(loss.addr);
         self.group_join.at = Some(now);
     }
 }

@@ -76,11 +76,11 @@ impl ActiveNode {
         let PendingRequest { request, hops, reply, until } = pending_request;
         match self.route(hops) {
             Err(_) if self.managing.is_none() && request.own_node() == Some(self.identity.node) => {
-                self.ask_managers(*request, reply);
+                self.forward_to_managers(*request, reply);
             }
             Err(refusal) => drop(reply.send(Err(refusal))),
-            Ok(Route::There(leader)) => self.ask_leader(leader, PendingRequest { request, hops, reply, until }),
-            Ok(Route::Here) => self.at_leader(|managing| {
+            Ok(Route::There(leader)) => self.forward_to_leader(leader, PendingRequest { request, hops, reply, until }),
+            Ok(Route::Here) => self.with_manager(|managing| {
                 let pending = managing.manager.control(now, &request);
                 managing.wait(pending, Waiting::Control(reply))
             }),
@@ -92,7 +92,7 @@ impl ActiveNode {
     /// A request that never reached the leader had no effect, so it is retried, as Docker's managers do. Users see an
     /// election as a delay or as a "no leader" error. Connecting to a dead host takes long to time out, so the attempt
     /// is abandoned as soon as the leader changes.
-    fn ask_leader(&self, leader: ManagerPeer, pending_request: PendingRequest) {
+    fn forward_to_leader(&self, leader: ManagerPeer, pending_request: PendingRequest) {
         let Some(managing) = &self.managing else { return };
         let (mut leads, spare) = (managing.leader.subscribe(), managing.spare.clone());
         let config = self.credentials.borrow().client.clone();
@@ -127,8 +127,8 @@ impl ActiveNode {
                     if missed.is_some() {
                         tokio::time::sleep(LEADER_RETRY).await;
                     }
-                    let again = LoopEvent::Control(Box::new(PendingRequest { request, hops, reply, until }));
-                    return drop(mailbox.send((epoch, again)).await);
+                    let retry = LoopEvent::Control(Box::new(PendingRequest { request, hops, reply, until }));
+                    return drop(mailbox.send((epoch, retry)).await);
                 }
             };
             let _ = reply.send(answer.unwrap_or_else(|error| Err(unreachable(&error))));
@@ -136,7 +136,7 @@ impl ActiveNode {
     }
 
     /// Sends a worker's request about itself to the first manager that responds, which forwards it to the leader.
-    fn ask_managers(&self, request: ControlRequest, reply: Reply<ControlResponse>) {
+    fn forward_to_managers(&self, request: ControlRequest, reply: Reply<ControlResponse>) {
         let config = self.credentials.borrow().client.clone();
         let managers = self.agent.managers().to_vec();
         tokio::spawn(async move {
@@ -145,7 +145,7 @@ impl ActiveNode {
         });
     }
 
-    pub(super) fn at_leader(&mut self, work: impl FnOnce(&mut RunningManager) -> Result<(), String>) {
+    pub(super) fn with_manager(&mut self, work: impl FnOnce(&mut RunningManager) -> Result<(), String>) {
         let Some(managing) = &mut self.managing else { return };
         if let Err(reason) = work(managing) {
             self.fail(reason);

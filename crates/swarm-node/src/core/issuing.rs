@@ -106,10 +106,10 @@ impl ActiveNode {
     }
 
     fn sign_outside(&self, granted: Granted, csr: Vec<u8>, authorities: Vec<String>, reply: Reply<Issued>) {
-        let own = self.credentials.borrow().clone();
+        let credentials = self.credentials.borrow().clone();
         self.context.spawn(async move {
             let signer = &granted.signer;
-            let certificate = match own.for_authority(&[&signer.trusted, &signer.root.certificate]) {
+            let certificate = match credentials.for_authority(&[&signer.trusted, &signer.root.certificate]) {
                 Ok(tls) => external::sign(&authorities, &tls, &external::node_request(&csr, granted.peer)).await,
                 Err(error) => Err(error.to_string()),
             };
@@ -132,7 +132,7 @@ impl ActiveNode {
         if !self.leads() {
             return drop(reply.send(Err(NodeError::new(NodeErrorKind::Unavailable, NO_LEADER))));
         }
-        self.at_leader(|managing| match record(managing, &granted, certificate, not_after) {
+        self.with_manager(|managing| match record(managing, &granted, certificate, not_after) {
             Err(refusal) => {
                 let _ = reply.send(Err(refusal));
                 Ok(())
@@ -154,8 +154,8 @@ pub(super) fn current_root(ca: &RootCa) -> Root {
 pub(super) fn authorities(external: &[ExternalCa], root: &str, current: &str) -> Vec<String> {
     let Ok(wanted) = root_digest(root) else { return Vec::new() };
     let signs = |authority: &&ExternalCa| {
-        let own = if authority.certificate.trim().is_empty() { current } else { &authority.certificate };
-        root_digest(own).is_ok_and(|digest| digest == wanted)
+        let authority_root = if authority.certificate.trim().is_empty() { current } else { &authority.certificate };
+        root_digest(authority_root).is_ok_and(|digest| digest == wanted)
     };
     external.iter().filter(signs).map(|authority| authority.url.clone()).collect()
 }

@@ -45,7 +45,7 @@ pub(crate) struct Entered {
     listen: SocketAddr,
     advertise: SocketAddr,
     data_path: Option<IpAddr>,
-    asked: String,
+    manager_addr: String,
 }
 
 impl Joining {
@@ -53,8 +53,8 @@ impl Joining {
         self.reply.is_some().then_some(self.until)
     }
 
-    pub fn clock_set(&mut self, by: i64) {
-        self.until = self.until.moved(by);
+    pub fn clock_set(&mut self, offset_nanos: i64) {
+        self.until = self.until.moved(offset_nanos);
     }
 
     pub fn tick(&mut self, now: Timestamp) {
@@ -101,7 +101,7 @@ impl Core {
         }
         let addresses = self.check_init(&options)?;
         self.context.epoch += 1;
-        let active = enter_with(&self.context, |context| first_state(context, &options, addresses))?;
+        let active = activate_with(&self.context, |context| first_state(context, &options, addresses))?;
         info!("created a swarm with node {} as its first manager", active.identity.node);
         Ok(active)
     }
@@ -121,8 +121,8 @@ impl Core {
             },
         };
         let data_path = data_path_addr(&options.data_path_addr)?;
-        let own = self.active.as_ref().is_some_and(|active| active.listens_at(listen));
-        if !own {
+        let already_listening = self.active.as_ref().is_some_and(|active| active.listens_at(listen));
+        if !already_listening {
             check_port_free(listen)?;
         }
         Ok(Addresses { listen, advertise, data_path })
@@ -157,8 +157,8 @@ impl Core {
         let context = self.context.clone();
         let work = tokio::spawn(async move {
             let mut last = None;
-            for asked in remotes {
-                match enter(&options, &digest, asked, addresses).await {
+            for manager_addr in remotes {
+                match obtain_certificate(&options, &digest, manager_addr, addresses).await {
                     Ok(entered) => {
                         let _ = context.mailbox.send((context.epoch, LoopEvent::Entered(Box::new(Ok(entered))))).await;
                         return;
@@ -179,7 +179,7 @@ impl Core {
         let Some(joining) = self.joining.take() else { return };
         let active = result.and_then(|entered| {
             info!("joined a swarm as node {} with role {}", entered.issued.node, role_text(entered.issued.role));
-            enter_with(&self.context, |_| identity_of(entered))
+            activate_with(&self.context, |_| identity_of(entered))
         });
         match (active, joining.reply) {
             (Ok(mut active), reply) => {
@@ -220,7 +220,7 @@ pub(super) struct Addresses {
 
 /// Creates the swarm state directory, populates it with `make`, and starts the node. On failure, the directory is
 /// removed.
-fn enter_with(
+fn activate_with(
     context: &Context,
     make: impl FnOnce(&Context) -> Result<Identity, NodeError>,
 ) -> Result<ActiveNode, NodeError> {
@@ -257,9 +257,9 @@ fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -
     let cluster = new_cluster(cluster, options, &root)?;
     let unlock_key = cluster.unlock_key.as_ref().map(|lock| lock.key.clone());
 
-    let own = ManagerPeer { node_id: node, addr: advertise.to_string() };
+    let local_peer = ManagerPeer { node_id: node, addr: advertise.to_string() };
     let secrets = (certificate, new.key, root.certificate);
-    let mut identity = Identity::new(node, secrets, (listen, advertise), vec![own]).map_err(internal)?;
+    let mut identity = Identity::new(node, secrets, (listen, advertise), vec![local_peer]).map_err(internal)?;
     let raft_id = seed().max(1);
     identity.raft_id = Some(raft_id);
     identity.data_path = data_path;
@@ -274,10 +274,10 @@ fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -
 
 /// Builds the identity of a newly admitted node.
 fn identity_of(entered: Entered) -> Result<Identity, NodeError> {
-    let Entered { issued, key, listen, advertise, data_path, asked } = entered;
+    let Entered { issued, key, listen, advertise, data_path, manager_addr } = entered;
     let mut managers = issued.managers;
     if managers.is_empty() {
-        managers.push(ManagerPeer { node_id: random_id(), addr: asked });
+        managers.push(ManagerPeer { node_id: random_id(), addr: manager_addr });
     }
     let secrets = (issued.certificate, key, issued.root);
     let mut identity = Identity::new(issued.node, secrets, (listen, advertise), managers).map_err(internal)?;
@@ -285,22 +285,22 @@ fn identity_of(entered: Entered) -> Result<Identity, NodeError> {
     Ok(identity)
 }
 
-async fn enter(
+async fn obtain_certificate(
     options: &JoinOptions,
     digest: &str,
-    asked: String,
+    manager_addr: String,
     (listen, advertise, data_path): (SocketAddr, Option<SocketAddr>, Option<IpAddr>),
 ) -> Result<Entered, NodeError> {
     let advertise = match advertise {
         Some(addr) => addr,
         None => {
-            let local = dial_local_addr(&asked).await.map_err(|error| super::forwarding::unreachable(&error))?;
+            let local = dial_local_addr(&manager_addr).await.map_err(|error| super::forwarding::unreachable(&error))?;
             SocketAddr::new(local.ip(), listen.port())
         }
     };
     let new = NewKey::create().map_err(internal)?;
-    let issued = certificate_by_token(&asked, &options.token, digest, new.request, options.availability).await?;
-    Ok(Entered { issued, key: new.key, listen, advertise, data_path, asked })
+    let issued = certificate_by_token(&manager_addr, &options.token, digest, new.request, options.availability).await?;
+    Ok(Entered { issued, key: new.key, listen, advertise, data_path, manager_addr })
 }
 
 fn new_cluster(id: ClusterId, options: &InitOptions, root: &Root) -> Result<Cluster, NodeError> {

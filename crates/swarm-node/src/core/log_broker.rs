@@ -61,8 +61,8 @@ impl LogBroker {
         let mut frames = Vec::new();
         for reader in self.readers.values_mut() {
             let named = reader.request.tasks.iter().filter_map(|id| store.tasks().get(*id));
-            let of_services = reader.request.services.iter().flat_map(|id| store.service_tasks(*id));
-            let tasks: Vec<_> = named.chain(of_services).filter(|task| has_output(task)).cloned().collect();
+            let service_tasks = reader.request.services.iter().flat_map(|id| store.service_tasks(*id));
+            let tasks: Vec<_> = named.chain(service_tasks).filter(|task| has_output(task)).cloned().collect();
             for task in tasks {
                 let (Some(node), Some(service)) = (task.node_id, task.service_id) else { continue };
                 if !reader.opened.insert(task.id) {

@@ -31,12 +31,12 @@ impl ActiveNode {
             Ok(Route::There(leader)) => {
                 let config = self.credentials.borrow().client.clone();
                 tokio::spawn(async move {
-                    let asked = async {
+                    let exchange = async {
                         let mut connection = dial(&leader.addr, config).await?;
                         let answer: Answer<()> = connection.ask(Request::Logs(Box::new(request)), hops + 1).await?;
                         Ok((connection, answer))
                     };
-                    match asked.await {
+                    match exchange.await {
                         Ok((connection, Ok(()))) => {
                             let (lines, receiver) = mpsc::channel(QUEUE);
                             if reply.send(Ok(receiver)).is_ok() {

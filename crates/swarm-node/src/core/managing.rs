@@ -151,9 +151,9 @@ impl RunningManager {
         }
         let config = ManagerConfig { raft_id, node_id: identity.node, raft: spec.raft.clone(), seed: seed() };
         let addr = identity.advertise_addr.to_string();
-        let alone =
+        let single_member_state =
             Manager::state_of_one(context.now(), &config, addr, spec, &state).map_err(|error| error.to_string())?;
-        log.write_state(&alone).map_err(|error| error.to_string())
+        log.write_state(&single_member_state).map_err(|error| error.to_string())
     }
 
     /// Returns whether a node may send Raft messages. A new member doesn't know the group yet, so it accepts any node

@@ -327,13 +327,13 @@ impl Core {
     /// Handles a jump of the system clock. Timeouts keep their remaining duration, but certificate renewal follows the
     /// new time.
     fn follow_clock(&mut self) {
-        let Some(by) = self.context.options.clock.follow() else { return };
-        info!("the system clock jumped by {} ms", by / 1_000_000);
+        let Some(offset_nanos) = self.context.options.clock.follow() else { return };
+        info!("the system clock jumped by {} ms", offset_nanos / 1_000_000);
         if let Some(joining) = &mut self.joining {
-            joining.clock_set(by);
+            joining.clock_set(offset_nanos);
         }
         if let Some(active) = &mut self.active {
-            active.clock_set(by);
+            active.clock_set(offset_nanos);
         }
     }
 

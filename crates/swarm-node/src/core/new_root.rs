@@ -22,7 +22,7 @@ struct RootChange {
     given: Option<GivenRoot>,
     /// Whether to rotate even if no new root was given.
     force: bool,
-    own: Arc<Credentials>,
+    credentials: Arc<Credentials>,
 }
 
 impl ActiveNode {
@@ -63,7 +63,7 @@ impl ActiveNode {
             external: spec.external_cas.clone(),
             given: rotate.root.take(),
             force,
-            own: self.credentials.borrow().clone(),
+            credentials: self.credentials.borrow().clone(),
         })
     }
 }
@@ -132,14 +132,14 @@ impl RootChange {
 
     async fn cross_signed_outside(&self, root: &Root, authorities: &[String]) -> Result<String, String> {
         let failed = |error: crate::ca::CaError| error.to_string();
-        let tls = self.own.for_authority(&[&self.current.certificate]).map_err(failed)?;
+        let tls = self.credentials.for_authority(&[&self.current.certificate]).map_err(failed)?;
         external::sign(authorities, &tls, &external::cross_request(root).map_err(failed)?).await
     }
 
     /// Returns the URLs of the external CAs for `root`, or an error if none of them is reachable.
     async fn reachable_authorities(&self, root: &str, which: &str) -> Result<Vec<String>, NodeError> {
         let urls = authorities(&self.external, root, &self.current.certificate);
-        let tls = self.own.for_authority(&[root]).map_err(invalid)?;
+        let tls = self.credentials.for_authority(&[root]).map_err(invalid)?;
         for url in &urls {
             match external::reach(url, &tls).await {
                 Ok(()) => return Ok(urls),

@@ -46,8 +46,8 @@ impl ActiveNode {
                 let known = managing.manager.store().nodes().get(node);
                 // A node that is being demoted must not rejoin between leaving the group and receiving its worker
                 // certificate.
-                let to_be = |node: &Node| [node.role, node.spec.desired_role] == [NodeRole::Manager; 2];
-                if !known.is_some_and(|node| to_be(node)) {
+                let is_manager = |node: &Node| [node.role, node.spec.desired_role] == [NodeRole::Manager; 2];
+                if !known.is_some_and(|node| is_manager(node)) {
                     let message = "rpc error: code = FailedPrecondition desc = the node does not have the manager role";
                     let _ = reply.send(Err(NodeError::new(NodeErrorKind::FailedPrecondition, message)));
                     return;
@@ -73,7 +73,7 @@ impl ActiveNode {
             let _ = reply.send(Err(NodeError::new(NodeErrorKind::Unavailable, NO_LEADER)));
             return;
         }
-        self.at_leader(|managing| {
+        self.with_manager(|managing| {
             let raft = managing.manager.store().cluster().map(|cluster| cluster.spec.raft.clone());
             let pending = managing.manager.add_member(now, node, addr);
             managing.wait(pending, Waiting::Group(raft.unwrap_or_default(), reply))
@@ -89,9 +89,9 @@ impl ActiveNode {
     /// Returns whether the managers list this node under a different Raft ID, or not at all. This happens if it was
     /// demoted and promoted again while offline, and no peer would respond to its old ID.
     fn has_other_raft_id(&self) -> bool {
-        let (Some(facts), Some(own)) = (&self.facts, self.identity.raft_id) else { return false };
+        let (Some(facts), Some(own_raft_id)) = (&self.facts, self.identity.raft_id) else { return false };
         let raft_id = facts.node.manager_status.as_ref().map(|status| status.raft_id);
-        self.managing.is_some() && !self.leads() && self.should_manage() && raft_id != Some(own)
+        self.managing.is_some() && !self.leads() && self.should_manage() && raft_id != Some(own_raft_id)
     }
 
     /// Schedules a join request if this node should be a Raft member but isn't.
@@ -99,7 +99,7 @@ impl ActiveNode {
     /// This covers a node that was removed from the group and promoted again before it received a worker certificate.
     /// Nothing else would make it rejoin.
     pub fn check_membership(&mut self, now: Timestamp) {
-        if self.group_join.asking || self.group_join.at.is_some() {
+        if self.group_join.in_flight || self.group_join.at.is_some() {
             return;
         }
         let no_member = self.managing.is_none() && self.identity.raft_id.is_none() && self.should_manage();
@@ -114,18 +114,18 @@ impl ActiveNode {
     /// Asks the managers to add this node to the Raft group.
     pub fn join_group(&mut self) {
         self.group_join.at = None;
-        if std::mem::take(&mut self.group_join.go_back) {
+        if std::mem::take(&mut self.group_join.rejoin_old_group) {
             return self.manage();
         }
-        if self.group_join.asking || (self.managing.is_some() && !self.has_other_raft_id()) {
+        if self.group_join.in_flight || (self.managing.is_some() && !self.has_other_raft_id()) {
             return;
         }
-        self.group_join.asking = true;
+        self.group_join.in_flight = true;
         let config = self.credentials.borrow().client.clone();
-        let own = self.identity.node;
-        let managers: Vec<_> = match &self.group_join.elsewhere {
-            Some(addr) => vec![ManagerPeer { node_id: own, addr: addr.clone() }],
-            None => self.identity.managers.iter().filter(|peer| peer.node_id != own).cloned().collect(),
+        let own_id = self.identity.node;
+        let managers: Vec<_> = match &self.group_join.new_cluster_addr {
+            Some(addr) => vec![ManagerPeer { node_id: own_id, addr: addr.clone() }],
+            None => self.identity.managers.iter().filter(|peer| peer.node_id != own_id).cloned().collect(),
         };
         let addr = self.identity.advertise_addr.to_string();
         self.context.spawn(async move {
@@ -135,23 +135,23 @@ impl ActiveNode {
     }
 
     pub fn group_joined(&mut self, now: Timestamp, result: Result<GroupJoined, NodeError>) {
-        self.group_join.asking = false;
+        self.group_join.in_flight = false;
         if self.role() != NodeRole::Manager {
             return;
         }
         let joined = match result {
             Ok(GroupJoined(joined)) => joined,
-            Err(error) if self.is_entering() && error.message.contains(messages::PROSPECTIVE_MEMBER) => {
+            Err(error) if self.is_activating() && error.message.contains(messages::PROSPECTIVE_MEMBER) => {
                 return self.fail(format!("manager stopped: can't initialize raft node: {error}"));
             }
             Err(error) => {
                 warn!("failed to join the Raft group: {error}");
                 self.group_join.at = Some(now.plus(GROUP_RETRY));
-                self.group_join.go_back = self.group_join.elsewhere.take().is_some();
+                self.group_join.rejoin_old_group = self.group_join.new_cluster_addr.take().is_some();
                 return;
             }
         };
-        self.group_join.elsewhere = None;
+        self.group_join.new_cluster_addr = None;
         if self.managing.is_some() {
             if self.identity.raft_id == Some(joined.raft_id) {
                 return;

@@ -43,8 +43,8 @@ impl ActiveNode {
         let route = self.route(0);
         if matches!(route, Ok(Route::Here)) {
             let (reply, answer) = oneshot::channel();
-            let own = self.credentials.borrow().facts.peer;
-            self.issue(now, request, Some(own), 0, reply);
+            let local_peer = self.credentials.borrow().facts.peer;
+            self.issue(now, request, Some(local_peer), 0, reply);
             self.context.spawn(async move {
                 let issued = answer.await.unwrap_or_else(|_| Err(messages::not_a_manager()));
                 LoopEvent::Renewed(Box::new(issued.map(|issued| Renewed { issued, key })))
@@ -52,16 +52,16 @@ impl ActiveNode {
             return;
         }
         let config = self.credentials.borrow().client.clone();
-        let own = self.identity.node;
+        let own_id = self.identity.node;
         let leader = match route {
             Ok(Route::There(leader)) => Some(leader),
             _ => None,
         };
-        let others = self.identity.managers.iter().filter(|peer| peer.node_id != own).cloned();
+        let others = self.identity.managers.iter().filter(|peer| peer.node_id != own_id).cloned();
         let managers: Vec<_> = leader.into_iter().chain(others).collect();
         self.context.spawn(async move {
-            let asked = ask_any(&managers, &config, || Request::Issue(Box::new(request.clone()))).await;
-            LoopEvent::Renewed(Box::new(asked.map(|issued| Renewed { issued, key })))
+            let response = ask_any(&managers, &config, || Request::Issue(Box::new(request.clone()))).await;
+            LoopEvent::Renewed(Box::new(response.map(|issued| Renewed { issued, key })))
         });
     }
 

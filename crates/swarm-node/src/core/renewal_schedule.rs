@@ -23,9 +23,9 @@ impl Renewal {
     /// Schedules renewal at a random point between 50% and 80% of the certificate's lifetime. This spreads out nodes
     /// that joined together and leaves time to retry.
     pub fn plan(facts: &CertificateFacts) -> Self {
-        let life = facts.not_after.since(facts.not_before);
+        let lifetime = facts.not_after.since(facts.not_before);
         let percent = 50 + IdSource::from_seed(seed()).below(31);
-        let after = life / 100 * u32::try_from(percent).unwrap_or(50);
+        let after = lifetime / 100 * u32::try_from(percent).unwrap_or(50);
         Self { at: facts.not_before.plus(after), retry: FIRST_RETRY, running: false }
     }
 

@@ -38,15 +38,15 @@ impl ActiveNode {
                 });
             }
             (Request::Issue(request), peer) => {
-                let reply = answering(connection, None);
+                let reply = reply_over(connection, None);
                 self.issue(now, *request, peer, hops, reply);
             }
             (Request::JoinGroup { addr, node }, Some(peer)) => {
-                let reply = answering(connection, None);
+                let reply = reply_over(connection, None);
                 self.add_to_group(node.unwrap_or(peer.node), addr, hops, reply);
             }
             (Request::Control(request), Some(_)) => {
-                let reply = answering(connection, request.is_read().then_some(again));
+                let reply = reply_over(connection, request.is_read().then_some(again));
                 self.control(now, request, hops, reply);
             }
             (Request::Raft { from }, Some(peer)) => {
@@ -82,18 +82,18 @@ impl ActiveNode {
     }
 }
 
-/// Returns a reply channel that sends its response over `connection`. The connection is then passed to `again` for
+/// Returns a reply channel that sends its response over `connection`. The connection is then passed to `reuse` for
 /// reuse, or closed.
-fn answering<T: serde::Serialize + Send + Sync + 'static>(
+fn reply_over<T: serde::Serialize + Send + Sync + 'static>(
     mut connection: Connection,
-    again: Option<oneshot::Sender<Connection>>,
+    reuse: Option<oneshot::Sender<Connection>>,
 ) -> Reply<T> {
     let (reply, answer) = oneshot::channel::<Answer<T>>();
     tokio::spawn(async move {
         let answer = answer.await.unwrap_or_else(|_| Err(messages::not_a_manager()));
         if connection.send(&answer).await.is_ok() {
-            match again {
-                Some(again) => drop(again.send(connection)),
+            match reuse {
+                Some(reuse) => drop(reuse.send(connection)),
                 None => connection.split().0.close().await,
             }
         }

@@ -142,9 +142,9 @@ impl Driver {
                 self.gossip.handle(self.clock.now(), input);
             }
             Command::Keys(keys) => {
-                let could = self.keys.can_seal();
+                let could_seal = self.keys.can_seal();
                 self.keys = Keyring::new(&keys);
-                if !could && self.keys.can_seal() {
+                if !could_seal && self.keys.can_seal() {
                     // Retry the seeds, because nothing could be sent to them without a key.
                     self.gossip.handle(self.clock.now(), Input::Seeds(state.seeds.clone()));
                 }

@@ -80,7 +80,7 @@ impl GossipHandle {
         let timings = Timings::default().calmer(calm());
         let gossip = Gossip::new(clock.now(), Config { me, seed: u64::from_le_bytes(seed), timings });
         let (commands, commanded) = mpsc::unbounded_channel();
-        let (events, happened) = mpsc::unbounded_channel();
+        let (events, event_receiver) = mpsc::unbounded_channel();
         let (arrivals, arrived) = mpsc::channel(STREAM_QUEUE);
         let unopened = Arc::new(AtomicU64::new(0));
         tokio::spawn(streams::listen(tcp, arrivals));
@@ -96,7 +96,7 @@ impl GossipHandle {
             unopened: Arc::clone(&unopened),
         };
         tokio::spawn(driver.run());
-        Ok((Self { commands, addr, unopened }, happened))
+        Ok((Self { commands, addr, unopened }, event_receiver))
     }
 
     /// Returns the address at which peers reach this node.

@@ -176,13 +176,13 @@ mod tests {
         fn any_damage_is_noticed(
             payload in proptest::collection::vec(any::<u8>(), 0..100),
             at in any::<proptest::sample::Index>(),
-            by in 1..=255u8,
+            mask in 1..=255u8,
         ) {
             let ring = Keyring::new(&[key(1, 1)]);
             let mut sealed = ring.seal(&SystemRandom::new(), Transport::Stream, &payload).unwrap();
             prop_assert_eq!(ring.open(Transport::Stream, sealed.clone()).unwrap(), payload);
             let at = at.index(sealed.len());
-            sealed[at] ^= by;
+            sealed[at] ^= mask;
             prop_assert!(ring.open(Transport::Stream, sealed.clone()).is_none());
             sealed.truncate(at);
             prop_assert!(ring.open(Transport::Stream, sealed).is_none());

@@ -99,14 +99,14 @@ async fn cluster(count: u128, keys: &[EncryptionKey]) -> Vec<Node> {
 #[tokio::test]
 async fn a_thousand_records_of_five_nodes_converge() {
     let mut nodes = cluster(5, &[key(1, 1)]).await;
-    let began = Instant::now();
+    let started = Instant::now();
     for (n, node) in nodes.iter().enumerate() {
         (0..200).for_each(|i| node.handle.publish(record(&format!("{n}-{i}"))));
     }
     for node in &mut nodes {
         node.until("all records are known", |node| node.records.len() == 800).await;
     }
-    println!("1,000 records on 5 nodes converged in {:?}", began.elapsed());
+    println!("1,000 records on 5 nodes converged in {:?}", started.elapsed());
     for (n, node) in nodes.iter().enumerate() {
         (0..200).for_each(|i| node.handle.withdraw(NETWORK, format!("{n}-{i}")));
     }
@@ -131,9 +131,9 @@ async fn a_settled_record_has_reached_all_nodes() {
     let silent: Vec<GossipHandle> = nodes.drain(1..).map(|node| node.handle).collect();
     drop(silent);
     nodes[0].handle.withdraw(NETWORK, "a".into());
-    let began = Instant::now();
+    let started = Instant::now();
     nodes[0].handle.settled(NETWORK, "a".into(), Duration::from_millis(300)).await;
-    assert!(began.elapsed() >= Duration::from_millis(300));
+    assert!(started.elapsed() >= Duration::from_millis(300));
 }
 
 #[tokio::test]
@@ -144,12 +144,12 @@ async fn a_node_with_the_wrong_key_is_ignored() {
     stranger.handle.publish(record("evil"));
     let addr = stranger.handle.addr();
     nodes[0].handle.seeds(vec![addr]);
-    let heard = async {
+    let both_rejected = async {
         while nodes[0].handle.unopened() == 0 || stranger.handle.unopened() == 0 {
             tokio::time::sleep(Duration::from_millis(10)).await;
         }
     };
-    tokio::time::timeout(LIMIT, heard).await.unwrap();
+    tokio::time::timeout(LIMIT, both_rejected).await.unwrap();
     // Gossip between the other nodes is unaffected.
     nodes[1].handle.publish(record("good"));
     nodes[0].until("the member's record arrives", |node| node.records.len() == 1).await;

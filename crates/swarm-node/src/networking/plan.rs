@@ -8,10 +8,10 @@ pub(crate) use network_plan::desired::*;
 
 /// Returns a network's DNS entries. Reverse names are qualified with the network's name.
 pub(super) fn names(view: &NetworkView, network: &str) -> Vec<NameEntry> {
-    let entry = |one: &swarm_gossip::view::NameView| NameEntry {
-        names: one.names.clone(),
-        addresses: one.addresses.clone(),
-        reverse: one.reverse.as_ref().map(|name| format!("{name}.{network}")),
+    let entry = |name_view: &swarm_gossip::view::NameView| NameEntry {
+        names: name_view.names.clone(),
+        addresses: name_view.addresses.clone(),
+        reverse: name_view.reverse.as_ref().map(|name| format!("{name}.{network}")),
     };
     view.names.iter().map(entry).collect()
 }

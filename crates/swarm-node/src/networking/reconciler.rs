@@ -156,7 +156,10 @@ impl NetworkReconciler {
     async fn sweep(&mut self) -> Result<(), overlay_network::NetError> {
         let (Some(facts), Some(driver)) = (&self.facts, &mut self.driver) else { return Ok(()) };
         let known = facts.networks.iter().map(|network| network.id);
-        let used = self.local.values().flat_map(|one| one.attachments.iter().map(|(at, _)| at.network));
+        let used = self
+            .local
+            .values()
+            .flat_map(|joining| joining.attachments.iter().map(|(attachment, _)| attachment.network));
         let keep = known.chain(used).chain(self.present.iter().copied()).map(|id| id.to_string()).collect();
         driver.retain(&keep).await
     }
@@ -256,11 +259,11 @@ impl NetworkReconciler {
             data_path: facts.data_path,
         };
         self.peers.insert(facts.node, me.clone());
-        let everywhere = match facts.address {
+        let wildcard = match facts.address {
             std::net::IpAddr::V4(_) => std::net::IpAddr::from([0, 0, 0, 0]),
             std::net::IpAddr::V6(_) => std::net::Ipv6Addr::UNSPECIFIED.into(),
         };
-        match GossipHandle::start(me, everywhere, GOSSIP_PORT, facts.keys.clone()).await {
+        match GossipHandle::start(me, wildcard, GOSSIP_PORT, facts.keys.clone()).await {
             Ok((gossip, events)) => {
                 gossip.seeds(seeds);
                 for record in self.records.values().flat_map(BTreeMap::values) {
@@ -291,7 +294,7 @@ impl NetworkReconciler {
         self.peers.clear();
         self.dirty.clear();
         self.facts = None;
-        self.hand_over(None).await;
+        self.apply_ingress_rules(None).await;
         self.gateway.release_ingress();
         if let Some(mut driver) = self.driver.take()
             && let Err(error) = driver.retain(&BTreeSet::new()).await
@@ -333,16 +336,16 @@ impl NetworkReconciler {
     async fn join(&mut self, mut joining: JoiningContainer) -> Result<(), String> {
         let mut joined = Ok(());
         let before = self.local.get(&joining.container).into_iter().flat_map(|known| &known.attachments);
-        let mut on: BTreeSet<NetworkId> = before.map(|(attachment, _)| attachment.network).collect();
+        let mut attached: BTreeSet<NetworkId> = before.map(|(attachment, _)| attachment.network).collect();
         for (attachment, interface) in &joining.attachments {
             joined = self.attach(&joining, attachment, interface).await;
             if joined.is_err() {
                 break;
             }
-            on.insert(attachment.network);
+            attached.insert(attachment.network);
         }
         // Record a partial join too, because `leave` only undoes what is recorded here.
-        joining.attachments.retain(|(attachment, _)| on.contains(&attachment.network));
+        joining.attachments.retain(|(attachment, _)| attached.contains(&attachment.network));
         if joined.is_ok() || !joining.attachments.is_empty() {
             self.local.insert(joining.container.clone(), joining);
         }
@@ -408,7 +411,8 @@ impl NetworkReconciler {
     async fn leave(&mut self, container: &str, network: Option<NetworkId>) {
         let Some(joining) = self.local.get_mut(container) else { return };
         let leaves = |attachment: &SwarmAttachment| network.is_none_or(|id| attachment.network == id);
-        let (left, kept) = std::mem::take(&mut joining.attachments).into_iter().partition(|(one, _)| leaves(one));
+        let (left, kept) =
+            std::mem::take(&mut joining.attachments).into_iter().partition(|(attachment, _)| leaves(attachment));
         joining.attachments = kept;
         if joining.attachments.is_empty() {
             self.local.remove(container);
@@ -437,9 +441,9 @@ impl NetworkReconciler {
             let seeds = facts.managers.iter().map(|ip| std::net::SocketAddr::new(*ip, GOSSIP_PORT)).collect();
             self.start_gossip(&facts, seeds).await;
         }
-        let holds = self.hold_until.is_some_and(|until| tokio::time::Instant::now() < until);
-        self.retry |= holds;
-        let dirty = if holds { BTreeSet::new() } else { std::mem::take(&mut self.dirty) };
+        let on_hold = self.hold_until.is_some_and(|until| tokio::time::Instant::now() < until);
+        self.retry |= on_hold;
+        let dirty = if on_hold { BTreeSet::new() } else { std::mem::take(&mut self.dirty) };
         for id in dirty {
             if let Err(error) = self.reconcile_network(id).await {
                 warn!(network = %id, "failed to update the network's data plane: {error}; retrying");
@@ -447,7 +451,7 @@ impl NetworkReconciler {
                 self.retry = true;
             }
         }
-        if !holds
+        if !on_hold
             && std::mem::take(&mut self.sweep)
             && let Err(error) = self.sweep().await
         {
@@ -462,7 +466,10 @@ impl NetworkReconciler {
     async fn reconcile_network(&mut self, id: NetworkId) -> Result<(), String> {
         let key = id.to_string();
         let Some(network) = self.network(id).filter(|network| plan::is_overlay(network)) else {
-            let used = self.local.values().any(|one| one.attachments.iter().any(|(at, _)| at.network == id));
+            let used = self
+                .local
+                .values()
+                .any(|joining| joining.attachments.iter().any(|(attachment, _)| attachment.network == id));
             if !used && self.present.remove(&id) {
                 self.dns.update(|names| names.remove_network(&key));
                 if let Some(driver) = &mut self.driver {
@@ -480,7 +487,7 @@ impl NetworkReconciler {
             // stalls networking on the whole machine, and most lab nodes never need one. `docker_gwbridge` is still
             // created up front, as in Docker Engine.
             self.gateway.ingress_link().await?;
-            self.hand_over(None).await;
+            self.apply_ingress_rules(None).await;
             return Ok(());
         }
         self.ensure(id).await?;
@@ -494,14 +501,14 @@ impl NetworkReconciler {
             driver.connect_ingress(&key, &link).await.map_err(text)?;
             let rules =
                 IngressRules { bridge: link.bridge, to: vec![link.address.address], ports: plan::published(&view) };
-            self.hand_over(Some(rules).filter(|rules| !rules.ports.is_empty())).await;
+            self.apply_ingress_rules(Some(rules).filter(|rules| !rules.ports.is_empty())).await;
         } else {
             self.dns.update(|names| names.set_network(&key, plan::names(&view, &name)));
         }
         Ok(())
     }
 
-    async fn hand_over(&mut self, rules: Option<IngressRules>) {
+    async fn apply_ingress_rules(&mut self, rules: Option<IngressRules>) {
         if self.ingress_rules.as_ref() == Some(&rules) {
             return;
         }
@@ -532,7 +539,7 @@ impl NetworkReconciler {
 
     fn view(&self, id: NetworkId) -> NetworkView {
         let Some(facts) = &self.facts else { return NetworkView::default() };
-        let records = self.records.iter().flat_map(|(owner, of)| of.values().map(|record| (*owner, record)));
+        let records = self.records.iter().flat_map(|(owner, records)| records.values().map(|record| (*owner, record)));
         network_view(facts.node, id, records, &self.peers)
     }
 
@@ -543,7 +550,8 @@ impl NetworkReconciler {
         for peer in self.peers.values() {
             let records = self.records.get(&peer.id).into_iter().flat_map(BTreeMap::values);
             let before = endpoints.len();
-            endpoints.extend(records.filter(|one| one.network == id).map(|record| (peer.clone(), record.clone())));
+            endpoints
+                .extend(records.filter(|record| record.network == id).map(|record| (peer.clone(), record.clone())));
             if endpoints.len() > before {
                 peers.push(peer.clone());
             }
@@ -584,19 +592,19 @@ fn record(
 type Records = BTreeMap<NodeId, BTreeMap<(NetworkId, String), EndpointRecord>>;
 
 fn publish(gossip: &Option<GossipHandle>, records: &mut Records, me: NodeId, record: EndpointRecord) {
-    let own = records.entry(me).or_default();
+    let local = records.entry(me).or_default();
     let key = (record.network, record.id.clone());
-    if own.get(&key) == Some(&record) {
+    if local.get(&key) == Some(&record) {
         return;
     }
-    own.insert(key, record.clone());
+    local.insert(key, record.clone());
     if let Some(gossip) = gossip {
         gossip.publish(record);
     }
 }
 
 fn withdraw(gossip: &Option<GossipHandle>, records: &mut Records, me: NodeId, network: NetworkId, id: &str) {
-    let known = records.get_mut(&me).is_some_and(|own| own.remove(&(network, id.to_owned())).is_some());
+    let known = records.get_mut(&me).is_some_and(|local| local.remove(&(network, id.to_owned())).is_some());
     if let Some(gossip) = gossip.as_ref().filter(|_| known) {
         gossip.withdraw(network, id.to_owned());
     }

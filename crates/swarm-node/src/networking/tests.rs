@@ -71,9 +71,9 @@ fn a_network_that_is_not_allocated_is_refused_with_the_reason() {
     let mut bare = network(7, "shop", "overlay");
     bare.ipam = None;
     assert_eq!(plan::overlay(&bare, None), Err(plan::Unusable::NoSubnet));
-    let mut odd = network(7, "shop", "overlay");
-    odd.ipam.as_mut().unwrap().configs[0].gateway = "nonsense".into();
-    assert_eq!(plan::overlay(&odd, None), Err(plan::Unusable::Address("nonsense".into())));
+    let mut invalid = network(7, "shop", "overlay");
+    invalid.ipam.as_mut().unwrap().configs[0].gateway = "nonsense".into();
+    assert_eq!(plan::overlay(&invalid, None), Err(plan::Unusable::Address("nonsense".into())));
 }
 
 fn task(networks: Vec<NetworkAttachment>, mode: EndpointMode) -> Task {
@@ -111,10 +111,10 @@ fn a_task_is_bound_to_the_vip_of_each_network() {
     let networks = [Arc::new(network(7, "shop", "overlay")), Arc::new(ingress)];
     let task = task(vec![attachment(8, "10.0.2.3/24"), attachment(7, "10.0.1.3/24")], EndpointMode::Vip);
     let found = task_networks(&task, &networks).unwrap();
-    let names: Vec<_> = found.swarm.iter().map(|one| one.name.as_str()).collect();
+    let names: Vec<_> = found.swarm.iter().map(|attachment| attachment.name.as_str()).collect();
     assert_eq!(names, ["ingress", "shop"], "in the task's order");
     let [ingress, shop] = &found.swarm[..] else { panic!() };
-    let bound = |one: &SwarmAttachment| one.service.clone().unwrap();
+    let bound = |attachment: &SwarmAttachment| attachment.service.clone().unwrap();
     assert_eq!(bound(shop).virtual_ips, ["10.0.1.2".parse::<std::net::IpAddr>().unwrap()]);
     assert_eq!((bound(shop).aliases, bound(shop).ports), (vec!["store".to_owned()], vec![]));
     assert_eq!(bound(ingress).ports.len(), 1, "host-mode ports bypass the routing mesh");

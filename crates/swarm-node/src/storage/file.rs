@@ -63,12 +63,12 @@ impl CheckedFile {
                     );
                     return Err(StorageError::Unusable { path: self.path.clone(), reason });
                 };
-                let aside = match found {
+                let moved_note = match found {
                     Some(_) => format!(", moved to {}", set_aside(&self.path)?.display()),
                     None => String::new(),
                 };
                 self.write(&content)?;
-                let what = format!("{reason}{aside}; restored the previous version");
+                let what = format!("{reason}{moved_note}; restored the previous version");
                 Ok((Some(content), vec![Repair { path: self.path.clone(), loss: true, what }]))
             }
         }
@@ -125,12 +125,12 @@ pub(super) fn refuse_newer(path: &Path, bytes: &[u8]) -> Result<(), StorageError
 pub(crate) fn check(bytes: &[u8]) -> Result<&[u8], &'static str> {
     let end = bytes.iter().take(64).position(|byte| *byte == b'\n').ok_or("has no header line")?;
     let (header, content) = (&bytes[..end], &bytes[end + 1..]);
-    let mut words = std::str::from_utf8(header).map_err(|_| "has an unreadable header line")?.split(' ');
-    if words.next().and_then(format_of) != Some(FORMAT) {
+    let mut fields = std::str::from_utf8(header).map_err(|_| "has an unreadable header line")?.split(' ');
+    if fields.next().and_then(format_of) != Some(FORMAT) {
         return Err("was not written by this program");
     }
-    let sum = words.next().and_then(|word| u32::from_str_radix(word, 16).ok());
-    let length = words.next().and_then(|word| word.parse::<usize>().ok());
+    let sum = fields.next().and_then(|word| u32::from_str_radix(word, 16).ok());
+    let length = fields.next().and_then(|word| word.parse::<usize>().ok());
     if length != Some(content.len()) {
         return Err("is truncated");
     }

@@ -80,14 +80,14 @@ impl std::fmt::Display for Repair {
 fn set_aside(path: &Path) -> Result<PathBuf, StorageError> {
     let mut name = path.as_os_str().to_owned();
     name.push(".corrupt");
-    let mut aside = PathBuf::from(&name);
+    let mut corrupt_path = PathBuf::from(&name);
     let mut number = 1;
-    while aside.exists() {
+    while corrupt_path.exists() {
         let mut next = name.clone();
         next.push(format!(".{number}"));
-        aside = PathBuf::from(next);
+        corrupt_path = PathBuf::from(next);
         number += 1;
     }
-    std::fs::rename(path, &aside).map_err(StorageError::io("set aside", path))?;
-    Ok(aside)
+    std::fs::rename(path, &corrupt_path).map_err(StorageError::io("set aside", path))?;
+    Ok(corrupt_path)
 }

@@ -44,7 +44,7 @@ impl RaftLog {
         let mut replay = Replay::new(state.snapshot.as_ref());
         let numbers = segment::list(dir)?;
         let mut closed = VecDeque::new();
-        let mut last_good = 0;
+        let mut last_valid_len = 0;
         let mut damaged_from = None;
         for (position, number) in numbers.iter().enumerate() {
             let content = segment::read(dir, *number, &key)?;
@@ -56,7 +56,7 @@ impl RaftLog {
                 replay.record(record);
             }
             closed.push_back((*number, highest));
-            last_good = content.good;
+            last_valid_len = content.valid_len;
             let last = position + 1 == numbers.len();
             match content.damage {
                 None => {}
@@ -65,7 +65,7 @@ impl RaftLog {
                     loss: false,
                     what: format!(
                         "discarded an incomplete write at byte {}; it had not been acknowledged",
-                        content.good
+                        content.valid_len
                     ),
                 }),
                 Some(_) => {
@@ -76,9 +76,9 @@ impl RaftLog {
         }
         state.entries = replay.matching_entries();
         state.hard_state = replay.hard_state;
-        let loss = replay.gap || replay.ended;
+        let loss = replay.gap || replay.stopped;
         let next = numbers.last().map_or(1, |number| number + 1);
-        let mut log = if damaged_from.is_some() || last_good == 0 {
+        let mut log = if damaged_from.is_some() || last_valid_len == 0 {
             // Write everything that was recovered to a new segment before moving corrupt files aside.
             let mut current = Segment::create(dir, next)?;
             let before = state
@@ -94,13 +94,13 @@ impl RaftLog {
             Self { dir: dir.to_owned(), key, current, closed, highest_in_current, hard_state, snapshots }
         } else {
             let (number, highest) = closed.pop_back().unwrap_or((next, 0));
-            let current = Segment::reopen(dir, number, last_good)?;
+            let current = Segment::reopen(dir, number, last_valid_len)?;
             let hard_state = state.hard_state;
             Self { dir: dir.to_owned(), key, current, closed, highest_in_current: highest, hard_state, snapshots }
         };
         if let Some(first) = damaged_from {
             log.set_aside_from(first, &state, loss, &mut repairs)?;
-        } else if last_good == 0 && log.closed.pop_back().is_some() {
+        } else if last_valid_len == 0 && log.closed.pop_back().is_some() {
             // The segment was created, but not even its header was written.
             let path = segment::path_of(dir, next - 1);
             fs::remove_file(&path).map_err(StorageError::io("remove", &path))?;
@@ -163,14 +163,14 @@ impl RaftLog {
         if sync { self.current.sync() } else { Ok(()) }
     }
 
-    fn write_snapshot(&mut self, made: &PersistedSnapshot, old: u64) -> Result<(), StorageError> {
-        snapshot::write(&self.dir, &self.key, made)?;
-        if made.reset {
-            self.current.append(&self.key, &[Record::Reset { index: made.index }])?;
+    fn write_snapshot(&mut self, persisted: &PersistedSnapshot, old: u64) -> Result<(), StorageError> {
+        snapshot::write(&self.dir, &self.key, persisted)?;
+        if persisted.reset {
+            self.current.append(&self.key, &[Record::Reset { index: persisted.index }])?;
             self.current.sync()?;
         }
-        self.snapshots.retain(|index| *index != made.index);
-        self.snapshots.push_back(made.index);
+        self.snapshots.retain(|index| *index != persisted.index);
+        self.snapshots.push_back(persisted.index);
         let old = usize::try_from(old.max(MIN_OLD_SNAPSHOTS)).unwrap_or(usize::MAX);
         while self.snapshots.len().saturating_sub(1) > old {
             if let Some(old) = self.snapshots.pop_front() {
@@ -179,7 +179,7 @@ impl RaftLog {
             }
         }
         let before = self.snapshots.iter().rev().nth(1).or(self.snapshots.front()).copied().unwrap_or(0);
-        let floor = made.keep_after.min(before);
+        let floor = persisted.keep_after.min(before);
         while let Some((number, highest)) = self.closed.front().copied() {
             if highest > floor {
                 break;
@@ -219,7 +219,7 @@ impl RaftLog {
             }
             self.closed.pop_back();
             let path = segment::path_of(&self.dir, number);
-            let aside = set_aside(&path)?;
+            let corrupt_path = set_aside(&path)?;
             let outcome = if commit > last {
                 format!("committed entries {} to {commit} are lost", last + 1)
             } else if loss {
@@ -227,8 +227,8 @@ impl RaftLog {
             } else {
                 "nothing is lost".to_owned()
             };
-            let aside = aside.display();
-            let what = format!("corrupt, moved to {aside}; the log resumes after entry {last}, and {outcome}");
+            let corrupt_path = corrupt_path.display();
+            let what = format!("corrupt, moved to {corrupt_path}; the log resumes after entry {last}, and {outcome}");
             repairs.push(Repair { path, loss, what });
         }
         sync_dir_of(&segment::path_of(&self.dir, first))
@@ -254,8 +254,8 @@ fn read_snapshots(
             }
             None => {
                 let path = snapshot::path_of(dir, *index);
-                let aside = set_aside(&path)?;
-                let what = format!("corrupt, moved to {}; using an older snapshot", aside.display());
+                let corrupt_path = set_aside(&path)?;
+                let what = format!("corrupt, moved to {}; using an older snapshot", corrupt_path.display());
                 repairs.push(Repair { path, loss: newest.is_none(), what });
             }
         }
@@ -273,7 +273,7 @@ struct Replay {
     next: Option<u64>,
     /// Whether records are missing at this point.
     gap: bool,
-    ended: bool,
+    stopped: bool,
 }
 
 impl Replay {
@@ -284,7 +284,7 @@ impl Replay {
             snapshot: snapshot.map_or((0, 0), |snapshot| (snapshot.index, snapshot.term)),
             next: None,
             gap: false,
-            ended: false,
+            stopped: false,
         }
     }
 
@@ -310,9 +310,9 @@ impl Replay {
             Record::Reset { index } => {
                 self.entries.clear();
                 self.next = Some(index + 1);
-                (self.gap, self.ended) = (false, index > self.snapshot.0);
+                (self.gap, self.stopped) = (false, index > self.snapshot.0);
             }
-            Record::Entry(_) if self.ended => {}
+            Record::Entry(_) if self.stopped => {}
             Record::Entry(entry) => self.entry(entry),
         }
     }
@@ -321,14 +321,14 @@ impl Replay {
         let follows = self.next.is_none_or(|next| entry.index <= next) && !self.gap;
         if !follows {
             if entry.index > self.snapshot.0 + 1 {
-                self.ended = true;
+                self.stopped = true;
                 return;
             }
             // The snapshot covers the earlier entries.
             self.entries.clear();
             self.gap = false;
         } else if self.next.is_none() && entry.index > self.snapshot.0 + 1 {
-            self.ended = true;
+            self.stopped = true;
             return;
         }
         while self.entries.last().is_some_and(|last| last.index >= entry.index) {

@@ -62,17 +62,17 @@ impl Segment {
         Ok(Self { number, path, file, length: HEADER_LEN as u64 })
     }
 
-    /// Reopens a segment for appending, truncating it to its first `good` bytes.
-    pub fn reopen(dir: &Path, number: u64, good: u64) -> Result<Self, StorageError> {
+    /// Reopens a segment for appending, truncating it to its first `valid_len` bytes.
+    pub fn reopen(dir: &Path, number: u64, valid_len: u64) -> Result<Self, StorageError> {
         let path = path_of(dir, number);
         let io = |action| StorageError::io(action, &path);
         let mut file = OpenOptions::new().read(true).write(true).open(&path).map_err(io("open"))?;
-        if file.metadata().map_err(io("stat"))?.len() != good {
-            file.set_len(good).map_err(io("truncate"))?;
+        if file.metadata().map_err(io("stat"))?.len() != valid_len {
+            file.set_len(valid_len).map_err(io("truncate"))?;
             file.sync_all().map_err(io("sync"))?;
         }
         file.seek(SeekFrom::End(0)).map_err(io("seek in"))?;
-        Ok(Self { number, path, file, length: good })
+        Ok(Self { number, path, file, length: valid_len })
     }
 
     /// Returns the segment's length in bytes.
@@ -128,7 +128,7 @@ pub(super) enum Damage {
 pub(super) struct Content {
     pub records: Vec<Record>,
     /// The length of the valid prefix, in bytes. It is 0 if the header is invalid.
-    pub good: u64,
+    pub valid_len: u64,
     pub damage: Option<Damage>,
 }
 
@@ -136,7 +136,7 @@ pub(super) struct Content {
 pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, StorageError> {
     let path = path_of(dir, number);
     let bytes = fs::read(&path).map_err(StorageError::io("read", &path))?;
-    let mut content = Content { records: Vec::new(), good: 0, damage: None };
+    let mut content = Content { records: Vec::new(), valid_len: 0, damage: None };
     if bytes.get(..HEADER_LEN) != Some(&header(number)) {
         let newer = bytes.len() >= HEADER_LEN && bytes.starts_with(MAGIC) && bytes[8..12] != FORMAT.to_le_bytes();
         if newer && has_valid_checksum(&bytes[..HEADER_LEN]) {
@@ -145,13 +145,13 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
         content.damage = Some(if bytes.len() < HEADER_LEN { Damage::TornTail } else { Damage::Corrupt });
         return Ok(content);
     }
-    let mut at = HEADER_LEN;
-    while at < bytes.len() {
-        let Some(sealed) = record_at(&bytes, at) else {
-            content.damage = Some(if reaches_end(&bytes, at) { Damage::TornTail } else { Damage::Corrupt });
+    let mut offset = HEADER_LEN;
+    while offset < bytes.len() {
+        let Some(sealed) = record_at(&bytes, offset) else {
+            content.damage = Some(if reaches_end(&bytes, offset) { Damage::TornTail } else { Damage::Corrupt });
             break;
         };
-        let Some(opened) = key.open(&label(number, at as u64), sealed) else {
+        let Some(opened) = key.open(&label(number, offset as u64), sealed) else {
             let reason =
                 "was encrypted with a different key than the one in the node's identity file; restore that file, or \
                           leave the swarm with --force"
@@ -163,9 +163,9 @@ pub(super) fn read(dir: &Path, number: u64, key: &SealKey) -> Result<Content, St
             StorageError::Unusable { path: path.clone(), reason }
         })?;
         content.records.push(record);
-        at += RECORD_HEADER_LEN + sealed.len();
+        offset += RECORD_HEADER_LEN + sealed.len();
     }
-    content.good = at as u64;
+    content.valid_len = offset as u64;
     Ok(content)
 }
 
@@ -186,21 +186,21 @@ pub(super) fn path_of(dir: &Path, number: u64) -> PathBuf {
     dir.join(format!("log-{number:016x}"))
 }
 
-fn record_at(bytes: &[u8], at: usize) -> Option<&[u8]> {
-    let header = bytes.get(at..at + RECORD_HEADER_LEN)?;
+fn record_at(bytes: &[u8], offset: usize) -> Option<&[u8]> {
+    let header = bytes.get(offset..offset + RECORD_HEADER_LEN)?;
     let length: [u8; 4] = header[..4].try_into().ok()?;
     let crc = u32::from_le_bytes(header[4..].try_into().ok()?);
-    let start = at + RECORD_HEADER_LEN;
+    let start = offset + RECORD_HEADER_LEN;
     let sealed = bytes.get(start..start.checked_add(u32::from_le_bytes(length) as usize)?)?;
     (sealed.len() >= OVERHEAD && checksum(length, sealed) == crc).then_some(sealed)
 }
 
 /// Returns whether an invalid record extends to the end of the file, as it does after an interrupted write.
-fn reaches_end(bytes: &[u8], at: usize) -> bool {
-    let Some(length) = bytes.get(at..at + 4).and_then(|length| length.try_into().ok()) else { return true };
+fn reaches_end(bytes: &[u8], offset: usize) -> bool {
+    let Some(length) = bytes.get(offset..offset + 4).and_then(|length| length.try_into().ok()) else { return true };
     let length = u32::from_le_bytes(length) as usize;
-    (length <= MAX_RECORD + OVERHEAD && at + RECORD_HEADER_LEN + length >= bytes.len())
-        || bytes[at..].iter().all(|byte| *byte == 0)
+    (length <= MAX_RECORD + OVERHEAD && offset + RECORD_HEADER_LEN + length >= bytes.len())
+        || bytes[offset..].iter().all(|byte| *byte == 0)
 }
 
 fn checksum(length: [u8; 4], sealed: &[u8]) -> u32 {

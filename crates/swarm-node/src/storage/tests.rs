@@ -80,12 +80,15 @@ fn an_entry_replaces_those_at_its_index_and_later() {
 fn the_configured_number_of_old_snapshots_is_kept_but_at_least_one() {
     let dir = tempfile::tempdir().unwrap();
     let (mut log, ..) = open(dir.path());
-    let mut kept = |wanted: u64, index: u64| {
+    let mut count_after = |wanted: u64, index: u64| {
         log.write(&[Persist { old_snapshots: wanted, ..with_snapshot(index, false) }]).unwrap();
         files(dir.path(), "snapshot-").len()
     };
-    assert_eq!([kept(3, 10), kept(3, 20), kept(3, 30), kept(3, 40), kept(3, 50)], [1, 2, 3, 4, 4]);
-    assert_eq!([kept(0, 60), kept(u64::MAX, 70)], [2, 3]);
+    assert_eq!(
+        [count_after(3, 10), count_after(3, 20), count_after(3, 30), count_after(3, 40), count_after(3, 50)],
+        [1, 2, 3, 4, 4]
+    );
+    assert_eq!([count_after(0, 60), count_after(u64::MAX, 70)], [2, 3]);
     assert_eq!(open(dir.path()).1.snapshot.unwrap().index, 70);
 }
 

@@ -87,11 +87,11 @@ impl Connection {
 
     /// Sends a request and waits for the response.
     pub async fn ask<T: DeserializeOwned>(&mut self, request: Request, hops: u8) -> Result<Answer<T>, TransportError> {
-        let asked = async {
+        let exchange = async {
             self.hello(request, hops).await?;
             self.receive().await
         };
-        match timeout(RESPONSE_TIMEOUT, asked).await {
+        match timeout(RESPONSE_TIMEOUT, exchange).await {
             Ok(answer) => answer,
             Err(_) => Err(TransportError::Timeout(self.name.clone())),
         }
@@ -138,12 +138,12 @@ impl Receiving {
     /// Receives one frame. Returns `None` if the peer has closed the connection.
     pub async fn receive_bytes(&mut self) -> Result<Option<Vec<u8>>, TransportError> {
         let mut prefix = [0; PREFIX];
-        let mut got = 0;
-        while got < PREFIX {
-            match self.half.read(&mut prefix[got..]).await? {
-                0 if got == 0 => return Ok(None),
+        let mut filled = 0;
+        while filled < PREFIX {
+            match self.half.read(&mut prefix[filled..]).await? {
+                0 if filled == 0 => return Ok(None),
                 0 => return Err(TransportError::Closed),
-                more => got += more,
+                count => filled += count,
             }
         }
         let length = u32::from_be_bytes(prefix) as usize;

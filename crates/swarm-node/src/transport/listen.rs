@@ -107,8 +107,8 @@ async fn accept<M: Send + 'static>(
         };
         let (credentials, mailbox, convert) = (credentials.clone(), mailbox.clone(), convert.clone());
         tokio::spawn(async move {
-            let own = credentials.borrow().clone();
-            let mut received = timeout(HANDSHAKE_TIMEOUT, handshake(stream, addr, &own)).await;
+            let current = credentials.borrow().clone();
+            let mut received = timeout(HANDSHAKE_TIMEOUT, handshake(stream, addr, &current)).await;
             drop(permit);
             let end = Instant::now() + MAX_REUSE;
             loop {
@@ -121,9 +121,9 @@ async fn accept<M: Send + 'static>(
                 let (again, answered) = oneshot::channel();
                 let _ = mailbox.send(convert(Incoming { peer, addr, hops, request, connection, again })).await;
                 let Ok(connection) = answered.await else { return };
-                received = timeout_at(end, receive_request(connection, peer, addr, &own)).await;
+                received = timeout_at(end, receive_request(connection, peer, addr, &current)).await;
                 // After a credentials change, the root that signed the peer's certificate may no longer be trusted.
-                if Instant::now() >= end || !Arc::ptr_eq(&own, &credentials.borrow()) {
+                if Instant::now() >= end || !Arc::ptr_eq(&current, &credentials.borrow()) {
                     return;
                 }
             }

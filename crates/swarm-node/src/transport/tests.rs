@@ -26,17 +26,17 @@ fn credentials(root: &Root, node: u128, role: NodeRole) -> Arc<Credentials> {
 
 struct Server {
     root: Root,
-    own: watch::Sender<Arc<Credentials>>,
+    credentials_sender: watch::Sender<Arc<Credentials>>,
     listener: Listener,
     incoming: mpsc::Receiver<Incoming>,
 }
 
 async fn server() -> Server {
     let root = Root::create(now()).unwrap();
-    let (own, watched) = watch::channel(credentials(&root, 1, NodeRole::Manager));
+    let (credentials_sender, watched) = watch::channel(credentials(&root, 1, NodeRole::Manager));
     let (mailbox, incoming) = mpsc::channel(16);
     let listener = Listener::bind("127.0.0.1:0".parse().unwrap(), watched, mailbox, |incoming| incoming).unwrap();
-    Server { root, own, listener, incoming }
+    Server { root, credentials_sender, listener, incoming }
 }
 
 fn control() -> Request {
@@ -61,7 +61,7 @@ async fn a_managers_request_arrives_with_its_identity() {
 
 #[tokio::test]
 async fn a_reused_connection_is_authorized_per_request_until_the_credentials_change() {
-    let Server { root, own, listener, mut incoming } = server().await;
+    let Server { root, credentials_sender, listener, mut incoming } = server().await;
     let addr = listener.addr.to_string();
     tokio::spawn(async move {
         while let Some(Incoming { addr, mut connection, again, .. }) = incoming.recv().await {
@@ -78,7 +78,7 @@ async fn a_reused_connection_is_authorized_per_request_until_the_credentials_cha
     assert!(ask(control()).await.unwrap().is_err(), "workers cannot send control requests");
     connect().await;
     ask(Request::Root).await.unwrap().unwrap();
-    own.send_replace(credentials(&root, 1, NodeRole::Manager));
+    credentials_sender.send_replace(credentials(&root, 1, NodeRole::Manager));
     assert_eq!(ask(Request::Root).await, None);
 }
 
@@ -92,8 +92,8 @@ async fn roles_are_enforced() {
         let refused = connection.ask::<u32>(request, 0).await.unwrap().unwrap_err();
         assert!(refused.message.contains("PermissionDenied"), "{refused}");
     }
-    let stranger = joiner_config(Some(&server.root.certificate)).unwrap();
-    let mut connection = dial(&addr, stranger).await.unwrap();
+    let anonymous = joiner_config(Some(&server.root.certificate)).unwrap();
+    let mut connection = dial(&addr, anonymous).await.unwrap();
     assert!(connection.ask::<u32>(Request::Session, 0).await.unwrap().is_err());
 }
 
@@ -109,10 +109,10 @@ async fn an_anonymous_certificate_request_needs_a_token() {
             node: None,
         }))
     };
-    let stranger = joiner_config(Some(&server.root.certificate)).unwrap();
-    let mut connection = dial(&addr, stranger.clone()).await.unwrap();
+    let anonymous = joiner_config(Some(&server.root.certificate)).unwrap();
+    let mut connection = dial(&addr, anonymous.clone()).await.unwrap();
     assert!(connection.ask::<u32>(issue(None), 0).await.unwrap().is_err());
-    let mut connection = dial(&addr, stranger).await.unwrap();
+    let mut connection = dial(&addr, anonymous).await.unwrap();
     connection.hello(issue(Some("token")), 0).await.unwrap();
     assert!(server.incoming.recv().await.unwrap().peer.is_none());
 }
@@ -120,15 +120,15 @@ async fn an_anonymous_certificate_request_needs_a_token() {
 #[tokio::test]
 async fn a_large_anonymous_request_is_rejected() {
     let server = server().await;
-    let stranger = joiner_config(None).unwrap();
-    let mut connection = dial(&server.listener.addr.to_string(), stranger).await.unwrap();
+    let anonymous = joiner_config(None).unwrap();
+    let mut connection = dial(&server.listener.addr.to_string(), anonymous).await.unwrap();
     let sent = connection.send(&vec![7u8; 1_000_000]).await;
     let answer = connection.receive::<u32>().await;
     assert!(sent.is_err() || answer.is_err());
 }
 
 #[tokio::test]
-async fn rubbish_on_the_port_does_no_harm() {
+async fn garbage_on_the_port_is_ignored() {
     let mut server = server().await;
     let addr = server.listener.addr;
     for _ in 0..3 {
@@ -149,8 +149,8 @@ async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
     // This port is bound but has no listener, so it refuses connections.
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let nobody = closed.local_addr().unwrap().to_string();
-    let dead = RaftLink::new(nobody, (2, 9), watched.clone(), lost.clone());
+    let closed_addr = closed.local_addr().unwrap().to_string();
+    let dead = RaftLink::new(closed_addr, (2, 9), watched.clone(), lost.clone());
     assert!(dead.send(b"hello".to_vec()));
     assert_eq!(losses.recv().await.map(|loss| (loss.to, loss.refusal)), Some((9, None)));
     let link = RaftLink::new(server.listener.addr.to_string(), (2, 3), watched, lost);
@@ -168,9 +168,9 @@ async fn a_raft_link_reports_loss_and_refusal_and_connects_once_it_can() {
 async fn a_refused_connection_has_dockers_message() {
     let closed = tokio::net::TcpSocket::new_v4().unwrap();
     closed.bind("127.0.0.1:0".parse().unwrap()).unwrap();
-    let nobody = closed.local_addr().unwrap().to_string();
+    let closed_addr = closed.local_addr().unwrap().to_string();
     let root = server().await.root;
     let client = credentials(&root, 2, NodeRole::Worker).client.clone();
-    let message = dial(&nobody, client).await.err().unwrap().to_string();
-    assert_eq!(message, format!("Error while dialing: dial tcp {nobody}: connect: connection refused"));
+    let message = dial(&closed_addr, client).await.err().unwrap().to_string();
+    assert_eq!(message, format!("Error while dialing: dial tcp {closed_addr}: connect: connection refused"));
 }

@@ -254,7 +254,7 @@ mod properties {
 
     use super::*;
 
-    fn an_address() -> impl Strategy<Value = IpAddr> {
+    fn any_address() -> impl Strategy<Value = IpAddr> {
         // Use few addresses, so that collisions are likely.
         prop_oneof![
             (0..8_u8).prop_map(|n| IpAddr::from([10, 0, 0, n])),
@@ -264,19 +264,19 @@ mod properties {
         ]
     }
 
-    fn a_protocol() -> impl Strategy<Value = Protocol> {
+    fn any_protocol() -> impl Strategy<Value = Protocol> {
         prop_oneof![Just(Protocol::Tcp), Just(Protocol::Udp), Just(Protocol::Sctp)]
     }
 
-    fn a_service() -> impl Strategy<Value = VirtualService> {
-        let addresses = || proptest::collection::vec(an_address(), 0..4);
-        let port = (a_protocol(), 0..4_u16, any::<u16>());
+    fn any_service() -> impl Strategy<Value = VirtualService> {
+        let addresses = || proptest::collection::vec(any_address(), 0..4);
+        let port = (any_protocol(), 0..4_u16, any::<u16>());
         let port = port.prop_map(|(protocol, published, target)| ServicePort { protocol, published, target });
         ("[a-c]{0,2}", addresses(), addresses(), proptest::collection::vec(port, 0..4))
             .prop_map(|(name, virtual_ips, backends, ports)| VirtualService { name, virtual_ips, backends, ports })
     }
 
-    fn a_bridge() -> impl Strategy<Value = BridgeRules> {
+    fn any_bridge() -> impl Strategy<Value = BridgeRules> {
         (0..3_u8, 0..4_u8, any::<bool>(), any::<bool>()).prop_map(|(n, subnets, masquerade, internal)| BridgeRules {
             name: format!("br-{n}"),
             subnets: (0..subnets).map(|m| format!("10.{n}.{m}.0/24").parse().unwrap()).collect(),
@@ -285,8 +285,8 @@ mod properties {
         })
     }
 
-    fn a_port() -> impl Strategy<Value = PublishedPort> {
-        (a_protocol(), proptest::option::of(an_address()), 0..4_u16, an_address(), 0..4_u8).prop_map(
+    fn any_port() -> impl Strategy<Value = PublishedPort> {
+        (any_protocol(), proptest::option::of(any_address()), 0..4_u16, any_address(), 0..4_u8).prop_map(
             |(protocol, host_ip, host_port, to, n)| PublishedPort {
                 protocol,
                 host_ip,
@@ -300,8 +300,8 @@ mod properties {
     proptest! {
         #[test]
         fn an_overlay_table_is_consistent(
-            services in proptest::collection::vec(a_service(), 0..6),
-            load_balancer in proptest::collection::vec(an_address(), 0..3),
+            services in proptest::collection::vec(any_service(), 0..6),
+            load_balancer in proptest::collection::vec(any_address(), 0..3),
             ingress in any::<bool>(),
         ) {
             let ingress_interface = ingress.then(|| "eth1".to_owned());
@@ -313,10 +313,10 @@ mod properties {
 
         #[test]
         fn a_node_table_is_consistent(
-            bridges in proptest::collection::vec(a_bridge(), 0..5),
-            published in proptest::collection::vec(a_port(), 0..6),
-            to in proptest::collection::vec(an_address(), 0..3),
-            ports in proptest::collection::btree_set((a_protocol(), 0..4_u16), 0..4),
+            bridges in proptest::collection::vec(any_bridge(), 0..5),
+            published in proptest::collection::vec(any_port(), 0..6),
+            to in proptest::collection::vec(any_address(), 0..3),
+            ports in proptest::collection::btree_set((any_protocol(), 0..4_u16), 0..4),
         ) {
             let ingress = Some(IngressRules { bridge: "docker_gwbridge".into(), to, ports });
             if let Some(table) = node_table(&NodeRules { bridges, published, ingress }) {

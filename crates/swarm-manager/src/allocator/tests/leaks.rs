@@ -21,7 +21,7 @@ enum Op {
         dnsrr: bool,
     },
     UpdateService {
-        which: u8,
+        index: u8,
         networks: Vec<u8>,
         ports: u8,
     },
@@ -53,7 +53,7 @@ fn op() -> impl Strategy<Value = Op> {
         3 => (networks(), 0u8..3, any::<bool>())
             .prop_map(|(networks, ports, dnsrr)| Op::CreateService { networks, ports, dnsrr }),
         2 => (any::<u8>(), networks(), 0u8..3)
-            .prop_map(|(which, networks, ports)| Op::UpdateService { which, networks, ports }),
+            .prop_map(|(index, networks, ports)| Op::UpdateService { index, networks, ports }),
         2 => any::<u8>().prop_map(Op::RemoveService),
         8 => any::<u8>().prop_map(Op::CreateTask),
         6 => (any::<u8>(), any::<u8>()).prop_map(|(task, node)| Op::Place { task, node }),
@@ -151,8 +151,8 @@ impl Simulation {
                 }
                 self.create(Object::Service(new.into()));
             }
-            Op::UpdateService { which, networks, ports } => {
-                if let Some(old) = pick(self.services(), *which) {
+            Op::UpdateService { index, networks, ports } => {
+                if let Some(old) = pick(self.services(), *index) {
                     let mut new = Service::clone(&old);
                     new.spec.task = TaskSpec { networks: self.attachments(networks), ..TaskSpec::default() }.into();
                     let endpoint = new.spec.endpoint.as_mut().unwrap();
@@ -229,9 +229,9 @@ impl Simulation {
     fn holders(&self) -> BTreeMap<(NetworkId, IpAddr), BTreeSet<String>> {
         let store = &self.swarm.store;
         let mut holders: BTreeMap<(NetworkId, IpAddr), BTreeSet<String>> = BTreeMap::new();
-        let mut hold = |network: NetworkId, address: IpAddr, who: String| {
+        let mut hold = |network: NetworkId, address: IpAddr, holder: String| {
             if store.networks().get(network).is_some() {
-                holders.entry((network, address)).or_default().insert(who);
+                holders.entry((network, address)).or_default().insert(holder);
             }
         };
         for network in store.networks().iter() {
@@ -269,12 +269,12 @@ impl Simulation {
     fn check(&self) {
         assert!(self.swarm.allocator.networks.is_settled());
         let holders = self.holders();
-        for ((network, address), who) in &holders {
-            assert_eq!(who.len(), 1, "{address} on {network} is held by {who:?}");
+        for ((network, address), names) in &holders {
+            assert_eq!(names.len(), 1, "{address} on {network} is held by {names:?}");
         }
         let store = &self.swarm.store;
         for network in store.networks().iter() {
-            let known = holders.keys().filter(|(of, _)| *of == network.id).count();
+            let known = holders.keys().filter(|(id, _)| *id == network.id).count();
             assert_eq!(self.swarm.allocator.networks.in_use(network.id), known, "on {}", network.spec.annotations.name);
         }
         for task in store.tasks().iter().filter(|t| t.status.state > TaskState::New && !t.status.state.is_terminal()) {
@@ -297,8 +297,8 @@ impl Simulation {
     fn end(&mut self) {
         let tasks = self.tasks().into_iter().map(|task| ObjectId::Task(task.id));
         let services = self.services().into_iter().map(|service| ObjectId::Service(service.id));
-        let gone: Vec<StoreAction> = tasks.chain(services).map(StoreAction::Remove).collect();
-        self.swarm.apply(gone);
+        let removals: Vec<StoreAction> = tasks.chain(services).map(StoreAction::Remove).collect();
+        self.swarm.apply(removals);
         self.swarm.settle();
         self.check();
         for network in self.swarm.store.networks().iter().filter(|network| network.ipam.is_some()) {
@@ -370,11 +370,11 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
             sim.apply_op(&Op::LoseProposal);
         }
         // Remove some tasks after they terminate and others while they run. Remove the service before its last tasks.
-        let ended = tasks.iter().step_by(2).map(|bits| StoreAction::SetTaskStatus {
+        let terminations = tasks.iter().step_by(2).map(|bits| StoreAction::SetTaskStatus {
             id: TaskId::from_bits(*bits),
             status: TaskStatus { state: TaskState::Failed, ..TaskStatus::default() },
         });
-        sim.swarm.apply(ended.collect());
+        sim.swarm.apply(terminations.collect());
         sim.swarm.apply(vec![StoreAction::Remove(ObjectId::Service(web.id))]);
         let attached = sim.tasks().into_iter().filter(|task| task.spec.attachment.is_some()).map(|task| task.id);
         let ids = attached.chain(tasks.iter().map(|bits| TaskId::from_bits(*bits)));

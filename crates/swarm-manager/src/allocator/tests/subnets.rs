@@ -43,10 +43,11 @@ fn a_range_limits_allocation_and_the_gateway_is_configurable() {
 
 #[test]
 fn reserved_addresses_are_not_allocated() {
-    let mut aside = config("10.5.0.0/29", "", "");
+    let mut with_reserved = config("10.5.0.0/29", "", "");
     let reserved = [("router", "10.5.0.1"), ("printer", "10.5.0.3")];
-    aside.reserved = reserved.into_iter().map(|(name, address)| (name.to_owned(), address.to_owned())).collect();
-    let swarm = swarm(vec![aside], false, 2);
+    with_reserved.reserved =
+        reserved.into_iter().map(|(name, address)| (name.to_owned(), address.to_owned())).collect();
+    let swarm = swarm(vec![with_reserved], false, 2);
     assert_eq!(configs(&swarm), [["10.5.0.0/29", "10.5.0.2"]]);
     assert_eq!(vips(&swarm), ["10.5.0.4/29"]);
     assert_eq!([addresses(&swarm, 1), addresses(&swarm, 2)].concat(), ["10.5.0.5/29", "10.5.0.6/29"]);

@@ -107,15 +107,18 @@ fn drivers_and_options_are_checked() {
         let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
         Some(Driver { name: name.to_owned(), options })
     };
-    let of = |driver| create("n", |spec| spec.driver = driver);
+    let with_driver = |driver| create("n", |spec| spec.driver = driver);
     assert_eq!(
-        leader.refused(&of(driver("weave", &[]))),
+        leader.refused(&with_driver(driver("weave", &[]))),
         "rpc error: code = InvalidArgument desc = error during lookup of plugin weave"
     );
-    assert_eq!(leader.ask(&of(driver("bridge", &[]))).unwrap_err().kind, ControlErrorKind::Unimplemented);
+    assert_eq!(leader.ask(&with_driver(driver("bridge", &[]))).unwrap_err().kind, ControlErrorKind::Unimplemented);
     let vxlan = "com.docker.network.driver.overlay.vxlanid_list";
     for bad in ["x", "-1", "16777216", "1,x"] {
-        assert!(leader.refused(&of(driver("overlay", &[(vxlan, bad)]))).starts_with("invalid vxlan id value"), "{bad}");
+        assert!(
+            leader.refused(&with_driver(driver("overlay", &[(vxlan, bad)]))).starts_with("invalid vxlan id value"),
+            "{bad}"
+        );
     }
     assert_eq!(
         leader.refused(&create("n", |spec| spec.scope = "local".to_owned())),
@@ -124,7 +127,7 @@ fn drivers_and_options_are_checked() {
     let label =
         create("n", |spec| drop(spec.annotations.labels.insert(PREDEFINED_LABEL.to_owned(), "true".to_owned())));
     assert_eq!(leader.ask(&label).unwrap_err().kind, ControlErrorKind::PermissionDenied);
-    leader.ask(&of(driver("overlay", &[(vxlan, "5000,5001")]))).unwrap();
+    leader.ask(&with_driver(driver("overlay", &[(vxlan, "5000,5001")]))).unwrap();
     assert_eq!(leader.refused(&create("N", |_| {})), "network with name N already exists");
 }
 
@@ -203,8 +206,8 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
     let mut cluster = Cluster::clone(leader.store.cluster().unwrap());
     cluster.default_address_pool = vec!["10.60.0.0/24".to_owned()];
     leader.apply(vec![crate::store::StoreAction::Update(Object::Cluster(Arc::new(cluster)))]);
-    let named = |name: &str, of: IpamConfig| {
-        create(name, |spec| spec.ipam = Some(IpamOptions { configs: vec![of], ..IpamOptions::default() }))
+    let named = |name: &str, ipam: IpamConfig| {
+        create(name, |spec| spec.ipam = Some(IpamOptions { configs: vec![ipam], ..IpamOptions::default() }))
     };
     leader.ask(&named("pool", config("10.60.0.0/24", "", ""))).unwrap();
     leader.ask(&named("used", config("10.99.0.0/24", "", ""))).unwrap();
@@ -247,8 +250,9 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         create("n", |spec| spec.driver = driver)
     };
     let remove = |name: &str| ControlRequest::RemoveNetwork(name.to_owned());
-    let bad = |of| named("n", of);
-    let (wrong, failed) = ("rpc error: code = InvalidArgument desc = ", "rpc error: code = FailedPrecondition desc = ");
+    let bad = |ipam| named("n", ipam);
+    let (invalid_argument, failed) =
+        ("rpc error: code = InvalidArgument desc = ", "rpc error: code = FailedPrecondition desc = ");
     let lines: Vec<(ControlRequest, String)> = vec![
         // Subnets, gateways, pools.
         (bad(config("x", "", "")), "invalid network config:\ninvalid subnet x: invalid CIDR block notation".into()),
@@ -273,12 +277,12 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         // Names and drivers.
         (named("used", config("10.98.0.0/24", "", "")), "network with name used already exists".into()),
         (named("ingress", config("10.98.0.0/24", "", "")), "network with name ingress already exists".into()),
-        (named("a b", config("10.98.0.0/24", "", "")), format!("{wrong}name must be valid as a DNS name component")),
+        (named("a b", config("10.98.0.0/24", "", "")), format!("{invalid_argument}name must be valid as a DNS name component")),
         (
             named(&"a".repeat(64), config("10.98.0.0/24", "", "")),
-            format!("{wrong}name must be 63 characters or fewer"),
+            format!("{invalid_argument}name must be 63 characters or fewer"),
         ),
-        (driver("weave"), format!("{wrong}error during lookup of plugin weave")),
+        (driver("weave"), format!("{invalid_argument}error during lookup of plugin weave")),
         // Networks in use.
         (remove("used"), format!("{failed}network {used} is in use by service {on}")),
         (remove("open"), format!("{failed}network {open} is in use by task {attached}")),
@@ -290,25 +294,25 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         // Ports. 65536 isn't a valid port number, so it never reaches this layer.
         (
             target_0(publishing("late", 81, PublishMode::Ingress)),
-            format!("{wrong}EndpointSpec: a published port needs a target port between 1 and 65535"),
+            format!("{invalid_argument}EndpointSpec: a published port needs a target port between 1 and 65535"),
         ),
         (
             service(publishing("late", 82, PublishMode::Ingress)),
-            format!("{wrong}port '82' is already in use by service 'web' ({web}) as an ingress port"),
+            format!("{invalid_argument}port '82' is already in use by service 'web' ({web}) as an ingress port"),
         ),
         (
             service(publishing("late", 82, PublishMode::Host)),
-            format!("{wrong}port '82' is already in use by service 'web' ({web}) as an ingress port"),
+            format!("{invalid_argument}port '82' is already in use by service 'web' ({web}) as an ingress port"),
         ),
         (
             service(publishing("late", 53, PublishMode::Ingress)),
-            format!("{wrong}port '53' is already in use by service 'dns' ({dns}) as a host-published port"),
+            format!("{invalid_argument}port '53' is already in use by service 'dns' ({dns}) as a host-published port"),
         ),
         // Services and containers on networks.
         (attached_to("none-such"), "network none-such not found".into()),
         (
             attached_to("ingress"),
-            format!("{wrong}Service cannot be explicitly attached to the ingress network \"ingress\""),
+            format!("{invalid_argument}Service cannot be explicitly attached to the ingress network \"ingress\""),
         ),
         (attach("used"), "rpc error: code = PermissionDenied desc = network used not manually attachable".into()),
         (attach("none-such"), "rpc error: code = NotFound desc = network none-such not found".into()),

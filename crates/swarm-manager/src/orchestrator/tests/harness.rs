@@ -66,10 +66,10 @@ impl World {
         self.in_flight = vec![Vec::new(); self.components.len()];
     }
 
-    /// Adjusts the clock by `by` nanoseconds.
-    pub fn set_clock(&mut self, by: i64) {
-        self.now = self.now.moved(by);
-        self.components.iter_mut().for_each(|component| component.clock_set(by));
+    /// Adjusts the clock by `offset_nanos`.
+    pub fn set_clock(&mut self, offset_nanos: i64) {
+        self.now = self.now.moved(offset_nanos);
+        self.components.iter_mut().for_each(|component| component.clock_set(offset_nanos));
     }
 
     pub fn join(&mut self, name: &str) {
@@ -214,7 +214,7 @@ impl World {
     /// Runs the components and nodes until nothing changes, without advancing time.
     pub fn settle(&mut self) -> &mut Self {
         for _ in 0..10_000 {
-            if self.poll() + self.nodes_act() == 0 {
+            if self.poll() + self.step_nodes() == 0 {
                 return self;
             }
         }
@@ -222,8 +222,8 @@ impl World {
     }
 
     /// Advances time, stopping at each deadline that a component requests.
-    pub fn pass(&mut self, by: Duration) -> &mut Self {
-        let end = self.now.plus(by);
+    pub fn pass(&mut self, duration: Duration) -> &mut Self {
+        let end = self.now.plus(duration);
         self.settle();
         loop {
             let wake = self.components.iter().filter_map(|component| component.poll_timeout()).min();
@@ -244,7 +244,7 @@ impl World {
         }
     }
 
-    fn nodes_act(&mut self) -> usize {
+    fn step_nodes(&mut self) -> usize {
         let mut actions = Vec::new();
         let mut load: Vec<(usize, NodeId)> = self
             .store
@@ -257,8 +257,8 @@ impl World {
         tasks.sort_by_key(|task| (task.service_id, task.slot));
         for task in tasks {
             let status = |state| TaskStatus { timestamp: self.now, state, ..TaskStatus::default() };
-            let lives = task.node_id.and_then(|id| self.store.nodes().get(id));
-            let lives = lives.is_some_and(|node| node.status.state == NodeState::Ready);
+            let assigned_node = task.node_id.and_then(|id| self.store.nodes().get(id));
+            let node_ready = assigned_node.is_some_and(|node| node.status.state == NodeState::Ready);
             if task.status.state < TaskState::Assigned && task.desired_state < DesiredState::Shutdown {
                 let node = match task.node_id {
                     Some(node) => Some(node),
@@ -285,7 +285,7 @@ impl World {
                 }
                 continue;
             }
-            if !lives || task.status.state < TaskState::Assigned || task.status.state.is_terminal() {
+            if !node_ready || task.status.state < TaskState::Assigned || task.status.state.is_terminal() {
                 continue;
             }
             let image = task.spec.container.image.as_str();

@@ -95,14 +95,14 @@ fn attachments_are_deleted_exactly_when_they_terminate() {
     let [first, second, third] = [1, 2, 3].map(|bits| attach(&mut world, bits, "n1"));
     world.set_availability("n1", NodeAvailability::Drain);
     world.pass(secs(60));
-    let there = |world: &World| world.store.tasks().iter().map(|task| task.id).collect::<Vec<_>>();
-    assert_eq!(there(&world), [first, second, third], "draining a node doesn't affect standalone containers");
+    let task_ids = |world: &World| world.store.tasks().iter().map(|task| task.id).collect::<Vec<_>>();
+    assert_eq!(task_ids(&world), [first, second, third], "draining a node doesn't affect standalone containers");
     let end = |id, state| StoreAction::SetTaskStatus { id, status: TaskStatus { state, ..TaskStatus::default() } };
     world.apply(vec![end(first, TaskState::Complete)]);
     world.settle();
-    assert_eq!(there(&world), [second, third]);
+    assert_eq!(task_ids(&world), [second, third]);
     world.apply(vec![end(second, TaskState::Orphaned)]);
     world.new_leader();
     world.settle();
-    assert_eq!(there(&world), [third]);
+    assert_eq!(task_ids(&world), [third]);
 }

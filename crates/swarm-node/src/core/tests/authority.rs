@@ -50,7 +50,8 @@ impl Authority {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let url = format!("https://{}/api/v1/cfssl/sign", listener.local_addr().unwrap());
         let key = KeyPair::generate().unwrap();
-        let own = CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().signed_by(&key, &issuer(root)).unwrap();
+        let server_certificate =
+            CertificateParams::new(["127.0.0.1".to_owned()]).unwrap().signed_by(&key, &issuer(root)).unwrap();
         let mut roots = RootCertStore::empty();
         for client in clients {
             roots.add(CertificateDer::from_pem_slice(client.as_bytes()).unwrap()).unwrap();
@@ -61,7 +62,10 @@ impl Authority {
             .with_safe_default_protocol_versions()
             .unwrap()
             .with_client_cert_verifier(verifier)
-            .with_single_cert(vec![own.der().clone()], PrivateKeyDer::try_from(key.serialize_der()).unwrap())
+            .with_single_cert(
+                vec![server_certificate.der().clone()],
+                PrivateKeyDer::try_from(key.serialize_der()).unwrap(),
+            )
             .unwrap();
         let acceptor = TlsAcceptor::from(Arc::new(config));
         let (behavior, signed) = (Arc::new(Mutex::new(Behavior::Honest)), Arc::<Mutex<Vec<String>>>::default());

@@ -98,13 +98,13 @@ async fn a_backup_without_its_keys_does_not_become_an_empty_swarm() {
 
 #[tokio::test]
 async fn a_backup_with_a_missing_or_truncated_log_is_refused() {
-    let whole = backup_of_a_new_swarm().await;
-    let mut halves = whole.clone();
-    for (_, content) in halves.iter_mut().filter(|(path, _)| path.to_str().unwrap().contains("snapshot")) {
+    let intact = backup_of_a_new_swarm().await;
+    let mut truncated = intact.clone();
+    for (_, content) in truncated.iter_mut().filter(|(path, _)| path.to_str().unwrap().contains("snapshot")) {
         content.truncate(content.len() / 2);
     }
-    assert_ne!(halves, whole, "{:?}", whole.keys());
-    for backup in [only(&whole, |path| !path.starts_with("raft")), halves] {
+    assert_ne!(truncated, intact, "{:?}", intact.keys());
+    for backup in [only(&intact, |path| !path.starts_with("raft")), truncated] {
         let message = refusal(&backup).await;
         assert!(message.contains("backup"), "{message}");
     }
@@ -138,17 +138,17 @@ async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demot
     write(&backup, stopped.dir.path());
 
     let third = stopped.start();
-    let becomes = async |state: LocalNodeState| loop {
+    let wait_for_state = async |state: LocalNodeState| loop {
         let info = third.handle.swarm_info().await;
         if info.state == state {
             return info;
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     };
-    let info = timeout(TIMEOUT, becomes(LocalNodeState::Error)).await.unwrap();
+    let info = timeout(TIMEOUT, wait_for_state(LocalNodeState::Error)).await.unwrap();
     assert!(info.error.contains("an older copy") && info.error.contains("docker node demote"), "{}", info.error);
     change_role(&managers[0], id, NodeRole::Worker).await.unwrap();
-    timeout(TIMEOUT, becomes(LocalNodeState::Active)).await.unwrap();
+    timeout(TIMEOUT, wait_for_state(LocalNodeState::Active)).await.unwrap();
     change_role(&managers[0], id, NodeRole::Manager).await.unwrap();
     third.wait_for_nodes("three managers again", |nodes| reachable(nodes) == 3).await;
     assert!(secret_exists(&third).await);

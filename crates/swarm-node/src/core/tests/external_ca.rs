@@ -61,8 +61,8 @@ async fn an_untrusted_or_unresponsive_external_ca_causes_errors() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await;
-    let (root, stranger) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
-    let authority = Authority::start(&stranger, &[&before.root_ca.certificate]).await;
+    let (root, untrusted) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
+    let authority = Authority::start(&untrusted, &[&before.root_ca.certificate]).await;
     let external = signs(&authority, &root);
     let refused =
         update_root(&manager, Some((&root.certificate, "")), |spec| spec.external_cas = external).await.unwrap_err();

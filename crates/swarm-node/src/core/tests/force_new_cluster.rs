@@ -62,7 +62,7 @@ async fn force_new_cluster_recovers_from_lost_quorum_and_the_others_rejoin() {
     let survivor = managers.remove(1);
     let id = survivor.handle.swarm_info().await.node_id.unwrap();
     // Stop both together, so that the survivor never becomes leader.
-    let away: Vec<StoppedNode> = vec![managers.remove(0).stop().await, managers.remove(0).stop().await];
+    let stopped: Vec<StoppedNode> = vec![managers.remove(0).stop().await, managers.remove(0).stop().await];
 
     assert_eq!(force_new_cluster(&survivor).await, id);
     let nodes = survivor.wait_for_nodes("the others down", one_leads_and_others_are(NodeState::Down)).await;
@@ -79,7 +79,7 @@ async fn force_new_cluster_recovers_from_lost_quorum_and_the_others_rejoin() {
     timeout(TIMEOUT, tasks).await.expect("all tasks run on the surviving manager");
 
     // Together, these two would form a majority of the old group.
-    let back: Vec<TestNode> = away.into_iter().map(StoppedNode::start).collect();
+    let back: Vec<TestNode> = stopped.into_iter().map(StoppedNode::start).collect();
     survivor.wait_for_nodes("three managers again", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
     let leaders = |nodes: &[Node]| {
         nodes.iter().filter(|node| node.manager_status.as_ref().is_some_and(|s| s.leader)).map(|node| node.id).collect()

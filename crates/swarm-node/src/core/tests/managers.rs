@@ -56,20 +56,20 @@ async fn followers_forward_requests_and_elect_a_new_leader() {
     let dead = managers.remove(0);
     dead.handle.shutdown().await;
     drop(dead);
-    let led = |nodes: &[Node]| {
+    let has_new_leader = |nodes: &[Node]| {
         nodes.iter().filter(|node| node.manager_status.as_ref().is_some_and(|status| status.leader)).count() == 1
             && reachable(nodes) == 2
     };
     // During the election, users must get a "no leader" error, not a connection error.
     loop {
         match managers[0].nodes().await {
-            Ok(nodes) if led(&nodes) => break,
+            Ok(nodes) if has_new_leader(&nodes) => break,
             Ok(_) => {}
             Err(error) => assert_eq!(error.message, swarm_manager::manager::NO_LEADER),
         }
         tokio::time::sleep(Duration::from_millis(20)).await;
     }
-    managers[1].wait_for_nodes("the other manager sees the new leader", led).await;
+    managers[1].wait_for_nodes("the other manager sees the new leader", has_new_leader).await;
 }
 
 #[tokio::test]
@@ -101,11 +101,11 @@ async fn a_worker_is_promoted_and_demoted() {
     worker.wait_for_nodes("the new manager answering", |nodes| nodes.len() == 2).await;
     let (stolen, _) = Identity::load(&worker.dir.path().join("swarm")).unwrap();
     let stolen = stolen.unwrap().credentials().unwrap();
-    let asks = async || {
+    let send_request = async || {
         let mut connection = dial(&manager.addr().to_string(), stolen.client.clone()).await.unwrap();
         connection.ask::<ControlResponse>(Request::Control(Box::new(ControlRequest::GetCluster)), 0).await.unwrap()
     };
-    assert!(asks().await.is_ok(), "the certificate works while the node is a manager");
+    assert!(send_request().await.is_ok(), "the certificate works while the node is a manager");
 
     change_role(&manager, id, NodeRole::Worker).await.unwrap();
     manager.wait_for_nodes("one manager", |nodes| reachable(nodes) == 1 && all_ready(2)(nodes)).await;
@@ -117,7 +117,7 @@ async fn a_worker_is_promoted_and_demoted() {
     timeout(TIMEOUT, refused).await.unwrap();
     assert!(worker.nodes().await.unwrap_err().message.contains("Worker nodes can't be used"));
     assert!(!worker.dir.path().join("swarm/raft").exists());
-    let refused = asks().await.unwrap_err();
+    let refused = send_request().await.unwrap_err();
     assert!(refused.message.contains("certificate of a former manager"), "{refused:?}");
 }
 

@@ -27,8 +27,8 @@ async fn the_first_manager_leads_and_is_ready() {
     assert_eq!((info.state, info.nodes, info.managers), (LocalNodeState::Active, 1, 1));
     assert!(info.control_available);
     assert_eq!(info.node_addr, node.ip.to_string());
-    let again = node.handle.swarm_init(init_options()).await.unwrap_err();
-    assert!(again.message.starts_with("This node is already part of a swarm."), "{again}");
+    let second_init = node.handle.swarm_init(init_options()).await.unwrap_err();
+    assert!(second_init.message.starts_with("This node is already part of a swarm."), "{second_init}");
 }
 
 #[tokio::test]
@@ -57,8 +57,8 @@ async fn wrong_and_rotated_tokens_are_refused() {
     let old = cluster.root_ca.join_tokens.worker.clone();
     let joiner = TestNode::start("worker1");
 
-    let nonsense = joiner.join(&manager, &SecretString("SWMTKN-1-x".to_owned())).await.unwrap_err();
-    assert_eq!(nonsense.message, "invalid join token");
+    let malformed = joiner.join(&manager, &SecretString("SWMTKN-1-x".to_owned())).await.unwrap_err();
+    assert_eq!(malformed.message, "invalid join token");
 
     let secret = old.0.rsplit_once('-').unwrap().1;
     let foreign = SecretString(format!("SWMTKN-1-{}-{secret}", "0".repeat(50)));
@@ -100,18 +100,18 @@ async fn a_truncated_identity_is_an_error_until_the_node_leaves_or_it_is_restore
     let stopped = manager.stop().await;
     let names = ["identity", "identity.previous"].map(|name| stopped.dir.path().join("swarm").join(name));
     let files: Vec<_> = names.into_iter().filter(|file| file.exists()).collect();
-    let whole: Vec<_> = files.iter().map(|file| std::fs::read(file).unwrap()).collect();
-    files.iter().zip(&whole).for_each(|(file, whole)| std::fs::write(file, &whole[..whole.len() / 2]).unwrap());
+    let intact: Vec<_> = files.iter().map(|file| std::fs::read(file).unwrap()).collect();
+    files.iter().zip(&intact).for_each(|(file, intact)| std::fs::write(file, &intact[..intact.len() / 2]).unwrap());
     let broken = stopped.start();
     let info = broken.handle.swarm_info().await;
     assert_eq!(info.state, LocalNodeState::Error);
     assert!(info.error.contains("swarm/identity"), "{}", info.error);
     assert!(broken.nodes().await.unwrap_err().message.starts_with("This node is not a swarm manager. Use"));
-    let again = broken.handle.swarm_init(init_options()).await.unwrap_err();
-    assert!(again.message.starts_with("This node is already part of a swarm."), "{again}");
+    let second_init = broken.handle.swarm_init(init_options()).await.unwrap_err();
+    assert!(second_init.message.starts_with("This node is already part of a swarm."), "{second_init}");
 
     let stopped = broken.stop().await;
-    files.iter().zip(&whole).for_each(|(file, whole)| std::fs::write(file, whole).unwrap());
+    files.iter().zip(&intact).for_each(|(file, intact)| std::fs::write(file, intact).unwrap());
     let back = stopped.start();
     assert_eq!(back.wait_for_nodes("the same node", all_ready(1)).await[0].id, id);
 

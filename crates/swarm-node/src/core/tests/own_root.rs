@@ -45,8 +45,8 @@ async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
     if !test_skip::require_program("openssl") {
         return;
     }
-    let (own, key) = openssl_root();
-    let (own, key) = (own.as_str(), key.as_str());
+    let (supplied, key) = openssl_root();
+    let (supplied, key) = (supplied.as_str(), key.as_str());
     assert!(key.starts_with("-----BEGIN RSA PRIVATE KEY-----"));
     let manager = TestNode::start("manager1");
     manager.init().await;
@@ -54,11 +54,11 @@ async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
     let worker = TestNode::start("worker1");
     worker.join(&manager, &before.join_tokens.worker).await.unwrap();
 
-    update_root(&manager, Some((own, key)), |_| {}).await.unwrap();
+    update_root(&manager, Some((supplied, key)), |_| {}).await.unwrap();
     let root = new_root(&manager, &before.certificate).await;
-    assert_eq!(root, own);
+    assert_eq!(root, supplied);
     manager
-        .wait_for_nodes("both nodes trust the supplied root", |nodes| all_ready(2)(nodes) && trust(own)(nodes))
+        .wait_for_nodes("both nodes trust the supplied root", |nodes| all_ready(2)(nodes) && trust(supplied)(nodes))
         .await;
     let shown = manager.cluster().await;
     assert_eq!((shown.root_ca.key, shown.root_ca.rotation), (SecretString::default(), None));
@@ -68,10 +68,10 @@ async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
     manager.wait_for_nodes("all three nodes", all_ready(3)).await;
 
     // Supplying the same root again doesn't start a rotation, but going back to a generated root does.
-    update_root(&manager, Some((own, key)), |_| {}).await.unwrap();
+    update_root(&manager, Some((supplied, key)), |_| {}).await.unwrap();
     assert_eq!(manager.cluster().await.root_ca.rotation, None);
     update_root(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
-    let root = new_root(&manager, own).await;
+    let root = new_root(&manager, supplied).await;
     manager.wait_for_nodes("the next root everywhere", |nodes| all_ready(3)(nodes) && trust(&root)(nodes)).await;
 }
 
@@ -80,13 +80,13 @@ async fn an_invalid_root_is_refused_and_changes_nothing() {
     let manager = TestNode::start("manager1");
     manager.init().await;
     let before = manager.cluster().await;
-    let (own, other) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
-    let both = own.certificate.clone() + &other.certificate;
+    let (supplied, other) = (Root::create(now()).unwrap(), Root::create(now()).unwrap());
+    let both = supplied.certificate.clone() + &other.certificate;
     for (certificate, key, fragment) in [
-        ("", own.key.0.as_str(), "if a signing CA key is provided, the signing CA cert must also be provided"),
-        (&own.certificate, &other.key.0, "certificate key mismatch"),
-        (&own.certificate, "", "reachable external CA corresponding to the desired CA certificate"),
-        (&both, &own.key.0, "the desired CA certificate cannot contain multiple certificates"),
+        ("", supplied.key.0.as_str(), "if a signing CA key is provided, the signing CA cert must also be provided"),
+        (&supplied.certificate, &other.key.0, "certificate key mismatch"),
+        (&supplied.certificate, "", "reachable external CA corresponding to the desired CA certificate"),
+        (&both, &supplied.key.0, "the desired CA certificate cannot contain multiple certificates"),
     ] {
         let refused = update_root(&manager, Some((certificate, key)), |_| {}).await.unwrap_err();
         assert_eq!(refused.kind, NodeErrorKind::InvalidArgument);

@@ -80,8 +80,8 @@ async fn rotation_waits_for_an_offline_node() {
         .wait_for_nodes("a manager with a new certificate", |nodes| {
             let issuer = |node: &Node| node.description.as_ref().unwrap().tls.cert_issuer_public_key.clone();
             let name = |node: &Node| node.description.as_ref().unwrap().hostname.clone();
-            let of = |wanted: &str| nodes.iter().find(|node| name(node) == wanted).map(issuer);
-            of("manager1") != of("worker1")
+            let issuer_of = |wanted: &str| nodes.iter().find(|node| name(node) == wanted).map(issuer);
+            issuer_of("manager1") != issuer_of("worker1")
         })
         .await;
     assert_eq!(
