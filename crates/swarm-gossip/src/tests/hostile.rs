@@ -242,7 +242,7 @@ fn payloads_survive_their_encoding() {
 
 proptest! {
     #[test]
-    fn arbitrary_bytes_never_make_a_node_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), kind in 0..3u8) {
+    fn arbitrary_bytes_never_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300), kind in 0..3u8) {
         let mut net = Net::joined(2, 1);
         let bytes = if kind < 2 { [&[1, kind], &bytes[..]].concat() } else { bytes };
         net.input(0, Input::Datagram { from: addr(1), bytes: bytes.clone() });
@@ -271,8 +271,10 @@ proptest! {
         net.input(0, Input::Datagram { from: addr(1), bytes });
         net.run(secs(1));
         net.until(secs(40), "the honest nodes converge again", |net| {
-            let expected_records = net.expected_records();
-            net.live().iter().all(|n| net.records_on(*n).into_iter().all(|held| expected_records.contains_key(&held.0) || held.0.0 == node(1)))
+            let truth = net.expected_records();
+            net.live().iter().all(|n| {
+                net.records_on(*n).into_iter().all(|held| truth.contains_key(&held.0) || held.0.0 == node(1))
+            })
         });
     }
 }

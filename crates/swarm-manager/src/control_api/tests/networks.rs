@@ -251,7 +251,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
     };
     let remove = |name: &str| ControlRequest::RemoveNetwork(name.to_owned());
     let bad = |ipam| named("n", ipam);
-    let (invalid_argument, failed) =
+    let (bad_arg, failed) =
         ("rpc error: code = InvalidArgument desc = ", "rpc error: code = FailedPrecondition desc = ");
     let lines: Vec<(ControlRequest, String)> = vec![
         // Subnets, gateways, pools.
@@ -277,12 +277,12 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         // Names and drivers.
         (named("used", config("10.98.0.0/24", "", "")), "network with name used already exists".into()),
         (named("ingress", config("10.98.0.0/24", "", "")), "network with name ingress already exists".into()),
-        (named("a b", config("10.98.0.0/24", "", "")), format!("{invalid_argument}name must be valid as a DNS name component")),
+        (named("a b", config("10.98.0.0/24", "", "")), format!("{bad_arg}name must be valid as a DNS name component")),
         (
             named(&"a".repeat(64), config("10.98.0.0/24", "", "")),
-            format!("{invalid_argument}name must be 63 characters or fewer"),
+            format!("{bad_arg}name must be 63 characters or fewer"),
         ),
-        (driver("weave"), format!("{invalid_argument}error during lookup of plugin weave")),
+        (driver("weave"), format!("{bad_arg}error during lookup of plugin weave")),
         // Networks in use.
         (remove("used"), format!("{failed}network {used} is in use by service {on}")),
         (remove("open"), format!("{failed}network {open} is in use by task {attached}")),
@@ -294,25 +294,25 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         // Ports. 65536 isn't a valid port number, so it never reaches this layer.
         (
             target_0(publishing("late", 81, PublishMode::Ingress)),
-            format!("{invalid_argument}EndpointSpec: a published port needs a target port between 1 and 65535"),
+            format!("{bad_arg}EndpointSpec: a published port needs a target port between 1 and 65535"),
         ),
         (
             service(publishing("late", 82, PublishMode::Ingress)),
-            format!("{invalid_argument}port '82' is already in use by service 'web' ({web}) as an ingress port"),
+            format!("{bad_arg}port '82' is already in use by service 'web' ({web}) as an ingress port"),
         ),
         (
             service(publishing("late", 82, PublishMode::Host)),
-            format!("{invalid_argument}port '82' is already in use by service 'web' ({web}) as an ingress port"),
+            format!("{bad_arg}port '82' is already in use by service 'web' ({web}) as an ingress port"),
         ),
         (
             service(publishing("late", 53, PublishMode::Ingress)),
-            format!("{invalid_argument}port '53' is already in use by service 'dns' ({dns}) as a host-published port"),
+            format!("{bad_arg}port '53' is already in use by service 'dns' ({dns}) as a host-published port"),
         ),
         // Services and containers on networks.
         (attached_to("none-such"), "network none-such not found".into()),
         (
             attached_to("ingress"),
-            format!("{invalid_argument}Service cannot be explicitly attached to the ingress network \"ingress\""),
+            format!("{bad_arg}Service cannot be explicitly attached to the ingress network \"ingress\""),
         ),
         (attach("used"), "rpc error: code = PermissionDenied desc = network used not manually attachable".into()),
         (attach("none-such"), "rpc error: code = NotFound desc = network none-such not found".into()),
