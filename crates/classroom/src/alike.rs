@@ -57,34 +57,36 @@ pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submissi
     }
     let known = known(edition);
     let features = last.into_iter().map(|(id, submission)| {
-        let own = features(assignment, submission).into_iter().filter(|one| !known.contains(&one.2));
-        (id, own.collect::<BTreeSet<_>>())
+        let distinctive = features(assignment, submission).into_iter().filter(|feature| !known.contains(&feature.2));
+        (id, distinctive.collect::<BTreeSet<_>>())
     });
     let features: Vec<(&str, BTreeSet<Feature<'_>>)> = features.collect();
-    let all = weigh(&features);
-    let own: Vec<StudentFeatures<'_>> = features
+    let all = weighted_features(&features);
+    let per_student: Vec<StudentFeatures<'_>> = features
         .iter()
         .map(|(student, features)| {
-            let known = |one: &Feature<'_>| all.binary_search_by(|(other, _, _)| (*other).cmp(one)).ok();
+            let known = |feature: &Feature<'_>| all.binary_search_by(|(other, _, _)| (*other).cmp(feature)).ok();
             let indexes: Vec<usize> = features.iter().filter_map(known).collect();
             let get = |at: &usize| all.get(*at).copied();
-            let weight = indexes.iter().filter_map(get).filter(|(one, _, _)| one.0).map(|(_, weight, _)| weight).sum();
-            let shared =
-                indexes.into_iter().filter(|at| get(at).is_some_and(|(_, weight, having)| weight > 0 && having > 1));
+            let weight =
+                indexes.iter().filter_map(get).filter(|(feature, _, _)| feature.0).map(|(_, weight, _)| weight).sum();
+            let shared = indexes
+                .into_iter()
+                .filter(|at| get(at).is_some_and(|(_, weight, sheet_count)| weight > 0 && sheet_count > 1));
             StudentFeatures { student, shared: shared.collect(), weight }
         })
         .collect();
-    let pairs = (own.len() * (own.len() - 1) / 2) as u64;
+    let pairs = (per_student.len() * (per_student.len() - 1) / 2) as u64;
     let threshold = MIN_EXTRA_BITS * 4 + quarter_bits(pairs, 1);
     let mut found = Vec::new();
-    for (at, first) in own.iter().enumerate() {
-        for second in own.iter().skip(at + 1) {
+    for (at, first) in per_student.iter().enumerate() {
+        for second in per_student.iter().skip(at + 1) {
             let shared = common(&first.shared, &second.shared).filter_map(|at| all.get(at));
             let shared: Vec<&(&Feature<'_>, u32, u64)> = shared.collect();
             if shared.iter().map(|(_, weight, _)| weight).sum::<u32>() < threshold {
                 continue;
             }
-            let (mut lines, words): (Vec<_>, Vec<_>) = shared.into_iter().partition(|(one, _, _)| one.0);
+            let (mut lines, words): (Vec<_>, Vec<_>) = shared.into_iter().partition(|(feature, _, _)| feature.0);
             // Don't count a word again if it's part of a shared line.
             let in_shared_lines: BTreeSet<&str> = lines.iter().flat_map(|(line, _, _)| line.2.split(' ')).collect();
             let words = words.into_iter().filter(|(word, _, _)| !in_shared_lines.contains(word.2.as_str()));
@@ -103,37 +105,37 @@ pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submissi
 }
 
 /// Returns all features in order, each with its weight in quarter bits and the number of sheets that contain it.
-fn weigh<'t, 'a>(sheets: &'t [(&str, BTreeSet<Feature<'a>>)]) -> Vec<(&'t Feature<'a>, u32, u64)> {
-    let mut having: BTreeMap<&Feature<'_>, u64> = BTreeMap::new();
+fn weighted_features<'t, 'a>(sheets: &'t [(&str, BTreeSet<Feature<'a>>)]) -> Vec<(&'t Feature<'a>, u32, u64)> {
+    let mut sheet_counts: BTreeMap<&Feature<'_>, u64> = BTreeMap::new();
     let mut answering: BTreeMap<&str, u64> = BTreeMap::new();
-    for (_, own) in sheets {
-        own.iter().for_each(|one| *having.entry(one).or_default() += 1);
-        let parts: BTreeSet<&str> = own.iter().map(|(_, part, _)| *part).collect();
+    for (_, features) in sheets {
+        features.iter().for_each(|feature| *sheet_counts.entry(feature).or_default() += 1);
+        let parts: BTreeSet<&str> = features.iter().map(|(_, part, _)| *part).collect();
         parts.into_iter().for_each(|part| *answering.entry(part).or_default() += 1);
     }
-    let weighed = having.into_iter().map(|(one, having)| {
-        let of = answering.get(one.1).copied().unwrap_or(1);
+    let weighted = sheet_counts.into_iter().map(|(feature, count)| {
+        let total = answering.get(feature.1).copied().unwrap_or(1);
         // Anything that more than a quarter of the class wrote is just a common approach.
-        (one, if having > 2.max(of / 4) { 0 } else { quarter_bits(of, having) }, having)
+        (feature, if count > 2.max(total / 4) { 0 } else { quarter_bits(total, count) }, count)
     });
-    weighed.collect()
+    weighted.collect()
 }
 
 /// Returns the intersection of two sorted lists.
 fn common<'a>(first: &'a [usize], second: &'a [usize]) -> impl Iterator<Item = usize> + 'a {
     let mut rest = second;
-    first.iter().copied().filter(move |one| {
-        while let Some((_, more)) = rest.split_first().filter(|(next, _)| *next < one) {
+    first.iter().copied().filter(move |index| {
+        while let Some((_, more)) = rest.split_first().filter(|(next, _)| *next < index) {
             rest = more;
         }
-        rest.first() == Some(one)
+        rest.first() == Some(index)
     })
 }
 
-/// Returns `log2(of / having)` in quarter bits, rounded down.
-fn quarter_bits(of: u64, having: u64) -> u32 {
-    let (of, having) = (u128::from(of.min(1 << 31)), u128::from(having.max(1)));
-    (of.pow(4) / having.pow(4)).checked_ilog2().unwrap_or(0)
+/// Returns `log2(total / count)` in quarter bits, rounded down.
+fn quarter_bits(total: u64, count: u64) -> u32 {
+    let (total, count) = (u128::from(total.min(1 << 31)), u128::from(count.max(1)));
+    (total.pow(4) / count.pow(4)).checked_ilog2().unwrap_or(0)
 }
 
 /// Returns the lines and words of a submission, with its variant's values replaced by their placeholders.

@@ -90,8 +90,9 @@ impl LateRule {
         if late <= self.grace.as_secs().max(59) {
             return None;
         }
-        let begun = late.div_ceil(self.each.as_secs().max(1));
-        let percent = u32::try_from(begun.saturating_mul(u64::from(self.costs))).unwrap_or(u32::MAX).min(self.most);
+        let started_periods = late.div_ceil(self.each.as_secs().max(1));
+        let percent =
+            u32::try_from(started_periods.saturating_mul(u64::from(self.costs))).unwrap_or(u32::MAX).min(self.most);
         let closed = self.closes.is_some_and(|closes| late > closes.as_secs());
         Some(Lateness { seconds: late, percent, closed })
     }
@@ -136,8 +137,8 @@ mod tests {
         assert_eq!(due.at.to_string(), "2026-10-05T21:59:00Z");
         assert_eq!(due.shown(), "Monday, 5 October 2026, 23:59 (Europe/Berlin)");
         assert_eq!(Due::read("2026-12-05", Some("Europe/Berlin")).unwrap().at.to_string(), "2026-12-05T22:59:59Z");
-        let own = Due::read("2026-10-05T23:59:00+05:30", None).unwrap();
-        assert_eq!(own.shown(), "Monday, 5 October 2026, 23:59 (UTC+05:30)");
+        let with_offset = Due::read("2026-10-05T23:59:00+05:30", None).unwrap();
+        assert_eq!(with_offset.shown(), "Monday, 5 October 2026, 23:59 (UTC+05:30)");
         assert!(Due::read("2026-10-05", None).unwrap_err().contains("time_zone"));
         assert!(Due::read("2026-10-05", Some("Berlin/Europe")).unwrap_err().contains("Europe/Berlin"));
         assert!(Due::read("next Monday", Some("UTC")).is_err());

@@ -61,8 +61,8 @@ impl Files {
         }
         let before = self.all.get(&path).map_or(0, Vec::len);
         if self.all.len() == limits::FILES || self.bytes - before + content.len() > limits::FILES_BYTES {
-            let most = format!("at most {} files and {} MiB in total", limits::FILES, limits::FILES_BYTES >> 20);
-            return reject(format!("`{shown}` exceeds the limit on file count or total size"), &most);
+            let limit = format!("at most {} files and {} MiB in total", limits::FILES, limits::FILES_BYTES >> 20);
+            return reject(format!("`{shown}` exceeds the limit on file count or total size"), &limit);
         }
         self.bytes = self.bytes - before + content.len();
         self.all.insert(path, content);

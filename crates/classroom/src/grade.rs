@@ -160,7 +160,7 @@ impl Assignment {
                 let hints = sheet.hints.get(&exercise.id).copied().unwrap_or(0);
                 let replay = replays.iter().find(|replay| replay.exercise == exercise.id);
                 let cost = hints.saturating_mul(self.hint_costs);
-                if answered { judged(exercise, replay, hints, cost) } else { unanswered(exercise, hints) }
+                if answered { grade_exercise(exercise, replay, hints, cost) } else { unanswered(exercise, hints) }
             })
             .collect();
         let commands = exercises.iter().flat_map(|exercise| &exercise.commands);
@@ -168,12 +168,12 @@ impl Assignment {
         let late = self.lateness(submission.submitted);
         let earned: Points = exercises.iter().filter_map(|exercise| exercise.points).sum();
         // A skipped exercise isn't the student's fault either, so it's treated like an infrastructure error.
-        let trouble = exercises.iter().any(|exercise| exercise.points.is_none());
+        let has_infra_error = exercises.iter().any(|exercise| exercise.points.is_none());
         let points = earned.less_percent(late.as_ref().map_or(0, |late| late.percent));
         let fits = self.fits(edition, &sheet.written(), variants);
         Grade {
-            standing: if trouble { Standing::Trouble } else { Standing::Graded },
-            points: (!trouble).then_some(points),
+            standing: if has_infra_error { Standing::Trouble } else { Standing::Graded },
+            points: (!has_infra_error).then_some(points),
             earned,
             late,
             exercises,
@@ -202,12 +202,12 @@ impl Assignment {
             points: (standing == Standing::Missing).then_some(Points::NONE),
             earned: Points::NONE,
             most: edition.exercises.iter().map(|exercise| exercise.points).sum(),
-            submission: from.map(|one| one.name.clone()).unwrap_or_default(),
-            submitted: from.and_then(|one| one.submitted).map(|moment| moment.to_string()),
-            attempt: from.map_or(0, |one| one.attempt),
+            submission: from.map(|submission| submission.name.clone()).unwrap_or_default(),
+            submitted: from.and_then(|submission| submission.submitted).map(|moment| moment.to_string()),
+            attempt: from.map_or(0, |submission| submission.attempt),
             late: None,
             exercises: edition.exercises.iter().map(|exercise| unanswered(exercise, 0)).collect(),
-            notes: from.map(|one| one.notes.clone()).unwrap_or_default(),
+            notes: from.map(|submission| submission.notes.clone()).unwrap_or_default(),
             fits: Vec::new(),
         }
     }
@@ -228,25 +228,25 @@ fn unanswered(exercise: &Exercise, hints: u32) -> ExerciseGrade {
     }
 }
 
-fn judged(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -> ExerciseGrade {
+fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -> ExerciseGrade {
     let mut grade = ExerciseGrade { answered: true, ..unanswered(exercise, hints) };
     let mut trouble = match replay {
         None => Some("the answer was not replayed".to_owned()),
         Some(replay) => replay.trouble.clone(),
     };
     let (mut passed, mut all, mut has_real_pass, mut skipped) = (0u64, 0u64, false, None);
-    for weighed in &exercise.checks {
-        let report = replay.and_then(|replay| replay.checks.iter().find(|report| report.id == weighed.check.id));
+    for weighted in &exercise.checks {
+        let report = replay.and_then(|replay| replay.checks.iter().find(|report| report.id == weighted.check.id));
         let Some(report) = report else {
-            trouble.get_or_insert_with(|| format!("the check `{}` was not run", weighed.check.id));
+            trouble.get_or_insert_with(|| format!("the check `{}` was not run", weighted.check.id));
             continue;
         };
-        let weight = u64::from(weighed.weight);
+        let weight = u64::from(weighted.weight);
         match report.status {
             Status::Pass => {
                 passed += weight;
                 all += weight;
-                has_real_pass |= weighed.check.always.is_none() && weight > 0;
+                has_real_pass |= weighted.check.always.is_none() && weight > 0;
             }
             Status::Fail => all += weight,
             Status::Error => drop(trouble.get_or_insert_with(|| report.seen.clone())),
@@ -255,9 +255,9 @@ fn judged(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -
         let report =
             CheckReport { seen: steady(&report.seen), hint: report.hint.as_deref().map(steady), ..report.clone() };
         grade.checks.push(CheckGrade {
-            weight: weighed.weight,
-            hidden: weighed.hidden,
-            riddle: weighed.check.riddle,
+            weight: weighted.weight,
+            hidden: weighted.hidden,
+            riddle: weighted.check.riddle,
             report,
         });
     }

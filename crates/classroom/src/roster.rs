@@ -177,7 +177,7 @@ impl Roster {
 
     /// Returns the student with this id or email address, ignoring case.
     pub fn find(&self, id: &str) -> Option<&Student> {
-        let same = |own: &str| !own.is_empty() && own.to_lowercase() == id.to_lowercase();
+        let same = |field: &str| !field.is_empty() && field.to_lowercase() == id.to_lowercase();
         let all = || self.students.iter();
         all().find(|student| same(&student.id)).or_else(|| all().find(|student| same(&student.email)))
     }
@@ -188,7 +188,7 @@ impl Roster {
         if let Some(student) = self.find(name.split('.').next().unwrap_or(name)) {
             return Some(student);
         }
-        let words = words(name);
+        let normalized = normalize_words(name);
         let mut best: Option<(&Student, usize)> = None;
         let mut ambiguous = false;
         for student in &self.students {
@@ -208,8 +208,9 @@ impl Roster {
             // dates.
             let is_distinctive =
                 |key: &&String| key.len() > 2 && (key.len() > 4 || key.contains(|c: char| !c.is_ascii_digit()));
-            let keys = keys.iter().filter(is_distinctive).map(|key| self::words(key));
-            let length = keys.filter(|key| key.len() > 2 && words.contains(key.as_str())).map(|key| key.len()).max();
+            let keys = keys.iter().filter(is_distinctive).map(|key| normalize_words(key));
+            let length =
+                keys.filter(|key| key.len() > 2 && normalized.contains(key.as_str())).map(|key| key.len()).max();
             match (length, best) {
                 (Some(length), Some((_, best_length))) if length == best_length => ambiguous = true,
                 (Some(length), best_length) if best_length.is_none_or(|(_, best_length)| length > best_length) => {
@@ -223,7 +224,7 @@ impl Roster {
 }
 
 /// Joins and surrounds the lowercased words with single spaces, so that substring search only matches whole words.
-fn words(text: &str) -> String {
+fn normalize_words(text: &str) -> String {
     let plain: String = text.chars().map(|c| if c.is_alphanumeric() { c } else { ' ' }).collect();
     let words: Vec<&str> = plain.split_whitespace().collect();
     format!(" {} ", words.join(" ").to_lowercase())
@@ -261,18 +262,18 @@ mod tests {
     #[test]
     fn file_names_are_matched_to_students() {
         let (roster, _) = Roster::read("roster.csv", MOODLE.as_bytes());
-        let whose = |name| roster.named_in(name).map(|student| student.id.as_str());
-        assert_eq!(whose("Ada Lovelace_4711_assignsubmission_file_"), Some("al1"));
-        assert_eq!(whose("lovelaceada_LATE_12_34_sheet.md"), Some("al1"));
-        assert_eq!(whose("Ng, Ada - 5 October"), Some("an3"));
-        assert_eq!(whose("orchestration-1-bn2"), Some("bn2"));
-        assert_eq!(whose("bob@uni.example.zip"), Some("bn2"));
-        assert_eq!(whose("bn21.zip"), None);
-        assert_eq!(whose("somebody.zip"), None);
+        let matched_id = |name| roster.named_in(name).map(|student| student.id.as_str());
+        assert_eq!(matched_id("Ada Lovelace_4711_assignsubmission_file_"), Some("al1"));
+        assert_eq!(matched_id("lovelaceada_LATE_12_34_sheet.md"), Some("al1"));
+        assert_eq!(matched_id("Ng, Ada - 5 October"), Some("an3"));
+        assert_eq!(matched_id("orchestration-1-bn2"), Some("bn2"));
+        assert_eq!(matched_id("bob@uni.example.zip"), Some("bn2"));
+        assert_eq!(matched_id("bn21.zip"), None);
+        assert_eq!(matched_id("somebody.zip"), None);
         let (numbers, _) = Roster::read("roster.csv", b"id,name\n12,Ada Lovelace\n1234567,Bob Ng\n");
-        let whose = |name| numbers.named_in(name).map(|student| student.id.as_str());
+        let matched_id = |name| numbers.named_in(name).map(|student| student.id.as_str());
         assert_eq!(
-            (whose("12.zip"), whose("Cy Twombly_12_file"), whose("1234567-late.md")),
+            (matched_id("12.zip"), matched_id("Cy Twombly_12_file"), matched_id("1234567-late.md")),
             (Some("12"), None, Some("1234567"))
         );
     }

@@ -139,13 +139,13 @@ impl Script {
             self.escaped = false;
             let mut rest = line;
             while !rest.is_empty() {
-                let (at, syntax) = (base + line.len() - rest.len(), self.in_syntax());
+                let (offset, syntax) = (base + line.len() - rest.len(), self.in_syntax());
                 let comment = rest.starts_with('#') && self.word.is_none() && self.contexts.is_empty();
                 if comment {
                     break;
                 }
-                let length = self.token(rest, at);
-                self.syntax.resize(at + length, syntax);
+                let length = self.token(rest, offset);
+                self.syntax.resize(offset + length, syntax);
                 rest = rest.get(length..).unwrap_or_default();
             }
             if !self.escaped {
@@ -164,13 +164,13 @@ impl Script {
     }
 
     /// Reads the token that `rest` starts with, and returns its length in bytes.
-    fn token(&mut self, rest: &str, at: usize) -> usize {
+    fn token(&mut self, rest: &str, offset: usize) -> usize {
         use Context::*;
         let mut chars = rest.chars();
         let (Some(first), second) = (chars.next(), chars.next()) else { return 1 };
         let context = self.contexts.last().copied();
         if context.is_none()
-            && let Some(length) = self.operator(rest, first, at)
+            && let Some(length) = self.operator(rest, first, offset)
         {
             return length;
         }
@@ -215,32 +215,32 @@ impl Script {
             (Some(Substitution | Backticks), '<', Some('<')) => length = self.here_operator(rest),
             _ => {}
         }
-        self.extend_call(at..at + length);
+        self.extend_call(offset..offset + length);
         self.word.get_or_insert_default().push_str(text);
         length
     }
 
     /// Reads unquoted whitespace, a separator or a redirection. Returns `None` if `rest` starts with part of a word.
-    fn operator(&mut self, rest: &str, first: char, at: usize) -> Option<usize> {
-        let is = |operators: &[&str]| operators.iter().find(|one| rest.starts_with(**one)).map(|one| one.len());
+    fn operator(&mut self, rest: &str, first: char, offset: usize) -> Option<usize> {
+        let match_len = |operators: &[&str]| operators.iter().find(|op| rest.starts_with(**op)).map(|op| op.len());
         if first.is_whitespace() {
             self.end_word();
             return Some(first.len_utf8());
         }
-        if let Some(length) = is(&["&>>", "&>", ">>", ">&", ">|", ">", "<<", "<&", "<"]) {
+        if let Some(length) = match_len(&["&>>", "&>", ">>", ">&", ">|", ">", "<<", "<&", "<"]) {
             let descriptor = self.word.take_if(|word| word.len() == 1 && word.bytes().all(|b| b.is_ascii_digit()));
             self.end_word();
             let output = first != '<' && !rest.starts_with(">&") && descriptor.is_none_or(|number| number == "1");
             self.call.has_input |= first == '<';
             self.target = Some(if output { Target::Output } else { Target::Other });
             let length = if rest.starts_with("<<") { self.here_operator(rest) } else { length };
-            self.extend_call(at..at + length);
+            self.extend_call(offset..offset + length);
             return Some(length);
         }
         if rest.starts_with("((") {
             return None;
         }
-        let length = is(&["&&", "||", "|&", "|", ";", "&", "(", ")"])?;
+        let length = match_len(&["&&", "||", "|&", "|", ";", "&", "(", ")"])?;
         let pipe = first == '|' && !rest.starts_with("||");
         self.end_word();
         self.call.piped = pipe;

@@ -88,14 +88,16 @@ pub fn collect(
         .collect();
     let ranks: BTreeMap<&str, usize> = roster.students.iter().enumerate().map(|(at, s)| (s.id.as_str(), at)).collect();
     let rank = |student: &Student| ranks.get(student.id.as_str()).copied().unwrap_or(usize::MAX);
-    all.sort_by_cached_key(|(one, _)| (rank(&one.student), one.student.id.clone(), one.submitted, one.name.clone()));
+    all.sort_by_cached_key(|(entry, _)| {
+        (rank(&entry.student), entry.student.id.clone(), entry.submitted, entry.name.clone())
+    });
     let mut start = 0;
     while let Some((first, _)) = all.get(start) {
         let id = first.student.id.clone();
-        let end = start + all.iter().skip(start).take_while(|(one, _)| one.student.id == id).count();
-        let own = all.get_mut(start..end).unwrap_or_default();
-        let others = own.len() - 1;
-        for (submission, claimed) in own.iter_mut().filter(|_| others > 0) {
+        let end = start + all.iter().skip(start).take_while(|(entry, _)| entry.student.id == id).count();
+        let attempts = all.get_mut(start..end).unwrap_or_default();
+        let others = attempts.len() - 1;
+        for (submission, claimed) in attempts.iter_mut().filter(|_| others > 0) {
             if *claimed {
                 // Students see this note too, so it doesn't name the other submissions.
                 let what = format!(
@@ -104,15 +106,15 @@ pub fn collect(
                 submission.notes.push(Diagnostic::new(&submission.name, 1, what, "a unique id for each student"));
             }
         }
-        number_attempts(assignment, own.iter_mut().map(|(one, _)| one));
+        number_attempts(assignment, attempts.iter_mut().map(|(entry, _)| entry));
         start = end;
     }
     all.into_iter().map(|(submission, _)| submission).collect()
 }
 
 /// Numbers one student's submissions and marks the ones to grade.
-fn number_attempts<'a>(assignment: &Assignment, own: impl Iterator<Item = &'a mut Submission>) {
-    let mut readable: Vec<&mut Submission> = own.filter(|one| one.sheet.is_some()).collect();
+fn number_attempts<'a>(assignment: &Assignment, attempts: impl Iterator<Item = &'a mut Submission>) {
+    let mut readable: Vec<&mut Submission> = attempts.filter(|attempt| attempt.sheet.is_some()).collect();
     for (at, submission) in readable.iter_mut().enumerate() {
         submission.attempt = u32::try_from(at + 1).unwrap_or(u32::MAX);
         let late = assignment.lateness(submission.submitted);
@@ -166,10 +168,10 @@ fn parse_submission(
                     notes.extend(found);
                     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
                     attachments = files.below(folder);
-                    let own = path.rsplit('/').next().unwrap_or_default();
+                    let file_name = path.rsplit('/').next().unwrap_or_default();
                     // Files from the handout aren't part of the answers.
                     attachments
-                        .keep(|path| path != own && path != "assignment.toml" && !path.starts_with("exercises/"));
+                        .keep(|path| path != file_name && path != "assignment.toml" && !path.starts_with("exercises/"));
                     sheet = Some(read);
                 }
                 Err(error) => notes.push(error),
@@ -222,8 +224,8 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
                 match entry {
                     // An archive may exceed the per-file limit as long as its contents don't.
                     Entry::File(bytes) if !has_sheet && is_archive(&bytes) => {
-                        let (inner, more) = unpack(&format!("{name}/{path}"), &bytes);
-                        notes.extend(more);
+                        let (inner, diagnostics) = unpack(&format!("{name}/{path}"), &bytes);
+                        notes.extend(diagnostics);
                         for (path, content) in inner.iter() {
                             notes.extend(files.add(name, path, content.to_vec()).err());
                         }
@@ -244,8 +246,8 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
             break;
         }
         for path in packed {
-            let (inner, more) = unpack(&format!("{name}/{path}"), &files.take(&path).unwrap_or_default());
-            notes.extend(more);
+            let (inner, diagnostics) = unpack(&format!("{name}/{path}"), &files.take(&path).unwrap_or_default());
+            notes.extend(diagnostics);
             for (path, content) in inner.iter() {
                 notes.extend(files.add(name, path, content.to_vec()).err());
             }

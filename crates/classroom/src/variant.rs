@@ -109,38 +109,39 @@ pub fn fill_toml(text: &str, choices: &Choices, values: &Values) -> String {
 /// must therefore be at most one in 256.
 pub fn fits<'a>(
     choices: &Choices,
-    own: &Values,
+    own_values: &Values,
     right: &str,
     written: &str,
     others: impl IntoIterator<Item = &'a (String, Values)>,
 ) -> Vec<&'a str> {
-    let asked: BTreeSet<&String> =
-        own.iter().filter(|(_, value)| has_word(right, value)).map(|(name, _)| name).collect();
+    let relevant: BTreeSet<&String> =
+        own_values.iter().filter(|(_, value)| has_word(right, value)).map(|(name, _)| name).collect();
     // Most values are a single word and a class has many, so a set lookup is faster than searching the text.
     let words: BTreeSet<&str> = written.split(|c: char| !c.is_alphanumeric()).collect();
     let has = |value: &String| {
         words.contains(value.as_str()) || (value.contains(|c: char| !c.is_alphanumeric()) && has_word(written, value))
     };
     let weight = |values: &Values| -> u32 {
-        let fitting = asked.iter().filter(|name| values.get(**name).is_some_and(has));
-        fitting.filter_map(|name| choices.get(*name)).map(|choice| choice.count().max(1).ilog2()).sum()
+        let matching = relevant.iter().filter(|name| values.get(**name).is_some_and(has));
+        matching.filter_map(|name| choices.get(*name)).map(|choice| choice.count().max(1).ilog2()).sum()
     };
-    let mut best = weight(own).max(7);
-    let all: u32 = asked.iter().filter_map(|name| choices.get(*name)).map(|choice| choice.count().max(1).ilog2()).sum();
+    let mut best = weight(own_values).max(7);
+    let all: u32 =
+        relevant.iter().filter_map(|name| choices.get(*name)).map(|choice| choice.count().max(1).ilog2()).sum();
     if best >= all {
         // No other variant can match better.
         return Vec::new();
     }
-    let mut whose = Vec::new();
+    let mut matching_students = Vec::new();
     for (student, values) in others {
         let fit = weight(values);
         if fit > best {
-            (best, whose) = (fit, vec![student.as_str()]);
-        } else if fit == best && !whose.is_empty() {
-            whose.push(student);
+            (best, matching_students) = (fit, vec![student.as_str()]);
+        } else if fit == best && !matching_students.is_empty() {
+            matching_students.push(student);
         }
     }
-    whose
+    matching_students
 }
 
 /// Returns whether `text` contains `word` with no adjacent letter or digit.
@@ -167,12 +168,12 @@ mod tests {
 
     #[test]
     fn variants_are_deterministic_and_differ_between_students() {
-        let of = |student: &str| draw(&choices(), b"secret", "a1", student);
-        assert_eq!(of("ada"), of("Ada"));
-        assert_ne!(of("ada"), draw(&choices(), b"another", "a1", "ada"));
-        let ports: BTreeSet<String> = (0..40).filter_map(|n| of(&format!("s{n}")).remove("port")).collect();
+        let variant_of = |student: &str| draw(&choices(), b"secret", "a1", student);
+        assert_eq!(variant_of("ada"), variant_of("Ada"));
+        assert_ne!(variant_of("ada"), draw(&choices(), b"another", "a1", "ada"));
+        let ports: BTreeSet<String> = (0..40).filter_map(|n| variant_of(&format!("s{n}")).remove("port")).collect();
         assert!(ports.len() > 35, "{ports:?}");
-        assert!((0..40).map(|n| of(&format!("s{n}"))).all(|values| values.get("shop") != values.get("store")));
+        assert!((0..40).map(|n| variant_of(&format!("s{n}"))).all(|values| values.get("shop") != values.get("store")));
     }
 
     #[test]
@@ -189,20 +190,23 @@ mod tests {
 
     #[test]
     fn a_copied_variant_is_detected_but_a_mistake_is_not() {
-        let of = |student: &str| draw(&choices(), b"secret", "a1", student);
+        let variant_of = |student: &str| draw(&choices(), b"secret", "a1", student);
         let sheet =
             |values: &Values| format!("docker service create --name {} -p {}:80 web", values["shop"], values["port"]);
         let class = ["ada", "bob", "cy", "di"];
-        let whose = |written: &str| {
-            let others: Vec<_> =
-                class.iter().filter(|name| **name != "ada").map(|name| ((*name).to_owned(), of(name))).collect();
-            fits(&choices(), &of("ada"), &sheet(&of("ada")), written, &others)
+        let matching_students = |written: &str| {
+            let others: Vec<_> = class
+                .iter()
+                .filter(|name| **name != "ada")
+                .map(|name| ((*name).to_owned(), variant_of(name)))
+                .collect();
+            fits(&choices(), &variant_of("ada"), &sheet(&variant_of("ada")), written, &others)
                 .into_iter()
                 .map(str::to_owned)
                 .collect::<Vec<_>>()
         };
-        assert_eq!(whose(&sheet(&of("bob"))), ["bob"]);
-        assert_eq!(whose(&sheet(&of("ada"))), [""; 0]);
-        assert_eq!(whose("docker service create --name kettle web"), [""; 0]);
+        assert_eq!(matching_students(&sheet(&variant_of("bob"))), ["bob"]);
+        assert_eq!(matching_students(&sheet(&variant_of("ada"))), [""; 0]);
+        assert_eq!(matching_students("docker service create --name kettle web"), [""; 0]);
     }
 }

@@ -19,9 +19,9 @@ fn ada(answers: &[(&str, &str)]) -> String {
 #[test]
 fn points_follow_the_weights_of_the_checks_that_hold() {
     let assignment = class::assignment();
-    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
+    let submission = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
     let points = |checks: &[&str]| {
-        let grade = grade(&assignment, &one, checks);
+        let grade = grade(&assignment, &submission, checks);
         (grade.points.map(|points| points.to_string()), grade.standing)
     };
     let graded = |points: &str| (Some(points.to_owned()), Standing::Graded);
@@ -39,8 +39,8 @@ fn points_follow_the_weights_of_the_checks_that_hold() {
 fn always_checks_earn_nothing_on_their_own() {
     let folder = class::folder("riddle = true", "riddle = true\nalways = \"a test\"");
     let assignment = classroom::assignment::Assignment::read(&folder, &class::book()).unwrap();
-    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
-    let points = |open: &str| grade(&assignment, &one, &["f", "fff", open]).points.unwrap().to_string();
+    let submission = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
+    let points = |open: &str| grade(&assignment, &submission, &["f", "fff", open]).points.unwrap().to_string();
     assert_eq!((points("fpf"), points("ppf"), points("ppp")), ("0".into(), "3.33".into(), "5".into()));
 }
 
@@ -49,9 +49,9 @@ fn lateness_and_hints_cost_their_percentage() {
     let assignment = class::assignment();
     let text = ada(ALL).replace("- Student: `ada`\n", "- Student: `ada`\n- Hints: `open` 2\n");
     let points = |submitted: &str| {
-        let one = submissions(&assignment, vec![upload("ada.md", submitted, text.clone())]).remove(0);
-        let grade = grade(&assignment, &one, &["p", "ppp", "ppp"]);
-        (one.counts, grade.points.unwrap().to_string(), grade.late.map(|late| late.shown()))
+        let submission = submissions(&assignment, vec![upload("ada.md", submitted, text.clone())]).remove(0);
+        let grade = grade(&assignment, &submission, &["p", "ppp", "ppp"]);
+        (submission.counts, grade.points.unwrap().to_string(), grade.late.map(|late| late.shown()))
     };
     assert_eq!(points("2026-10-05T22:10:00Z"), (true, "9".into(), None));
     assert_eq!(points("2026-10-06T12:00:00Z"), (true, "8.1".into(), Some("14 hours 1 minute".into())));
@@ -62,10 +62,10 @@ fn lateness_and_hints_cost_their_percentage() {
 #[test]
 fn an_exercise_without_an_answer_needs_no_replay() {
     let assignment = class::assignment();
-    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&[("mailer", "b")]))]).remove(0);
+    let submission = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&[("mailer", "b")]))]).remove(0);
     let edition = class::edition("ada");
-    let replays = [class::made_up::replay(&edition.exercises[1], &one, "ppp")];
-    let grade = assignment.grade(&edition, &assignment.variants(&class::roster()), &one, &replays);
+    let replays = [class::made_up::replay(&edition.exercises[1], &submission, "ppp")];
+    let grade = assignment.grade(&edition, &assignment.variants(&class::roster()), &submission, &replays);
     let answered: Vec<_> = grade.exercises.iter().map(|exercise| (exercise.answered, exercise.status)).collect();
     assert_eq!(answered, [(false, Status::Fail), (true, Status::Pass), (false, Status::Fail)]);
     assert_eq!((grade.points.unwrap().to_string(), grade.standing), ("3".into(), Standing::Graded));
@@ -77,7 +77,8 @@ fn attempts_are_numbered_by_time_and_extra_ones_do_not_count() {
     let uploads =
         (1..=5).rev().map(|hour| upload(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
     let all = submissions(&assignment, uploads.collect());
-    let seen: Vec<_> = all.iter().map(|one| (one.name.as_str(), one.attempt, one.counts)).collect();
+    let seen: Vec<_> =
+        all.iter().map(|submission| (submission.name.as_str(), submission.attempt, submission.counts)).collect();
     assert_eq!(
         seen,
         [
@@ -91,7 +92,7 @@ fn attempts_are_numbered_by_time_and_extra_ones_do_not_count() {
     let folder = class::folder("attempts = 3", "attempts = 3\nkeep = \"last\"");
     let last = classroom::assignment::Assignment::read(&folder, &class::book()).unwrap();
     let uploads = [1, 2].map(|hour| upload(&format!("ada-{hour}.md"), &format!("2026-10-05T0{hour}:00:00Z"), ada(ALL)));
-    let counts: Vec<_> = submissions(&last, uploads.to_vec()).iter().map(|one| one.counts).collect();
+    let counts: Vec<_> = submissions(&last, uploads.to_vec()).iter().map(|submission| submission.counts).collect();
     assert_eq!(counts, [false, true]);
 }
 
@@ -112,11 +113,11 @@ fn a_sheet_is_found_in_any_packaging() {
     ];
     for content in [Content::File(zip), Content::Folder(folder), Content::Folder(nested)] {
         let upload = RawSubmission { name: "Ada Lovelace_12_assignsubmission_file".into(), submitted: None, content };
-        let one = submissions(&assignment, vec![upload]).remove(0);
-        assert_eq!(one.notes, []);
-        assert_eq!((one.student.id.as_str(), one.counts), ("ada", true));
-        assert_eq!(one.sheet.unwrap().answers.len(), 3);
-        assert_eq!(one.files.iter().map(|(path, _)| path).collect::<Vec<_>>(), ["stack.yml"]);
+        let submission = submissions(&assignment, vec![upload]).remove(0);
+        assert_eq!(submission.notes, []);
+        assert_eq!((submission.student.id.as_str(), submission.counts), ("ada", true));
+        assert_eq!(submission.sheet.unwrap().answers.len(), 3);
+        assert_eq!(submission.files.iter().map(|(path, _)| path).collect::<Vec<_>>(), ["stack.yml"]);
     }
 }
 
@@ -154,9 +155,10 @@ fn bad_input_is_reported_and_does_not_block_other_grades() {
     ];
     for (bad, expected) in cases {
         let all = submissions(&assignment, vec![bad, upload("ada.md", IN_TIME, ada(ALL))]);
-        let message: Vec<String> = all.iter().flat_map(|one| &one.notes).map(ToString::to_string).collect();
+        let message: Vec<String> =
+            all.iter().flat_map(|submission| &submission.notes).map(ToString::to_string).collect();
         assert!(message.iter().any(|line| line.starts_with(expected)), "{expected}: {message:#?}");
-        let ada = all.iter().find(|one| one.student.id == "ada").unwrap();
+        let ada = all.iter().find(|submission| submission.student.id == "ada").unwrap();
         assert_eq!(grade(&assignment, ada, &["p", "ppp", "ppp"]).points.unwrap().to_string(), "10");
     }
 }
@@ -165,9 +167,9 @@ fn bad_input_is_reported_and_does_not_block_other_grades() {
 fn a_command_that_times_out_is_reported_with_advice() {
     let assignment = class::assignment();
     let answers = [("open", "docker service create never"), ("mailer", "docker run -it never")];
-    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&answers))]).remove(0);
+    let submission = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&answers))]).remove(0);
     let message: Vec<String> =
-        grade(&assignment, &one, &["", "fff", "fff"]).notes.iter().map(ToString::to_string).collect();
+        grade(&assignment, &submission, &["", "fff", "fff"]).notes.iter().map(ToString::to_string).collect();
     assert!(
         message[0].contains("`docker run -it never` did not finish within 60 s\n  expected: a non-interactive command"),
         "{message:?}"
@@ -180,8 +182,8 @@ fn a_sheet_for_another_variant_is_reported_to_the_teacher() {
     let assignment = class::assignment();
     let theirs = class::edition("cy");
     let open = theirs.exercises[2].step().solution[0].line.clone();
-    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&[("open", &open)]))]).remove(0);
-    assert_eq!(grade(&assignment, &one, &["", "", "fff"]).fits, ["cy"]);
+    let submission = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(&[("open", &open)]))]).remove(0);
+    assert_eq!(grade(&assignment, &submission, &["", "", "fff"]).fits, ["cy"]);
 }
 
 #[test]
@@ -199,13 +201,13 @@ fn equal_submissions_have_equal_fingerprints_until_a_check_changes() {
 #[test]
 fn two_runs_that_differ_in_ids_and_times_have_the_same_grade() {
     let assignment = class::assignment();
-    let one = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
+    let submission = submissions(&assignment, vec![upload("ada.md", IN_TIME, ada(ALL))]).remove(0);
     let edition = class::edition("ada");
     let graded = |id: &str, age: &str| {
-        let mut replay = class::made_up::replay(&edition.exercises[1], &one, "ppf");
+        let mut replay = class::made_up::replay(&edition.exercises[1], &submission, "ppf");
         replay.commands[0].output = format!("{id}\n{id}   web   Running {age} ago   x\n");
         replay.checks[2].seen = format!("{id}, {age}");
-        assignment.grade(&edition, &assignment.variants(&class::roster()), &one, &[replay])
+        assignment.grade(&edition, &assignment.variants(&class::roster()), &submission, &[replay])
     };
     assert_eq!(graded("x2mdqjzxy6xyvcbfnbyrvl9rp", "3 seconds"), graded("bfop3lf5qy7tegbhmkdz68kc3", "12 seconds"));
 }

@@ -129,14 +129,14 @@ fn a_full_class_evicts_the_longest_absent_student() {
 fn invalid_messages_are_rejected() {
     let mut room = Room::new(plan());
     let many: BTreeMap<String, Mark> = (0..=limits::STEPS).map(|at| (at.to_string(), Mark::default())).collect();
-    for wrong in [
+    for invalid in [
         State { student: String::new(), ..at("a", 1) },
         State { student: "x".repeat(65), ..at("a", 1) },
         State { chapter: "a b".into(), ..at("a", 1) },
         State { steps: many, ..at("a", 1) },
         State { name: "\u{200b}".into(), ..at("a", 1) },
     ] {
-        room.handle_message(&ClientMessage::Here(wrong), 0).unwrap_err();
+        room.handle_message(&ClientMessage::Here(invalid), 0).unwrap_err();
     }
     here(&mut room, tried(at("a", 1), 1, u32::MAX), 0);
     assert_eq!((room.students().len(), room.students()[0].here().tries), (1, limits::COUNT));

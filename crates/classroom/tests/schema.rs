@@ -10,10 +10,10 @@ use classroom::limits;
 use classroom::report::{self, ClassGrades};
 use serde_json::Value;
 
-fn same(at: &Value, keys: &[&str]) {
-    let published: BTreeSet<&str> = at["properties"].as_object().unwrap().keys().map(String::as_str).collect();
+fn same(schema: &Value, keys: &[&str]) {
+    let published: BTreeSet<&str> = schema["properties"].as_object().unwrap().keys().map(String::as_str).collect();
     assert_eq!(published, keys.iter().copied().collect());
-    assert_eq!(at["additionalProperties"], false);
+    assert_eq!(schema["additionalProperties"], false);
 }
 
 #[test]
@@ -34,18 +34,18 @@ fn the_schema_of_assignments_has_the_keys_and_limits_of_the_parser() {
 
 /// Validates a value against a small subset of JSON Schema. Unlike a real validator, it rejects keys that the schema
 /// omits.
-fn check(schema: &Value, root: &Value, value: &Value, at: &str, wrong: &mut Vec<String>) {
+fn check(schema: &Value, root: &Value, value: &Value, path: &str, errors: &mut Vec<String>) {
     if let Some(name) = schema["$ref"].as_str() {
-        return check(&root["$defs"][name.rsplit('/').next().unwrap()], root, value, at, wrong);
+        return check(&root["$defs"][name.rsplit('/').next().unwrap()], root, value, path, errors);
     }
     if let Some(any) = schema["anyOf"].as_array() {
         let fits = |one: &&Value| {
-            let mut wrong = Vec::new();
-            check(one, root, value, at, &mut wrong);
-            wrong.is_empty()
+            let mut errors = Vec::new();
+            check(one, root, value, path, &mut errors);
+            errors.is_empty()
         };
         return if any.iter().find(fits).is_none() {
-            wrong.push(format!("{at}: fits nothing"))
+            errors.push(format!("{path}: fits nothing"))
         };
     }
     let kind = match value {
@@ -64,18 +64,18 @@ fn check(schema: &Value, root: &Value, value: &Value, at: &str, wrong: &mut Vec<
     let fits = kinds.is_empty() || kinds.contains(&kind) || (kind == "integer" && kinds.contains(&"number"));
     let listed = schema["enum"].as_array().is_none_or(|all| all.contains(value));
     if !fits || !listed || schema.get("const").is_some_and(|only| only != value) {
-        wrong.push(format!("{at}: {value}"));
+        errors.push(format!("{path}: {value}"));
     }
     for (n, item) in value.as_array().into_iter().flatten().enumerate() {
-        check(&schema["items"], root, item, &format!("{at}/{n}"), wrong);
+        check(&schema["items"], root, item, &format!("{path}/{n}"), errors);
     }
     if let Some(object) = value.as_object() {
         let required = schema["required"].as_array().into_iter().flatten().filter_map(Value::as_str);
-        wrong.extend(required.filter(|key| !object.contains_key(*key)).map(|key| format!("{at}: no {key}")));
+        errors.extend(required.filter(|key| !object.contains_key(*key)).map(|key| format!("{path}: no {key}")));
         for (key, item) in object {
             match schema["properties"].get(key) {
-                Some(schema) => check(schema, root, item, &format!("{at}/{key}"), wrong),
-                None => wrong.push(format!("{at}: {key} is not published")),
+                Some(schema) => check(schema, root, item, &format!("{path}/{key}"), errors),
+                None => errors.push(format!("{path}: {key} is not published")),
             }
         }
     }
@@ -86,8 +86,8 @@ fn the_schema_of_grades_fits_what_is_written() {
     let schema: Value = serde_json::from_str(report::SCHEMA).unwrap();
     let class: ClassGrades = class::made_up::graded_class();
     let json: Value = serde_json::from_str(&class.json()).unwrap();
-    let mut wrong = Vec::new();
-    check(&schema, &schema, &json, "", &mut wrong);
-    assert_eq!(wrong, [""; 0]);
+    let mut errors = Vec::new();
+    check(&schema, &schema, &json, "", &mut errors);
+    assert_eq!(errors, [""; 0]);
     assert!(!class.alike.is_empty() && !class.stuck.is_empty());
 }

@@ -280,7 +280,7 @@ impl HostCommand {
 
     /// Runs the command.
     pub fn run(&self, cluster: &dyn Cluster) -> Result<ExecResult, EngineError> {
-        let began = Instant::now();
+        let started = Instant::now();
         let (exit_code, stdout, stderr) = match self {
             Self::Fault(action) => (0, action.run(cluster)?, String::new()),
             Self::Backup(action) => (0, action.run(cluster)?, String::new()),
@@ -288,7 +288,7 @@ impl HostCommand {
         };
         let output = format!("{stdout}{stderr}").into_bytes();
         let (stdout, stderr) = (stdout.into_bytes(), stderr.into_bytes());
-        Ok(ExecResult { exit_code, stdout, stderr, output, duration: began.elapsed(), ..ExecResult::default() })
+        Ok(ExecResult { exit_code, stdout, stderr, output, duration: started.elapsed(), ..ExecResult::default() })
     }
 }
 
@@ -335,7 +335,7 @@ impl FaultAction {
                     (_, true) => Direction::Out,
                     _ => Direction::Both,
                 };
-                different(&node, peer.as_deref())?;
+                require_distinct_peer(&node, peer.as_deref())?;
                 let (ports, among) = match one.then(|| riddle(&node, &ports)).flatten() {
                     Some(port) => (vec![port], ports),
                     None => (ports, Vec::new()),
@@ -354,7 +354,7 @@ impl FaultAction {
                 Fault::Partition { nodes, from }
             }
             Self::Loss { node, percent, peer } => {
-                different(&node, peer.as_deref())?;
+                require_distinct_peer(&node, peer.as_deref())?;
                 Fault::Loss { node, percent, peer }
             }
             Self::Delay { ms, jitter, .. } if jitter > ms => {
@@ -369,7 +369,7 @@ impl FaultAction {
     }
 }
 
-fn different(node: &str, peer: Option<&str>) -> Result<(), EngineError> {
+fn require_distinct_peer(node: &str, peer: Option<&str>) -> Result<(), EngineError> {
     match peer {
         Some(peer) if peer == node => Err(EngineError::Spec(format!("--peer must be a node other than {node}"))),
         _ => Ok(()),
@@ -398,8 +398,8 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
 
 /// Describes a node that is down.
 pub fn describe_down_node(down: &crate::engine::DownNode) -> String {
-    let how = if down.paused { "frozen" } else { "switched off" };
-    format!("{name}: {how}; start it with `swarmlab fault start {name}`", name = down.name)
+    let state = if down.paused { "frozen" } else { "switched off" };
+    format!("{name}: {state}; start it with `swarmlab fault start {name}`", name = down.name)
 }
 
 /// The text that is shown instead of the name of a node that a riddle powered off.

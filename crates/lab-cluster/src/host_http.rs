@@ -24,14 +24,14 @@ pub struct NotLocalUrl(String);
 
 /// Returns the port of an HTTP URL on localhost.
 pub fn port(url: &str) -> Result<u16, NotLocalUrl> {
-    let wrong = || NotLocalUrl(url.to_owned());
-    let uri: hyper::Uri = full(url).parse().map_err(|_| wrong())?;
+    let invalid = || NotLocalUrl(url.to_owned());
+    let uri: hyper::Uri = with_scheme(url).parse().map_err(|_| invalid())?;
     let here = matches!(uri.host(), Some("localhost" | "127.0.0.1" | "[::1]"));
-    if uri.scheme_str() == Some("http") && here { Ok(uri.port_u16().unwrap_or(80)) } else { Err(wrong()) }
+    if uri.scheme_str() == Some("http") && here { Ok(uri.port_u16().unwrap_or(80)) } else { Err(invalid()) }
 }
 
 /// Adds `http://` to a URL without a scheme, as `curl` does.
-fn full(url: &str) -> String {
+fn with_scheme(url: &str) -> String {
     if url.contains("://") { url.to_owned() } else { format!("http://{url}") }
 }
 
@@ -42,10 +42,10 @@ pub fn with_local_ports(cluster: &dyn Cluster, text: &str) -> String {
         return text;
     }
     for forward in cluster.forwards().ok().flatten().unwrap_or_default().ports {
-        if let Ok(at) = &forward.at
-            && at.port != forward.published
+        if let Ok(local) = &forward.at
+            && local.port != forward.published
         {
-            text = text.replace(&format!("localhost:{}", forward.published), &format!("localhost:{}", at.port));
+            text = text.replace(&format!("localhost:{}", forward.published), &format!("localhost:{}", local.port));
         }
     }
     text
@@ -55,16 +55,16 @@ pub fn with_local_ports(cluster: &dyn Cluster, text: &str) -> String {
 pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>, EngineError> {
     let published = port(url).map_err(|error| EngineError::Spec(error.to_string()))?;
     if cluster.is_strict() {
-        return from_a_node(cluster, url, requests);
+        return get_via_node(cluster, url, requests);
     }
-    let Some(at) = forwarded(cluster, published)? else {
+    let Some(local) = forwarded(cluster, published)? else {
         return Ok(vec![Reply::Err(format!("localhost:{published}: no service or container publishes this port"))]);
     };
     let failed = |error: std::io::Error| EngineError::Spec(format!("start event loop: {error}"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
     let mut replies = Vec::new();
     for _ in 0..requests {
-        let reply = runtime.block_on(crate::probe::get(&full(url), at));
+        let reply = runtime.block_on(crate::probe::get(&with_scheme(url), local));
         let done = matches!(reply, Reply::Err(_));
         replies.push(reply);
         if done {
@@ -75,9 +75,9 @@ pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>
 }
 
 /// Sends the requests from the first node, for clusters without port forwarding. Every node serves a published port.
-fn from_a_node(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>, EngineError> {
+fn get_via_node(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>, EngineError> {
     let Some(node) = cluster.nodes().first() else { return Ok(Vec::new()) };
-    match ask(cluster, &node.name, &["http", &full(url), &requests.to_string()])? {
+    match ask(cluster, &node.name, &["http", &with_scheme(url), &requests.to_string()])? {
         Answer::Lines(replies) => Ok(replies),
         Answer::Failed(why) => Err(EngineError::Spec(why)),
         // This can't happen, because no container was specified.

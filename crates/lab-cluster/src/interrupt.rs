@@ -38,8 +38,8 @@ pub fn end_on_signal(cluster: &Arc<dyn Cluster>, keep: bool) -> Guard {
 }
 
 /// Sets the explanation that is printed when the process is interrupted.
-pub fn set_exit_message(words: &'static str) {
-    *EXIT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner) = words;
+pub fn set_exit_message(message: &'static str) {
+    *EXIT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner) = message;
 }
 
 /// Blocks forever if the process is being interrupted, so that failures caused by the shutdown aren't reported as

@@ -131,7 +131,7 @@ impl LocalNode {
         let daemon = daemon(state_dir, &config.to_string(), &log)
             .map_err(io_error("cannot write to the node's state directory"))?;
         let mut started = false;
-        let ended = own_machine::run(daemon, &mut || {
+        let result = own_machine::run(daemon, &mut || {
             started = true;
             if let Some(group) = self.group
                 && let Err(error) = chown(socket, None, Some(group.as_raw()))
@@ -147,7 +147,7 @@ impl LocalNode {
             eprintln!("swarmlab: cannot remove all of the node's network configuration: {error}");
         }
         let _ = fs::remove_file(socket);
-        match ended.map_err(EngineError::from)? {
+        match result.map_err(EngineError::from)? {
             0 => Ok(()),
             code => Err(NodeError::Exited { started, code, tail: log_tail(&log), log }),
         }
@@ -193,10 +193,10 @@ fn lock_machine(socket: &Path) -> Result<UnixListener, NodeError> {
 /// Returns whether an engine is serving this socket. An engine that was just killed briefly accepts connections without
 /// responding.
 fn is_serving(socket: &Path) -> bool {
-    let asked = Instant::now();
+    let started = Instant::now();
     while UnixStream::connect(socket).is_ok() {
         let response = api::call(socket, "GET", "/_ping", None, API_TIMEOUT);
-        if !matches!(response, Err(ApiError::Transport(_))) || asked.elapsed() >= API_TIMEOUT {
+        if !matches!(response, Err(ApiError::Transport(_))) || started.elapsed() >= API_TIMEOUT {
             return true;
         }
     }
@@ -205,14 +205,14 @@ fn is_serving(socket: &Path) -> bool {
 
 /// Writes the daemon's configuration, truncates its log, and returns the command that starts it.
 fn daemon(state_dir: &Path, config: &str, log: &Path) -> std::io::Result<Command> {
-    let own = || {
+    let private_file = || {
         let mut options = File::options();
         options.create(true).write(true).truncate(true).mode(0o600);
         options
     };
     let path = state_dir.join("daemon.json");
-    own().open(&path)?.write_all(config.as_bytes())?;
-    drop(own().open(log)?);
+    private_file().open(&path)?.write_all(config.as_bytes())?;
+    drop(private_file().open(log)?);
     let log = File::options().append(true).open(log)?;
     let mut daemon = Command::new("/proc/self/exe");
     daemon.args(["node-daemon", "--config"]).arg(path).current_dir("/").stdin(std::process::Stdio::null());

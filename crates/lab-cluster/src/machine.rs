@@ -69,7 +69,7 @@ pub fn describe(findings: &[Finding]) -> String {
 pub fn check() -> Vec<Finding> {
     let mut findings = vec![system()];
     match probe::run() {
-        Ok(abilities) => findings.extend(abilities.iter().map(|(name, result)| ability(name, result))),
+        Ok(abilities) => findings.extend(abilities.iter().map(|(name, result)| feature_finding(name, result))),
         Err(why) => findings.push(Finding::missing(
             "state-folder",
             why.to_string(),
@@ -116,16 +116,16 @@ fn system() -> Finding {
 }
 
 /// Converts the probe's result for one kernel feature to a finding.
-fn ability(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
+fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
     let load =
         |module: &str, option: &str| format!("sudo modprobe {module}; if that fails, use a kernel built with {option}");
     let why = match result {
-        Ok(()) => return Finding::ok(known(name), "works"),
+        Ok(()) => return Finding::ok(static_id(name), "works"),
         Err(probe::Refusal(why)) => why,
     };
     let seen = format!("refused: {why}");
     match name {
-        "user-namespaces" | "namespaces" | "mount" => namespaces(known(name), &seen),
+        "user-namespaces" | "namespaces" | "mount" => namespaces(static_id(name), &seen),
         "overlayfs" => Finding::missing(
             "overlayfs",
             format!("cannot be mounted in the state directory: {why}"),
@@ -133,7 +133,7 @@ fn ability(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
              overlayfs or a network file system: set SWARMLAB_STATE_DIR to one on a local disk or tmpfs",
         ),
         "proc" | "sysfs" | "devpts" => Finding::missing(
-            known(name),
+            static_id(name),
             format!("a new instance cannot be mounted: {why}"),
             "this happens inside containers that hide parts of /proc or /sys: run swarmlab outside, or start the \
              container with --privileged (Docker: also --security-opt systempaths=unconfined)",
@@ -171,7 +171,7 @@ fn networks(seen: &str) -> String {
 pub fn kernel_lacks(feature: &str) -> Option<String> {
     static ABILITIES: OnceLock<Vec<probe::Ability>> = OnceLock::new();
     // Each inner list is an alternative, and all of its features are required.
-    let ways: &[&[&str]] = match feature {
+    let alternatives: &[&[&str]] = match feature {
         "delay" => &[&["netem"], &["tap"]],
         "encryption" => &[&["vxlan", "tap"]],
         "vip" => &[&["vxlan", "nftables", "nft-nat", "nft-numgen", "nft-fib", "nft-conntrack"]],
@@ -180,17 +180,19 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
     // If the probe can't run at all, the failing boot reports that.
     let abilities = ABILITIES.get_or_init(|| probe::run().unwrap_or_default());
     let refused = |name: &&&str| abilities.iter().any(|(known, result)| known == **name && result.is_err());
-    let missing: Vec<&str> = ways.iter().filter_map(|way| way.iter().find(refused).copied()).collect();
-    let lacks = missing.len() == ways.len();
+    let missing: Vec<&str> =
+        alternatives.iter().filter_map(|required| required.iter().find(refused).copied()).collect();
+    let lacks = missing.len() == alternatives.len();
     lacks.then(|| {
         format!("this kernel has no {}; run `swarmlab doctor` to see how to fix that", missing.join(" and no "))
     })
 }
 
 /// Returns the static identifier for a feature name from the probe.
-fn known(name: &str) -> &'static str {
-    const OF_SANDBOX: [&str; 7] = ["user-namespaces", "namespaces", "mount", "overlayfs", "proc", "sysfs", "devpts"];
-    OF_SANDBOX.into_iter().chain(ABILITIES).find(|known| *known == name).unwrap_or("other")
+fn static_id(name: &str) -> &'static str {
+    const SANDBOX_FEATURES: [&str; 7] =
+        ["user-namespaces", "namespaces", "mount", "overlayfs", "proc", "sysfs", "devpts"];
+    SANDBOX_FEATURES.into_iter().chain(ABILITIES).find(|known| *known == name).unwrap_or("other")
 }
 
 /// Explains why namespaces are forbidden, naming the responsible sysctl if there is one.
@@ -304,12 +306,12 @@ mod tests {
     fn every_missing_ability_carries_a_remedy() {
         for name in ["user-namespaces", "namespaces", "mount", "overlayfs", "proc", "sysfs", "devpts", "bridge", "veth"]
         {
-            let finding = ability(name, &Err(probe::Refusal("EPERM".into())));
+            let finding = feature_finding(name, &Err(probe::Refusal("EPERM".into())));
             assert_eq!((finding.id, finding.severity), (name, Severity::Missing));
             assert!(!finding.remedy.is_empty(), "{name}");
         }
         for name in ABILITIES.into_iter().filter(|name| !["bridge", "veth"].contains(name)) {
-            let finding = ability(name, &Err(probe::Refusal("EPERM".into())));
+            let finding = feature_finding(name, &Err(probe::Refusal("EPERM".into())));
             assert_eq!((finding.id, finding.severity), (name, Severity::Note), "single-node labs don't need it");
             assert!(finding.remedy.contains("sudo modprobe") && finding.remedy.contains("CONFIG_"), "{name}");
         }

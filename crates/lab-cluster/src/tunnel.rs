@@ -10,18 +10,18 @@ use tokio::sync::mpsc;
 /// Returns a function that opens connections to `endpoint`. The tunnel runs until the function is dropped.
 pub fn to(endpoint: Endpoint) -> io::Result<impl Fn() -> io::Result<UnixStream>> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
-    let (ask, mut asked) = mpsc::unbounded_channel();
+    let (sender, mut receiver) = mpsc::unbounded_channel();
     let forward_all = async move {
-        while let Some(socket) = asked.recv().await {
+        while let Some(socket) = receiver.recv().await {
             tokio::spawn(forward(socket, endpoint.clone()));
         }
     };
     std::thread::Builder::new().name("tunnel".into()).spawn(move || runtime.block_on(forward_all))?;
     Ok(move || {
-        let (here, there) = UnixStream::pair()?;
-        there.set_nonblocking(true)?;
-        ask.send(there).map_err(|_| io::Error::other("the tunnel is closed"))?;
-        Ok(here)
+        let (local, remote) = UnixStream::pair()?;
+        remote.set_nonblocking(true)?;
+        sender.send(remote).map_err(|_| io::Error::other("the tunnel is closed"))?;
+        Ok(local)
     })
 }
 

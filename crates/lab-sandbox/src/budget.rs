@@ -45,7 +45,8 @@ impl Budget {
     /// memory. Call this outside the sandbox, because a PID namespace has its own `pid_max`.
     pub fn of_machine() -> Self {
         let read = |name: &str| fs::read_to_string(format!("/proc/sys/kernel/{name}")).ok()?.trim().parse::<u64>().ok();
-        let max_pids = read("pid_max").zip(read("threads-max")).map(|(one, two)| one.min(two) / 2);
+        let max_pids =
+            read("pid_max").zip(read("threads-max")).map(|(pid_max, threads_max)| pid_max.min(threads_max) / 2);
         let text = fs::read_to_string("/proc/meminfo").unwrap_or_default();
         let total =
             text.lines().find_map(|line| line.strip_prefix("MemTotal:")?.trim().strip_suffix(" kB")?.parse().ok());

@@ -25,7 +25,7 @@ pub struct Hierarchy {
     /// The mount point.
     mount: PathBuf,
     /// This process's cgroup in the hierarchy.
-    own: PathBuf,
+    current: PathBuf,
 }
 
 impl Hierarchy {
@@ -39,7 +39,7 @@ impl Hierarchy {
             self.mount.join(format!("{PREFIX}{id}"))
         } else {
             // Nest below this process's cgroup, so that its limits also apply to the sandbox.
-            self.own.join(format!("{PREFIX}{id}"))
+            self.current.join(format!("{PREFIX}{id}"))
         }
     }
 }
@@ -92,7 +92,7 @@ fn parse(groups: &str, mounts: &str) -> Vec<Hierarchy> {
         let hierarchy = Hierarchy {
             folder,
             options: controllers.to_owned(),
-            own: Path::new(mount).join(below),
+            current: Path::new(mount).join(below),
             mount: PathBuf::from(mount),
         };
         if !found.iter().any(|known| known.options == hierarchy.options) {
@@ -115,7 +115,7 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
     let record =
         serde_json::to_vec(&paths).map_err(|error| SandboxError::Remote(format!("encode {RECORD}: {error}")))?;
     fs::write(dir.join(RECORD), record).map_err(io_error(format!("write {RECORD}")))?;
-    let mut made = Vec::new();
+    let mut created = Vec::new();
     for (hierarchy, path) in wanted {
         if hierarchy.is_v2() {
             enable_controllers(&hierarchy.mount);
@@ -125,13 +125,13 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
         let _ = remove_group(&path);
         // Skip a read-only or masked hierarchy. Its controllers' limits are then not enforced.
         match make_group(&path) {
-            Ok(()) => made.push(path),
+            Ok(()) => created.push(path),
             Err(error) => {
                 eprintln!("skipping cgroup {}: {error}", path.display());
             }
         }
     }
-    Ok(made)
+    Ok(created)
 }
 
 /// Creates a cgroup that processes can join immediately.
@@ -178,8 +178,8 @@ pub fn remove_recorded(dir: &Path) {
     };
     let paths: Vec<PathBuf> = serde_json::from_slice(&text).unwrap_or_default();
     for path in paths {
-        let ours = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX));
-        if ours && let Err(error) = remove_group(&path) {
+        let has_prefix = path.file_name().is_some_and(|name| name.to_string_lossy().starts_with(PREFIX));
+        if has_prefix && let Err(error) = remove_group(&path) {
             eprintln!("couldn't remove cgroup {}: {error}", path.display());
         }
     }

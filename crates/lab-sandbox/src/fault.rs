@@ -148,15 +148,15 @@ impl fmt::Display for Port {
 
 /// Picks the port or node that a riddle breaks. The choice depends only on the arguments, so labs are reproducible and
 /// a different `about` gives a different riddle.
-pub fn riddle<T: fmt::Display + Clone>(about: &str, among: &[T]) -> Option<T> {
-    let names: Vec<String> = among.iter().map(T::to_string).collect();
+pub fn riddle<T: fmt::Display + Clone>(about: &str, candidates: &[T]) -> Option<T> {
+    let names: Vec<String> = candidates.iter().map(T::to_string).collect();
     let text = format!("{about} {}", names.join(","));
     // This is FNV-1a. Its lowest bits are too correlated to use.
     let hash = text
         .bytes()
         .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
-    let at = (hash >> 8).checked_rem(among.len() as u64)?;
-    among.get(usize::try_from(at).ok()?).cloned()
+    let index = (hash >> 8).checked_rem(candidates.len() as u64)?;
+    candidates.get(usize::try_from(index).ok()?).cloned()
 }
 
 impl Fault {
@@ -225,14 +225,14 @@ impl fmt::Display for Fault {
             Self::Block { node, ports, peer, direction, among } => {
                 let listed = if among.is_empty() { ports } else { among };
                 let names: Vec<String> = listed.iter().map(Port::to_string).collect();
-                let way = match direction {
+                let direction_text = match direction {
                     Direction::In => ", incoming only",
                     Direction::Out => ", outgoing only",
                     Direction::Both => "",
                 };
-                let one = if among.is_empty() { "" } else { "one of " };
+                let qualifier = if among.is_empty() { "" } else { "one of " };
                 let verb = if ports.len() > 1 { "are" } else { "is" };
-                write!(f, "{node}: {one}{} {verb} blocked{}{way}", names.join(", "), with(peer))
+                write!(f, "{node}: {qualifier}{} {verb} blocked{}{direction_text}", names.join(", "), with(peer))
             }
             Self::Partition { nodes, from } => {
                 let verb = if nodes.len() > 1 { "are" } else { "is" };
@@ -306,10 +306,10 @@ pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFau
             Fault::Partition { nodes, from } => {
                 // Block on both sides, so that the partition holds while one side restarts.
                 for (a, b) in nodes.iter().flat_map(|a| from.iter().map(move |b| (a, b))) {
-                    for (here, there) in [(a, b), (b, a)] {
+                    for (side, other_side) in [(a, b), (b, a)] {
                         let direction = rules::Direction::Both;
-                        let rule = FaultRule::Drop { peer: address(there), protocol: None, port: None, direction };
-                        all.entry(here.clone()).or_default().rules.push(rule);
+                        let rule = FaultRule::Drop { peer: address(other_side), protocol: None, port: None, direction };
+                        all.entry(side.clone()).or_default().rules.push(rule);
                     }
                 }
             }
@@ -354,8 +354,8 @@ mod tests {
             let port: Port = text.parse().unwrap();
             assert_eq!((port, port.to_string().as_str()), (Port { number, protocol }, text));
         }
-        for wrong in ["", "0", "65536", "4789/sctp", "4789/", "/udp", "-1", "x/tcp"] {
-            assert!(wrong.parse::<Port>().is_err(), "{wrong}");
+        for invalid in ["", "0", "65536", "4789/sctp", "4789/", "/udp", "-1", "x/tcp"] {
+            assert!(invalid.parse::<Port>().is_err(), "{invalid}");
         }
     }
 

@@ -41,7 +41,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
     let dir = args.get(1).map(PathBuf::from);
     match (args.first().and_then(|mode| mode.to_str()), dir) {
         (Some("guard"), Some(dir)) => guard(&dir),
-        (Some("machine"), Some(doors)) => share::machine(&doors),
+        (Some("machine"), Some(socket_dir)) => share::machine(&socket_dir),
         (Some("probe"), Some(dir)) => probe::main(&dir),
         (Some("remove"), Some(dir)) => exit_code(state::remove_tree(&dir).map_err(io_error(dir.display().to_string()))),
         (Some("copy"), Some(from)) if args.len() == 3 => exit_code(tree_copy::copy_tree(&from, Path::new(&args[2]))),
@@ -104,9 +104,9 @@ fn guard(dir: &Path) -> ExitCode {
 /// Waits until sandbox-init exits (false) or its state directory is deleted, as at logout (true).
 fn outlives_state_dir(child: Pid, dir: &Path, lock: &fs::File) -> bool {
     let identity = |file: fs::Metadata| (file.dev(), file.ino());
-    let ours = lock.metadata().map(identity).ok();
+    let lock_identity = lock.metadata().map(identity).ok();
     while !state::wait_for_exit(child, Instant::now() + ORPHAN_CHECK) {
-        if fs::metadata(dir.join("lock")).map(identity).ok() != ours {
+        if fs::metadata(dir.join("lock")).map(identity).ok() != lock_identity {
             return true;
         }
     }

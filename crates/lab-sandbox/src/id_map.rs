@@ -27,8 +27,8 @@ pub fn map_caller(child: Pid) -> Result<(), SandboxError> {
 /// Writes an identity mapping of this namespace's IDs for the child's new user namespace.
 pub fn map_identity(child: Pid) -> Result<(), SandboxError> {
     ["uid_map", "gid_map"].iter().try_for_each(|file| {
-        let ours = fs::read_to_string(format!("/proc/self/{file}")).map_err(io_error(format!("read {file}")))?;
-        let same = ours.lines().filter_map(|line| {
+        let current_map = fs::read_to_string(format!("/proc/self/{file}")).map_err(io_error(format!("read {file}")))?;
+        let same = current_map.lines().filter_map(|line| {
             let mut numbers = line.split_whitespace();
             let (inside, _outside, count) = (numbers.next()?, numbers.next()?, numbers.next()?);
             Some(format!("{inside} {inside} {count}\n"))
@@ -41,9 +41,9 @@ fn map_ranges(child: Pid, uid: Uid, gid: Gid) -> Option<()> {
     let user = nix::unistd::User::from_uid(uid).ok().flatten()?.name;
     let (uid_start, uid_count) = sub_range("/etc/subuid", &user, uid.as_raw())?;
     let (gid_start, gid_count) = sub_range("/etc/subgid", &user, uid.as_raw())?;
-    let run = |program: &str, own: u32, start: u32, count: u32| {
+    let run = |program: &str, own_id: u32, start: u32, count: u32| {
         std::process::Command::new(program)
-            .args([child.to_string(), "0".into(), own.to_string(), "1".into()])
+            .args([child.to_string(), "0".into(), own_id.to_string(), "1".into()])
             .args(["1".to_owned(), start.to_string(), count.to_string()])
             .env("PATH", "/usr/local/bin:/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin")
             .stdin(std::process::Stdio::null())

@@ -162,15 +162,15 @@ impl<'a> Init<'a> {
     /// Starts all nodes in parallel: clones them, connects them, then waits for them.
     fn start_all(&mut self) -> Result<(), SandboxError> {
         let mut started = Vec::new();
-        for node in self.spec.here() {
+        for node in self.spec.local_nodes() {
             started.push(self.clone_node(node)?);
         }
-        for (index, (node, starting)) in self.spec.here().zip(&started).enumerate() {
+        for (index, (node, starting)) in self.spec.local_nodes().zip(&started).enumerate() {
             await_status(node, starting, process::NETWORK_READY)?;
             self.connect_node(index, node, starting.pid)?;
             release(starting)?;
         }
-        for (node, starting) in self.spec.here().zip(started) {
+        for (node, starting) in self.spec.local_nodes().zip(started) {
             await_status(node, &starting, process::READY)?;
             self.nodes.push(Node { spec: node.clone(), pid: starting.pid, state: State::Running, delay_line: None });
         }
@@ -306,7 +306,7 @@ impl<'a> Init<'a> {
                         self.serve_client(client, &request, files).is_ok()
                     }
                     Ok(None) | Err(_) => {
-                        self.forwards.take_if(|(by, _)| *by == client.as_raw_fd());
+                        self.forwards.take_if(|(owner_fd, _)| *owner_fd == client.as_raw_fd());
                         false
                     }
                 }
@@ -466,15 +466,17 @@ impl<'a> Init<'a> {
         let before = fault::compile(&self.faults, &self.spec.nodes);
         let after = fault::compile(&wanted, &self.spec.nodes);
         let names: Vec<String> = self.nodes.iter().map(|node| node.spec.name.clone()).collect();
-        let of = |all: &BTreeMap<String, NodeFaults>, index: usize| all.get(&names[index]).cloned().unwrap_or_default();
+        let faults_for =
+            |all: &BTreeMap<String, NodeFaults>, index: usize| all.get(&names[index]).cloned().unwrap_or_default();
         let running = (0..self.nodes.len()).filter(|index| self.nodes[*index].state != State::Dead);
-        let changed: Vec<usize> = running.filter(|index| of(&before, *index) != of(&after, *index)).collect();
+        let changed: Vec<usize> =
+            running.filter(|index| faults_for(&before, *index) != faults_for(&after, *index)).collect();
         for (done, index) in changed.iter().enumerate() {
-            if let Err(error) = self.apply_node_faults(*index, &of(&after, *index)) {
+            if let Err(error) = self.apply_node_faults(*index, &faults_for(&after, *index)) {
                 for index in &changed[..=done] {
                     // The rollback should succeed because it worked before. If not, the original error is the useful
                     // one.
-                    let _ = self.apply_node_faults(*index, &of(&before, *index));
+                    let _ = self.apply_node_faults(*index, &faults_for(&before, *index));
                 }
                 return Err(error);
             }
@@ -687,14 +689,14 @@ fn field(pid: i32, name: &str) -> Option<String> {
 }
 
 fn descends(pid: i32, top: i32, parents: &[(i32, i32)]) -> bool {
-    let mut at = pid;
+    let mut current = pid;
     // The chain of ancestors can't be longer than the number of processes.
     for _ in 0..=parents.len() {
-        if at == top {
+        if current == top {
             return true;
         }
-        match parents.iter().find(|(pid, _)| *pid == at) {
-            Some((_, parent)) => at = *parent,
+        match parents.iter().find(|(pid, _)| *pid == current) {
+            Some((_, parent)) => current = *parent,
             None => return false,
         }
     }

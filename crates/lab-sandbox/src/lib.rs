@@ -140,7 +140,7 @@ pub struct SandboxSpec {
 
 impl SandboxSpec {
     /// Returns the nodes that run in this sandbox.
-    fn here(&self) -> impl Iterator<Item = &NodeSpec> {
+    fn local_nodes(&self) -> impl Iterator<Item = &NodeSpec> {
         self.nodes.iter().filter(|node| self.share.as_ref().is_none_or(|share| share.node == node.name))
     }
 }

@@ -45,13 +45,13 @@ pub fn remount_sys_writable() {
     }
 }
 
-pub fn bind(source: &Path, target: &Path, more: MsFlags) -> Result<(), SandboxError> {
+pub fn bind(source: &Path, target: &Path, extra_flags: MsFlags) -> Result<(), SandboxError> {
     mount(
         Some(source),
         target,
         None::<&str>,
         // A user namespace may only bind recursively, so that paths masked by the machine stay masked.
-        MsFlags::MS_BIND | MsFlags::MS_REC | more,
+        MsFlags::MS_BIND | MsFlags::MS_REC | extra_flags,
         None::<&str>,
     )
     .map_err(io_error(format!("bind-mount {} at {}", source.display(), target.display())))
@@ -101,10 +101,10 @@ pub fn ensure_dir(path: &Path) -> Result<(), SandboxError> {
     if path.is_dir() { Ok(()) } else { make_dir(path) }
 }
 
-pub fn link(target: &str, at: &str) -> Result<(), SandboxError> {
-    link_at(Path::new(target), Path::new(at))
+pub fn link(target: &str, path: &str) -> Result<(), SandboxError> {
+    link_at(Path::new(target), Path::new(path))
 }
 
-pub fn link_at(target: &Path, at: &Path) -> Result<(), SandboxError> {
-    symlink(target, at).map_err(io_error(format!("link {}", at.display())))
+pub fn link_at(target: &Path, path: &Path) -> Result<(), SandboxError> {
+    symlink(target, path).map_err(io_error(format!("link {}", path.display())))
 }

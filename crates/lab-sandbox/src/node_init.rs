@@ -337,15 +337,15 @@ fn execute(
             return Errno::last();
         }
         // Move the descriptors out of the way of their target numbers.
-        let mut lifted = Vec::with_capacity(stdio.len());
+        let mut moved_fds = Vec::with_capacity(stdio.len());
         for fd in stdio {
             let fd = libc::fcntl(*fd, libc::F_DUPFD_CLOEXEC, 64);
             if fd < 0 {
                 return Errno::last();
             }
-            lifted.push(fd);
+            moved_fds.push(fd);
         }
-        for (number, fd) in lifted.iter().enumerate() {
+        for (number, fd) in moved_fds.iter().enumerate() {
             if libc::dup2(*fd, i32::try_from(number).unwrap_or(i32::MAX)) < 0 {
                 return Errno::last();
             }

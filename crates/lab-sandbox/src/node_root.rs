@@ -94,8 +94,8 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
         fs::write("/root/.bashrc", bashrc(&node.name)).map_err(io_error("write /root/.bashrc"))?;
     }
     // Hide the other nodes' files.
-    for gone in [STATE, SHARED] {
-        umount2(gone, MntFlags::MNT_DETACH).map_err(io_error(format!("hide {gone}")))?;
+    for hidden in [STATE, SHARED] {
+        umount2(hidden, MntFlags::MNT_DETACH).map_err(io_error(format!("hide {hidden}")))?;
     }
     Ok(())
 }
@@ -120,14 +120,14 @@ fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
         let name = entry.file_name();
         let Some(name) = name.to_str() else { continue };
-        let (there, here) = (entry.path(), root.join(name));
-        match fs::read_link(&there) {
-            Ok(target) => symlink(target, &here).map_err(io_error(format!("link /{name}")))?,
-            Err(_) => make_dir(&here)?,
+        let (source, destination) = (entry.path(), root.join(name));
+        match fs::read_link(&source) {
+            Ok(target) => symlink(target, &destination).map_err(io_error(format!("link /{name}")))?,
+            Err(_) => make_dir(&destination)?,
         }
-        let shared = [STATE, SHARED].map(Path::new).contains(&&*there);
-        if !here.is_symlink() && (is_visible(name) || shared) {
-            bind(&there, &here, MsFlags::empty())?;
+        let shared = [STATE, SHARED].map(Path::new).contains(&&*source);
+        if !destination.is_symlink() && (is_visible(name) || shared) {
+            bind(&source, &destination, MsFlags::empty())?;
         }
     }
     for (_, inside) in &spec.binds {

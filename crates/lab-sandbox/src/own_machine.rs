@@ -141,7 +141,7 @@ fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Res
 /// The parent cgroups of a node's containers. They are removed on drop.
 pub struct Groups {
     name: String,
-    made: Vec<PathBuf>,
+    created: Vec<PathBuf>,
 }
 
 impl Groups {
@@ -157,13 +157,13 @@ impl Groups {
                 folders.map(|entry| entry.path()).filter(|path| path.join("cgroup.procs").exists()).collect()
             }
         };
-        let mut groups = Self { name: format!("swarmlab-node-{:08x}", cgroup::path_hash(state)), made: Vec::new() };
+        let mut groups = Self { name: format!("swarmlab-node-{:08x}", cgroup::path_hash(state)), created: Vec::new() };
         for hierarchy in hierarchies {
             let group = hierarchy.join(&groups.name);
             cgroup::make_group(&group).ok()?;
-            groups.made.push(group);
+            groups.created.push(group);
         }
-        (!groups.made.is_empty()).then_some(groups)
+        (!groups.created.is_empty()).then_some(groups)
     }
 
     /// Returns the cgroup's path, which is the same in every hierarchy.
@@ -174,7 +174,7 @@ impl Groups {
 
 impl Drop for Groups {
     fn drop(&mut self) {
-        for group in &self.made {
+        for group in &self.created {
             if let Err(error) = cgroup::remove_group(group) {
                 eprintln!("couldn't remove cgroup {}: {error}", group.display());
             }

@@ -57,12 +57,12 @@ pub fn run() -> Result<Vec<Ability>, SandboxError> {
 pub fn main(dir: &Path) -> ExitCode {
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
     if !state::privileged() {
-        let made = unshare(CloneFlags::CLONE_NEWUSER).map_err(std::io::Error::from).and_then(|()| {
+        let unshared = unshare(CloneFlags::CLONE_NEWUSER).map_err(std::io::Error::from).and_then(|()| {
             fs::write("/proc/self/setgroups", "deny")?;
             fs::write("/proc/self/uid_map", format!("0 {uid} 1\n"))?;
             fs::write("/proc/self/gid_map", format!("0 {gid} 1\n"))
         });
-        if !report("user-namespaces", made) {
+        if !report("user-namespaces", unshared) {
             return ExitCode::FAILURE;
         }
     }

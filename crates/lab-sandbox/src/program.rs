@@ -46,8 +46,8 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     let copying = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
     if !copy.exists() {
         let next = cache.join(format!(".{COPY}{id}.{}", std::process::id()));
-        let made = copy_to(&next).and_then(|()| fs::rename(&next, &copy));
-        if made.is_err() {
+        let result = copy_to(&next).and_then(|()| fs::rename(&next, &copy));
+        if result.is_err() {
             let _ = fs::remove_file(&next);
             return copy_to(here);
         }
@@ -158,7 +158,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let cache = folder.path().join("cache");
         fs::create_dir(&cache).unwrap();
-        let own = fs::metadata("/proc/self/exe").unwrap().len();
+        let exe_len = fs::metadata("/proc/self/exe").unwrap().len();
         std::thread::scope(|scope| {
             for number in 0..8 {
                 let (dir, cache) = (folder.path().join(number.to_string()), &cache);
@@ -166,7 +166,7 @@ mod tests {
                     fs::create_dir(&dir).unwrap();
                     install(Some(cache), &dir, &dir.join(PROGRAM)).unwrap();
                     let found = fs::metadata(dir.join(PROGRAM)).unwrap();
-                    assert_eq!((found.len(), found.permissions().mode() & 0o777), (own, 0o755));
+                    assert_eq!((found.len(), found.permissions().mode() & 0o777), (exe_len, 0o755));
                 });
             }
         });

@@ -118,19 +118,19 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
 /// Bind-mounts the swarmlab binary into [`TOOLS`] and adds symlinks for its applets and the spec's tools.
 fn install_tools(dir: &Path, root: &Path, spec: &SandboxSpec) -> Result<(), SandboxError> {
     let tools = below(root, Path::new(TOOLS));
-    let own = tools.join("swarmlab");
-    let kept = [dir.join(users::STAGING), dir.to_owned()].map(|folder| folder.join(program::PROGRAM));
-    let kept = kept.into_iter().find(|kept| same_file(kept));
+    let mount_point = tools.join("swarmlab");
+    let installed = [dir.join(users::STAGING), dir.to_owned()].map(|folder| folder.join(program::PROGRAM));
+    let installed = installed.into_iter().find(|path| same_file(path));
     let path =
-        kept.map_or_else(|| fs::read_link("/proc/self/exe"), Ok).map_err(io_error("find the swarmlab binary"))?;
-    fs::write(&own, b"").map_err(io_error("create the mount point for the swarmlab binary"))?;
+        installed.map_or_else(|| fs::read_link("/proc/self/exe"), Ok).map_err(io_error("find the swarmlab binary"))?;
+    fs::write(&mount_point, b"").map_err(io_error("create the mount point for the swarmlab binary"))?;
     if same_file(&path) {
-        bind_read_only(&path, &own)?;
+        bind_read_only(&path, &mount_point)?;
     } else {
         // The binary was replaced or removed since this process started, but `/proc/self/exe` still has its contents.
-        fs::copy("/proc/self/exe", &own).map_err(io_error("copy the swarmlab binary"))?;
+        fs::copy("/proc/self/exe", &mount_point).map_err(io_error("copy the swarmlab binary"))?;
         let executable = fs::Permissions::from_mode(0o755);
-        fs::set_permissions(&own, executable).map_err(io_error("copy the swarmlab binary"))?;
+        fs::set_permissions(&mount_point, executable).map_err(io_error("copy the swarmlab binary"))?;
     }
     for applet in lab_programs::APPLETS {
         link_at(Path::new("swarmlab"), &tools.join(applet))?;

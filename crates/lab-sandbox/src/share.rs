@@ -45,9 +45,9 @@ pub struct Share {
 
 /// The entry point of `swarmlab sandbox-init machine DIR`. Boots the sandbox that the switch asks for and runs until
 /// the switch disconnects.
-pub fn machine(doors: &Path) -> ExitCode {
+pub fn machine(socket_dir: &Path) -> ExitCode {
     let serve = || -> Result<(), SandboxError> {
-        let switch = protocol::connect(&doors.join(SWITCH_SOCKET)).map_err(io_error("connect to the switch"))?;
+        let switch = protocol::connect(&socket_dir.join(SWITCH_SOCKET)).map_err(io_error("connect to the switch"))?;
         let Some((spec, _)) = protocol::recv::<SandboxSpec>(switch.as_fd())? else { return Ok(()) };
         let sandbox = match Sandbox::boot(&spec) {
             Ok(sandbox) => sandbox,
@@ -63,7 +63,7 @@ pub fn machine(doors: &Path) -> ExitCode {
     match serve() {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            let _ = fs::write(doors.join(LOG), error.to_string());
+            let _ = fs::write(socket_dir.join(LOG), error.to_string());
             eprintln!("{error}");
             ExitCode::FAILURE
         }
@@ -80,8 +80,8 @@ pub fn move_uplink(share: &Share, init: Pid) -> Result<(), SandboxError> {
     let runtime =
         tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io_error("start event loop"))?;
     let moved = async {
-        let there = NetNamespace::of_pid(init.as_raw().cast_unsigned())?;
-        NetNamespace::current()?.move_link(&share.uplink, &there).await
+        let target = NetNamespace::of_pid(init.as_raw().cast_unsigned())?;
+        NetNamespace::current()?.move_link(&share.uplink, &target).await
     };
     runtime.block_on(moved).map_err(|error| SandboxError::Remote(format!("move the uplink into the sandbox: {error}")))
 }

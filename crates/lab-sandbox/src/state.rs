@@ -271,9 +271,9 @@ pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     program::forget(dir);
     // Rename first, so that the name is free immediately and a new sandbox with that name doesn't lose files.
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
-    let going = dir.with_file_name(format!("{REMOVING_PREFIX}{}-{name}", std::process::id()));
-    let dir = match fs::rename(dir, &going) {
-        Ok(()) => going.as_path(),
+    let removing = dir.with_file_name(format!("{REMOVING_PREFIX}{}-{name}", std::process::id()));
+    let dir = match fs::rename(dir, &removing) {
+        Ok(()) => removing.as_path(),
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         Err(_) => dir,
     };

@@ -59,9 +59,9 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
             let _ = protocol::send(runner.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
         }
     }
-    let buried = state::clean_up(dir);
+    let cleanup = state::clean_up(dir);
     drop((runner, lock));
-    match buried {
+    match cleanup {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(error) => {
             eprintln!("couldn't remove the state directory: {error}");
@@ -74,7 +74,7 @@ struct Machine {
     node: String,
     doors: PathBuf,
     /// The connection that keeps the machine running.
-    held: OwnedFd,
+    connection: OwnedFd,
 }
 
 struct Switch {
@@ -93,7 +93,7 @@ impl Switch {
         let mut doors = Vec::new();
         let mut listeners = Vec::new();
         for node in &spec.nodes {
-            let folder = make_doors(&state::node_dir(dir, &node.name))?;
+            let folder = create_socket_dir(&state::node_dir(dir, &node.name))?;
             let listener = protocol::listen_at(&folder.join(SWITCH_SOCKET))?;
             make_world_accessible(&folder.join(SWITCH_SOCKET))?;
             listeners.push(listener);
@@ -105,16 +105,16 @@ impl Switch {
             if !protocol::wait_readable(listener.as_fd(), Instant::now() + MACHINE_TIMEOUT) {
                 return Err(SandboxError::Remote(format!("the machine for {node} didn't start: {}", read_log(&doors))));
             }
-            let held = protocol::accept(listener.as_fd()).map_err(io_error("accept a machine's connection"))?;
+            let connection = protocol::accept(listener.as_fd()).map_err(io_error("accept a machine's connection"))?;
             // The path is the same in every machine.
-            let there = PathBuf::from(DOORS);
-            let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: there };
-            let own = SandboxSpec { share: Some(share), resume: false, ..spec.clone() };
-            protocol::send(held.as_fd(), &own, &[])?;
-            started.push(Machine { node, doors, held });
+            let inner_dir = PathBuf::from(DOORS);
+            let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: inner_dir };
+            let machine_spec = SandboxSpec { share: Some(share), resume: false, ..spec.clone() };
+            protocol::send(connection.as_fd(), &machine_spec, &[])?;
+            started.push(Machine { node, doors, connection });
         }
         for machine in &started {
-            let why = match protocol::recv_timeout::<Reply>(machine.held.as_fd(), MACHINE_TIMEOUT)? {
+            let why = match protocol::recv_timeout::<Reply>(machine.connection.as_fd(), MACHINE_TIMEOUT)? {
                 Some((Reply::Done, _)) => continue,
                 Some((Reply::Failed { message } | Reply::Refused { message }, _)) => message,
                 _ => read_log(&machine.doors),
@@ -125,11 +125,11 @@ impl Switch {
     }
 
     /// Sends a request to the sandbox that holds `node`.
-    fn ask(&self, node: &str, request: &Request) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
-        self.ask_with(node, request, &[])
+    fn forward(&self, node: &str, request: &Request) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
+        self.forward_with(node, request, &[])
     }
 
-    fn ask_with(
+    fn forward_with(
         &self,
         node: &str,
         request: &Request,
@@ -148,20 +148,25 @@ impl Switch {
         }
     }
 
-    fn answer(&self, by: i32, request: &Request, files: &[OwnedFd]) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
+    fn handle_request(
+        &self,
+        client_fd: i32,
+        request: &Request,
+        files: &[OwnedFd],
+    ) -> Result<(Reply, Vec<OwnedFd>), SandboxError> {
         let done = (Reply::Done, Vec::new());
         match request {
             Request::KillNode { node } | Request::PauseNode { node } | Request::StartNode { node } => {
-                self.ask(node, request)
+                self.forward(node, request)
             }
-            Request::BackUp { node } | Request::Restore { node } => self.ask_with(node, request, files),
+            Request::BackUp { node } | Request::Restore { node } => self.forward_with(node, request, files),
             // The first machine has the gateway.
-            Request::Socket { .. } => self.ask(&self.machines[0].node, request),
-            Request::Fault { fault } => self.change(fault.at(), request).map(|()| done),
-            Request::Heal { .. } => self.change(None, request).map(|()| done),
-            Request::Faults => Ok((Reply::Faults(self.broken()?), Vec::new())),
+            Request::Socket { .. } => self.forward(&self.machines[0].node, request),
+            Request::Fault { fault } => self.broadcast_change(fault.at(), request).map(|()| done),
+            Request::Heal { .. } => self.broadcast_change(None, request).map(|()| done),
+            Request::Faults => Ok((Reply::Faults(self.fault_state()?), Vec::new())),
             Request::SetForwards { forwards } => {
-                *self.forwards.lock().unwrap_or_else(PoisonError::into_inner) = Some((by, forwards.clone()));
+                *self.forwards.lock().unwrap_or_else(PoisonError::into_inner) = Some((client_fd, forwards.clone()));
                 Ok(done)
             }
             Request::Forwards => {
@@ -176,30 +181,30 @@ impl Switch {
         }
     }
 
-    fn broken(&self) -> Result<FaultState, SandboxError> {
+    fn fault_state(&self) -> Result<FaultState, SandboxError> {
         let mut all = FaultState::default();
         for machine in &self.machines {
-            if let (Reply::Faults(broken), _) = self.ask(&machine.node, &Request::Faults)? {
+            if let (Reply::Faults(state), _) = self.forward(&machine.node, &Request::Faults)? {
                 // Every machine has the same list of faults.
-                all.faults = broken.faults;
-                all.nodes.extend(broken.nodes);
+                all.faults = state.faults;
+                all.nodes.extend(state.nodes);
             }
         }
         Ok(all)
     }
 
     /// Sends a fault change to every machine, starting with `first`. If one fails, the others are rolled back.
-    fn change(&self, first: Option<&str>, request: &Request) -> Result<(), SandboxError> {
-        let before: Vec<Fault> = self.broken()?.faults;
+    fn broadcast_change(&self, first: Option<&str>, request: &Request) -> Result<(), SandboxError> {
+        let before: Vec<Fault> = self.fault_state()?.faults;
         let mut nodes: Vec<&str> = self.machines.iter().map(|machine| machine.node.as_str()).collect();
         nodes.sort_by_key(|node| Some(*node) != first);
         for (done, node) in nodes.iter().enumerate() {
-            let Err(error) = self.ask(node, request) else { continue };
+            let Err(error) = self.forward(node, request) else { continue };
             for node in &nodes[..done] {
                 // The rollback should succeed because it worked before. If not, the original error is the useful one.
-                let _ = self.ask(node, &Request::Heal { node: None });
+                let _ = self.forward(node, &Request::Heal { node: None });
                 for fault in &before {
-                    let _ = self.ask(node, &Request::Fault { fault: fault.clone() });
+                    let _ = self.forward(node, &Request::Fault { fault: fault.clone() });
                 }
             }
             return Err(error);
@@ -209,20 +214,20 @@ impl Switch {
 }
 
 /// Reads a machine's error log.
-fn read_log(doors: &Path) -> String {
-    fs::read_to_string(doors.join(LOG)).unwrap_or_default().trim().to_owned()
+fn read_log(socket_dir: &Path) -> String {
+    fs::read_to_string(socket_dir.join(LOG)).unwrap_or_default().trim().to_owned()
 }
 
 /// Creates a machine's socket directory. It is world-accessible because the machine runs as another user; its parent
 /// keeps everyone else out.
-fn make_doors(node: &Path) -> Result<PathBuf, SandboxError> {
-    let doors = node.join("doors");
-    fs::DirBuilder::new().mode(0o700).create(&doors).map_err(io_error("create the socket directory"))?;
-    make_world_accessible(&doors)?;
+fn create_socket_dir(node: &Path) -> Result<PathBuf, SandboxError> {
+    let socket_dir = node.join("doors");
+    fs::DirBuilder::new().mode(0o700).create(&socket_dir).map_err(io_error("create the socket directory"))?;
+    make_world_accessible(&socket_dir)?;
     // Link the node's socket to the path where clients expect it.
     symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock"))
         .map_err(io_error("link the node's socket"))?;
-    Ok(doors)
+    Ok(socket_dir)
 }
 
 /// Serves requests until shutdown, or until the runner exits without detaching.
@@ -261,10 +266,11 @@ fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
 
 fn serve_client(switch: &Switch, client: &OwnedFd, shutdown_pipe: &OwnedFd) {
     while let Ok(Some((request, files))) = protocol::recv::<Request>(client.as_fd()) {
-        let (reply, files) = switch.answer(client.as_raw_fd(), &request, &files).unwrap_or_else(|error| match error {
-            SandboxError::Refused(message) => (Reply::Refused { message }, Vec::new()),
-            error => (Reply::Failed { message: error.to_string() }, Vec::new()),
-        });
+        let (reply, files) =
+            switch.handle_request(client.as_raw_fd(), &request, &files).unwrap_or_else(|error| match error {
+                SandboxError::Refused(message) => (Reply::Refused { message }, Vec::new()),
+                error => (Reply::Failed { message: error.to_string() }, Vec::new()),
+            });
         let files: Vec<_> = files.iter().map(AsFd::as_fd).collect();
         let sent = protocol::send(client.as_fd(), &reply, &files);
         if matches!(request, Request::Shutdown) {
@@ -275,7 +281,7 @@ fn serve_client(switch: &Switch, client: &OwnedFd, shutdown_pipe: &OwnedFd) {
         }
     }
     let mut forwards = switch.forwards.lock().unwrap_or_else(PoisonError::into_inner);
-    forwards.take_if(|(by, _)| *by == client.as_raw_fd());
+    forwards.take_if(|(owner_fd, _)| *owner_fd == client.as_raw_fd());
 }
 
 /// The files that a machine needs from this computer.

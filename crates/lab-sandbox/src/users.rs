@@ -111,30 +111,30 @@ impl Users {
             return Ok(());
         }
         let (user, group) = (Uid::from_raw(0), Gid::from_raw(0));
-        let become_it = || {
+        let switch_ids = || {
             nix::unistd::setgroups(&[])?;
             nix::unistd::setresgid(group, group, group)?;
             nix::unistd::setresuid(user, user, user)?;
             // Changing users clears the dumpable flag, which locks the process out of its own `/proc` files.
             nix::sys::prctl::set_dumpable(true)
         };
-        become_it().map_err(io_error("become the sandbox's root"))
+        switch_ids().map_err(io_error("become the sandbox's root"))
     }
 }
 
 /// Keeps the guard in a temporary mount namespace, in which any user can reach the binary and the bind sources through
 /// the working directory. Dropping this leaves the namespace.
 pub struct StagingMounts {
-    home: fs::File,
+    original_namespace: fs::File,
 }
 
 impl StagingMounts {
     /// Enters the namespace, sets up the mounts and rewrites the paths in `spec` to match.
     pub fn enter(dir: &Path, spec: &mut SandboxSpec) -> Result<Self, SandboxError> {
-        let home = fs::File::open("/proc/self/ns/mnt").map_err(io_error("open mount namespace"))?;
+        let original_namespace = fs::File::open("/proc/self/ns/mnt").map_err(io_error("open mount namespace"))?;
         unshare(CloneFlags::CLONE_NEWNS).map_err(io_error("create mount namespace"))?;
         // From here on, dropping `shown` leaves the namespace on every path.
-        let shown = Self { home };
+        let shown = Self { original_namespace };
         let mount = |source: Option<&Path>, target: &Path, kind: Option<&str>, flags| {
             mount(source, target, kind, flags, None::<&str>)
                 .map_err(io_error(format!("mount {}", source.unwrap_or(target).display())))
@@ -148,8 +148,8 @@ impl StagingMounts {
             .map_err(io_error("create a mount point"))?;
         mount(None, &mount_point, Some("tmpfs"), MsFlags::MS_NOSUID)?;
         create_tap_device(&mount_point)?;
-        let kept = dir.join(program::PROGRAM);
-        let exe = if kept.exists() { kept } else { PathBuf::from("/proc/self/exe") };
+        let installed = dir.join(program::PROGRAM);
+        let exe = if installed.exists() { installed } else { PathBuf::from("/proc/self/exe") };
         // If the binary was replaced since this process started, the sandbox copies it instead.
         if let Ok(exe) = exe.canonicalize() {
             let program = mount_point.join(program::PROGRAM);
@@ -187,7 +187,7 @@ fn create_tap_device(mount_point: &Path) -> Result<(), SandboxError> {
 
 impl Drop for StagingMounts {
     fn drop(&mut self) {
-        if setns(&self.home, CloneFlags::CLONE_NEWNS).is_err() {
+        if setns(&self.original_namespace, CloneFlags::CLONE_NEWNS).is_err() {
             // Abort, because the guard's cleanup would delete the files that are still bind-mounted in the state
             // directory. The next start cleans up instead.
             std::process::abort();

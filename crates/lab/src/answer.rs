@@ -54,23 +54,23 @@ pub fn answers(path: &str, text: &str, node: &dyn Fn(&str) -> String) -> (Vec<An
 /// Parses the commands of an answer block whose opening fence is on `fence_line`. Their output is ignored.
 fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
     // Many web pages write a prompt as `$ docker ps`.
-    let own = |line| prompt(line).or_else(|| Some((node, line.strip_prefix("$ ")?.trim_end())));
-    let bare = !lines.iter().any(|(_, line)| own(line).is_some());
+    let parse_prompt = |line| prompt(line).or_else(|| Some((node, line.strip_prefix("$ ")?.trim_end())));
+    let bare = !lines.iter().any(|(_, line)| parse_prompt(line).is_some());
     let mut commands: Vec<ConsoleCommand> = Vec::new();
-    let mut at = 0;
-    while let Some((offset, line)) = lines.get(at) {
-        let source_line = fence_line + 1 + at;
-        at += 1;
-        let Some((node, first)) = own(line).or_else(|| bare.then_some((node, line.trim()))) else { continue };
+    let mut index = 0;
+    while let Some((offset, line)) = lines.get(index) {
+        let source_line = fence_line + 1 + index;
+        index += 1;
+        let Some((node, first)) = parse_prompt(line).or_else(|| bare.then_some((node, line.trim()))) else { continue };
         let mut command = first.to_owned();
-        while let Some((_, next)) = lines.get(at) {
+        while let Some((_, next)) = lines.get(index) {
             let quoted = next.strip_prefix("> ").or((*next == ">").then_some(""));
             let open = command.ends_with('\\') || in_here_document(&command);
             // A prompt ends an unterminated command, so that one missing delimiter doesn't swallow all later commands.
-            let Some(more) = quoted.or((open && own(next).is_none()).then_some(*next)) else { break };
+            let Some(more) = quoted.or((open && parse_prompt(next).is_none()).then_some(*next)) else { break };
             command.push('\n');
             command.push_str(more);
-            at += 1;
+            index += 1;
         }
         if command.trim().is_empty() {
             continue;

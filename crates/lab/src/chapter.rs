@@ -205,10 +205,10 @@ pub fn is_id(id: &str) -> bool {
 /// Splits `source` into lines without terminators, each with its starting byte offset.
 fn with_offsets(source: &str, base: usize) -> Vec<(usize, &str)> {
     let mut out = Vec::new();
-    let mut at = base;
+    let mut offset = base;
     for line in source.split_inclusive('\n') {
-        out.push((at, line.trim_end_matches('\n').trim_end_matches('\r')));
-        at += line.len();
+        out.push((offset, line.trim_end_matches('\n').trim_end_matches('\r')));
+        offset += line.len();
     }
     out
 }
@@ -224,9 +224,9 @@ pub(crate) fn prompt(line: &str) -> Option<(&str, &str)> {
 
 fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
     let mut commands: Vec<ConsoleCommand> = Vec::new();
-    let mut at = 0;
-    while let Some((offset, line)) = lines.get(at) {
-        let number = fence_line + 1 + at;
+    let mut index = 0;
+    while let Some((offset, line)) = lines.get(index) {
+        let number = fence_line + 1 + index;
         let Some((node, first)) = prompt(line) else {
             let found = if line.trim_start().starts_with("$ ") || line.starts_with("# ") {
                 format!("a prompt without a node in step `{id}`: `{}`", cut(line))
@@ -237,16 +237,16 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
             return commands;
         };
         let mut command = first.to_owned();
-        at += 1;
-        while let Some((_, next)) = lines.get(at) {
+        index += 1;
+        while let Some((_, next)) = lines.get(index) {
             let Some(more) = next.strip_prefix("> ").or((*next == ">").then_some("")) else { break };
             command.push('\n');
             command.push_str(more);
-            at += 1;
+            index += 1;
         }
         if command.ends_with('\\') {
             sink.report(
-                fence_line + at,
+                fence_line + index,
                 format!("a command in step `{id}` ends in `\\`"),
                 "a continuation line that starts with `> `",
             );
@@ -261,16 +261,16 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
                 format!("at most {} bytes", limits::COMMAND_BYTES),
             );
         }
-        let begin = lines.get(at).map_or_else(|| end_of(lines, *offset), |(o, _)| *o);
+        let begin = lines.get(index).map_or_else(|| end_of(lines, *offset), |(o, _)| *o);
         let mut text = Vec::new();
-        while let Some((_, output)) = lines.get(at) {
+        while let Some((_, output)) = lines.get(index) {
             if prompt(output).is_some() {
                 break;
             }
             text.push(*output);
-            at += 1;
+            index += 1;
         }
-        let end = lines.get(at).map_or_else(|| end_of(lines, begin), |(o, _)| *o);
+        let end = lines.get(index).map_or_else(|| end_of(lines, begin), |(o, _)| *o);
         let text = text.join("\n").trim_end().to_owned();
         if text.len() > limits::RECORDING_BYTES {
             sink.report(
@@ -298,7 +298,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
 }
 
 /// Returns the offset after the last line, where the closing fence starts.
-fn end_of(lines: &[(usize, &str)], otherwise: usize) -> usize {
+fn end_of(lines: &[(usize, &str)], default: usize) -> usize {
     // This assumes "\n" line endings rather than "\r\n", because the rewriter works on files as git stores them.
-    lines.last().map_or(otherwise, |(o, l)| o + l.len() + 1)
+    lines.last().map_or(default, |(o, l)| o + l.len() + 1)
 }

@@ -54,16 +54,16 @@ enum Kind {
 ///
 /// Files other than `lab.toml` may use the same syntax. [`Check::node`] is empty for a check that names no node.
 pub fn list(table: &Table<'_, '_>, key: &str, step: &str, sink: &mut Sink<'_>) -> Vec<Check> {
-    let of = if key == "check" { step.to_owned() } else { format!("{step}/{key}") };
+    let id_prefix = if key == "check" { step.to_owned() } else { format!("{step}/{key}") };
     let tables = table.tables(key, limits::CHECKS, sink);
-    tables.into_iter().enumerate().filter_map(|(at, check)| read(check, key, &of, step, at + 1, sink)).collect()
+    tables.into_iter().enumerate().filter_map(|(at, check)| read(check, key, &id_prefix, step, at + 1, sink)).collect()
 }
 
-/// Parses one check. Its id is `{of}/{number}`.
+/// Parses one check. Its id is `{id_prefix}/{number}`.
 fn read(
     mut table: Table<'_, '_>,
     key: &str,
-    of: &str,
+    id_prefix: &str,
     step: &str,
     number: usize,
     sink: &mut Sink<'_>,
@@ -86,7 +86,7 @@ fn read(
     ];
     let kinds = [&kinds[..], &ObjectKind::ALL.map(|(name, kind)| (name, Kind::Object(kind)))].concat();
     let kind = table.choice("kind", &kinds, sink)?;
-    let own = match kind {
+    let kind_keys = match kind {
         Kind::Api => API_KEYS,
         Kind::Command => COMMAND_KEYS,
         Kind::Http => HTTP_KEYS,
@@ -95,7 +95,7 @@ fn read(
         Kind::Object(ObjectKind::Swarm) => &[],
         Kind::Object(_) => OBJECT_KEYS,
     };
-    let known: Vec<&str> = CHECK_KEYS.iter().chain(own).copied().collect();
+    let known: Vec<&str> = CHECK_KEYS.iter().chain(kind_keys).copied().collect();
     table.only(&known, sink);
     if !table.has("words") {
         table.missing("words", "one sentence that tells the reader what must be true", sink);
@@ -116,7 +116,7 @@ fn read(
     };
     let eventually = table.table("eventually", sink).and_then(|t| eventually(&t, sink));
     Some(Check {
-        id: format!("{of}/{number}"),
+        id: format!("{id_prefix}/{number}"),
         words: words?,
         kind: kind?,
         node: table.text("node", sink).unwrap_or_default(),
@@ -208,8 +208,8 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
         return None;
     }
     let mut filter = Vec::new();
-    if let Some(wheres) = table.table("where", sink) {
-        for (key, value) in wheres.entries() {
+    if let Some(filters) = table.table("where", sink) {
+        for (key, value) in filters.entries() {
             let what = format!("`{key}` of `where` in {}", table.name);
             let predicate = Predicate::read(value, &what, 0, sink);
             match (Pointer::parse(key), predicate) {

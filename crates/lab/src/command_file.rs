@@ -57,9 +57,9 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
                 command.save = line.text("save", sink);
                 let variable = |n: &str| n.bytes().all(|b| b.is_ascii_uppercase() || b == b'_') && n.len() <= 40;
                 if let Some(name) = command.save.as_deref().filter(|n| !variable(n)) {
-                    let at = line.line_of("save", sink);
+                    let save_line = line.line_of("save", sink);
                     sink.report(
-                        at,
+                        save_line,
                         format!("`save = \"{}\"`", cut(name)),
                         "an uppercase variable name, such as `WORKER_TOKEN`",
                     );

@@ -32,7 +32,7 @@ pub struct Watch {
     rule: Option<Eventually>,
     started: Option<Duration>,
     passing: Option<Held>,
-    longer: Duration,
+    extension: Duration,
 }
 
 /// What to do after an observation.
@@ -47,12 +47,12 @@ pub enum Verdict {
 impl Watch {
     /// Creates a watch for `rule`. Without a rule, the first observation is final.
     pub fn new(rule: Option<Eventually>) -> Self {
-        Self { rule, started: None, passing: None, longer: Duration::ZERO }
+        Self { rule, started: None, passing: None, extension: Duration::ZERO }
     }
 
-    /// Extends a nonzero `stable_for` by `longer`, because a pass may be stale when state is reported late.
-    pub fn hold_longer(&mut self, longer: Duration) {
-        self.longer = longer;
+    /// Extends a nonzero `stable_for` by `extension`, because a pass may be stale when state is reported late.
+    pub fn hold_longer(&mut self, extension: Duration) {
+        self.extension = extension;
     }
 
     /// Records a result observed at `now`, which must not decrease.
@@ -65,12 +65,13 @@ impl Watch {
             Status::Pass => {
                 let held = self.passing.get_or_insert_default().see(now, rule.interval);
                 // A check without `stable_for` passes immediately, however late state is reported.
-                let long = if rule.stable_for.is_zero() { rule.stable_for } else { rule.stable_for + self.longer };
-                if held >= long {
+                let required =
+                    if rule.stable_for.is_zero() { rule.stable_for } else { rule.stable_for + self.extension };
+                if held >= required {
                     return Verdict::Done(result);
                 }
                 // A check that started passing in time may finish its stable period after the timeout.
-                Verdict::Again(now + rule.interval.min(long - held))
+                Verdict::Again(now + rule.interval.min(required - held))
             }
             Status::Fail | Status::Error => {
                 if let Some(mut held) = self.passing.take() {

@@ -151,7 +151,7 @@ pub(crate) fn read(
         for mut table in step.tables(key, limits::EXAMPLES, sink) {
             table.name = format!("{} of {}", table.name, step.name);
             table.only(keys, sink);
-            let kind = if key == "wrong" { wrong(&table, checks, sink) } else { ExampleKind::Alternative };
+            let kind = if key == "wrong" { read_wrong_answer(&table, checks, sink) } else { ExampleKind::Alternative };
             if handed_out {
                 continue;
             }
@@ -190,7 +190,7 @@ fn required(table: &Table<'_, '_>, key: &str, expected: &str, sink: &mut Sink<'_
     table.text(key, sink)
 }
 
-fn wrong(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sink<'_>) -> ExampleKind {
+fn read_wrong_answer(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sink<'_>) -> ExampleKind {
     let expected = format!("the number of the check that must catch it, from 1 to {}, or a list of them", checks.len());
     let mut fails = Vec::new();
     match table.raw("fails") {

@@ -50,11 +50,11 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
 fn object_inspect_command(check: &Check, result: &CheckResult) -> Option<String> {
     let object = Object::of(check)?;
     let label = result.seen.split_once(": ").map(|(label, _)| label);
-    let wrong = object.kind.properties().iter().find(|property| Some(property.label) == label);
+    let mismatched = object.kind.properties().iter().find(|property| Some(property.label) == label);
     Some(format!(
         "{}$ {}",
         check.node,
-        wrong.map_or_else(|| object.list(), |property| object.inspect_command(property))
+        mismatched.map_or_else(|| object.list(), |property| object.inspect_command(property))
     ))
 }
 
@@ -88,15 +88,15 @@ fn inspect_command(check: &Check) -> Option<String> {
         CheckKind::Command { run, .. } => run.clone(),
         CheckKind::Http { from: Location::Node, url, .. } if node == LAB_NODE => format!("curl {url}"),
         CheckKind::Http { from: Location::Node, url, .. } => format!("wget -qO- {url}"),
-        CheckKind::Http { from: Location::Container(name), url, .. } => within(name, &format!("wget -qO- {url}")),
+        CheckKind::Http { from: Location::Container(name), url, .. } => in_container(name, &format!("wget -qO- {url}")),
         CheckKind::File { source: Location::Node, path } => format!("cat {path}"),
-        CheckKind::File { source: Location::Container(name), path } => within(name, &format!("cat {path}")),
-        CheckKind::Dns { container, name, .. } => within(container, &format!("getent ahosts {name}")),
+        CheckKind::File { source: Location::Container(name), path } => in_container(name, &format!("cat {path}")),
+        CheckKind::Dns { container, name, .. } => in_container(container, &format!("getent ahosts {name}")),
     };
     Some(format!("{node}$ {command}"))
 }
 
-fn within(container: &str, command: &str) -> String {
+fn in_container(container: &str, command: &str) -> String {
     format!("docker exec $(docker ps -q -f name={container}) {command}")
 }
 

@@ -32,12 +32,12 @@ enum Shape<'c> {
 }
 
 impl<'c> ListExpectation<'c> {
-    fn by(check: &'c Check) -> Option<Self> {
-        let whole = Pointer::default();
+    fn from_check(check: &'c Check) -> Option<Self> {
+        let root = Pointer::default();
         let (path, select) = match &check.kind {
             CheckKind::Api { path, select, .. } => (path.as_str(), select),
-            CheckKind::Dns { record: RecordKind::Ptr, .. } => ("name", &whole),
-            CheckKind::Dns { .. } => ("address", &whole),
+            CheckKind::Dns { record: RecordKind::Ptr, .. } => ("name", &root),
+            CheckKind::Dns { .. } => ("address", &root),
             _ => return None,
         };
         let noun = match path.split('?').next()? {
@@ -79,45 +79,45 @@ fn plural(noun: &str) -> String {
 
 /// Describes the expected value, or returns `None` if the check isn't a recognised list check.
 pub fn wanted(check: &Check) -> Option<String> {
-    let expectation = ListExpectation::by(check)?;
+    let expectation = ListExpectation::from_check(check)?;
     let number = expectation.count.map(Predicate::words);
     if let (Shape::Some(state), None) = (&expectation.shape, &number) {
         return Some(format!("at least 1 {state} {}", expectation.noun));
     }
     let state = if let Shape::State(state) = expectation.shape { format!("{state} ") } else { String::new() };
-    let things = format!(
+    let phrase = format!(
         "{state}{}",
         if number.as_deref() == Some("1") { expectation.noun.to_owned() } else { plural(expectation.noun) }
     );
-    let things = match number.as_deref() {
-        None if state.is_empty() => things,
-        None => format!("only {things}"),
-        Some("0") => format!("no {things}"),
-        Some(number) => format!("{number} {things}"),
+    let phrase = match number.as_deref() {
+        None if state.is_empty() => phrase,
+        None => format!("only {phrase}"),
+        Some("0") => format!("no {phrase}"),
+        Some(number) => format!("{number} {phrase}"),
     };
     Some(match expectation.shape {
-        Shape::Nodes(number) => format!("{things} on {} different nodes", number.words()),
-        Shape::Some(state) => format!("{things}, at least 1 of them {state}"),
-        _ => things,
+        Shape::Nodes(number) => format!("{phrase} on {} different nodes", number.words()),
+        Shape::Some(state) => format!("{phrase}, at least 1 of them {state}"),
+        _ => phrase,
     })
 }
 
 /// Describes the observed value, or returns `None` if the check isn't a recognised list check.
 pub fn actual(check: &Check, value: Option<&Value>) -> Option<String> {
-    let expectation = ListExpectation::by(check)?;
+    let expectation = ListExpectation::from_check(check)?;
     let all = value?.as_array()?;
     if all.is_empty() {
         return Some("none".to_owned());
     }
-    let things = format!(
+    let phrase = format!(
         "{} {}",
         all.len(),
         if all.len() == 1 { expectation.noun.to_owned() } else { plural(expectation.noun) }
     );
     let each = counts(all);
     Some(match expectation.shape {
-        Shape::Number => things,
-        Shape::Nodes(_) => format!("{things} on {} node{}", each.len(), if each.len() == 1 { "" } else { "s" }),
+        Shape::Number => phrase,
+        Shape::Nodes(_) => format!("{phrase} on {} node{}", each.len(), if each.len() == 1 { "" } else { "s" }),
         Shape::State(_) | Shape::Some(_) => {
             let word = |value: &Value| value.as_str().map_or_else(|| show(value), str::to_owned);
             each.iter().map(|(value, count)| format!("{count} {}", word(value))).collect::<Vec<_>>().join(", ")

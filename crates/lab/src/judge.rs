@@ -64,7 +64,12 @@ pub struct CheckResult {
 impl CheckResult {
     /// Creates the result of a skipped check.
     pub fn skipped(check: &Check, reason: &str) -> Self {
-        Self { status: Status::Skip, expected: expected(check), seen: reason.to_owned(), asked: asked(check) }
+        Self {
+            status: Status::Skip,
+            expected: expected(check),
+            seen: reason.to_owned(),
+            asked: describe_request(check),
+        }
     }
 
     /// Hides the expected and observed values of a riddle, so that the result can be shown to the learner.
@@ -80,7 +85,7 @@ impl CheckResult {
 
     /// Creates the result of a check that couldn't run because of an infrastructure error.
     pub fn trouble(check: &Check, why: &str) -> Self {
-        Self { status: Status::Error, expected: expected(check), seen: why.to_owned(), asked: asked(check) }
+        Self { status: Status::Error, expected: expected(check), seen: why.to_owned(), asked: describe_request(check) }
     }
 }
 
@@ -99,7 +104,12 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
         Seen::Other(text) => (Status::Fail, text),
         Seen::Trouble(text) => (Status::Error, text),
     };
-    CheckResult { status, expected: expected_of(check, observed.as_ref()), seen: truncate(&seen), asked: asked(check) }
+    CheckResult {
+        status,
+        expected: describe_expected(check, observed.as_ref()),
+        seen: truncate(&seen),
+        asked: describe_request(check),
+    }
 }
 
 /// Returns the check's predicate, unless it has only feedback and no conditions.
@@ -139,7 +149,7 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
         }
         (_, Observation::Missing(what)) => Seen::Other(what.clone()),
         (CheckKind::Command { exit: want, stream, parse, select, times, .. }, Observation::Output(all)) => {
-            let one = |ran: &Ran| {
+            let value_of_run = |ran: &Ran| {
                 if ran.timed_out {
                     return Seen::Other("the command timed out".to_owned());
                 }
@@ -149,7 +159,7 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
                 }
                 read(if *stream == Stream::Stdout { &ran.stdout } else { &ran.stderr }, *parse, select)
             };
-            collect_runs(*times, all.iter().map(one), *parse == Parse::Lines)
+            collect_runs(*times, all.iter().map(value_of_run), *parse == Parse::Lines)
         }
         (CheckKind::Dns { .. }, Observation::Records(answer)) => match answer {
             Ok(records) => {
@@ -287,11 +297,11 @@ pub fn judge_recording(command: &Command, mode: RecordingMode, output: &str) -> 
 }
 
 fn expected(check: &Check) -> String {
-    expected_of(check, None)
+    describe_expected(check, None)
 }
 
 /// Describes the expected value. For an observed object, only the wrong properties are listed.
-fn expected_of(check: &Check, observed: Option<&Value>) -> String {
+fn describe_expected(check: &Check, observed: Option<&Value>) -> String {
     if let Some(wanted) = check.expect.as_ref().and_then(|predicate| predicate.feedback.wanted.clone()) {
         return wanted;
     }
@@ -336,7 +346,7 @@ fn expected_of(check: &Check, observed: Option<&Value>) -> String {
     value.map_or(default, |v| format!("{subject}: {v}"))
 }
 
-fn asked(check: &Check) -> String {
+fn describe_request(check: &Check) -> String {
     let node = if check.node == LAB_NODE { "your machine" } else { &check.node };
     let within = |location: &Location| match location {
         Location::Node => String::new(),

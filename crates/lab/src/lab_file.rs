@@ -183,8 +183,8 @@ fn pairs(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Vec<String> {
     let texts = table.texts(key, limits::NODE_SETTINGS, sink).unwrap_or_default();
     let is_pair =
         |text: &String| text.split_once('=').is_some_and(|(name, value)| !name.is_empty() && !value.is_empty());
-    if let Some(wrong) = texts.iter().find(|text| !is_pair(text)) {
-        let found = format!("`{}` in `{key}` of {}", cut(wrong), table.name);
+    if let Some(invalid) = texts.iter().find(|text| !is_pair(text)) {
+        let found = format!("`{}` in `{key}` of {}", cut(invalid), table.name);
         sink.report(table.line_of(key, sink), found, "strings such as \"disk=ssd\" or \"GPU=2\"");
     }
     texts
@@ -309,7 +309,7 @@ fn exits(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<i32>> {
     let code = |v: &DeValue<'_>| integer(v).and_then(|n| i32::try_from(n).ok()).filter(|n| (0..=255).contains(n));
     let read = match value.get_ref() {
         DeValue::Array(list) if !list.is_empty() => list.iter().map(|v| code(v.get_ref())).collect::<Option<Vec<_>>>(),
-        one => code(one).map(|c| vec![c]),
+        single => code(single).map(|c| vec![c]),
     };
     if read.is_none() {
         let line = table.line_of("exit", sink);

@@ -58,8 +58,8 @@ pub(crate) fn join(
     }
     validate_needs(lab_path, &steps, &needs_lines, found);
     validate_nodes(chapter_path, lab_path, &cluster.nodes(), &steps, found);
-    for (at, step) in steps.iter_mut().enumerate() {
-        step.number = at + 1;
+    for (index, step) in steps.iter_mut().enumerate() {
+        step.number = index + 1;
     }
     let id = lab_id(lab_path, chapter_path);
     Some(Lab { slug: file.slug.unwrap_or_else(|| id.clone()), id, title: file.title, cluster, steps })
@@ -95,21 +95,21 @@ fn build_step(
                     "one code for the last command, or one for each",
                 ));
             }
-            let exit = |at: usize| match exits.as_slice() {
+            let exit = |index: usize| match exits.as_slice() {
                 [one] => {
-                    if at == last {
+                    if index == last {
                         *one
                     } else {
                         0
                     }
                 }
-                many => many.get(at).copied().unwrap_or(0),
+                many => many.get(index).copied().unwrap_or(0),
             };
-            let commands = console.into_iter().enumerate().map(|(at, c)| Command {
+            let commands = console.into_iter().enumerate().map(|(index, c)| Command {
                 node: c.node,
                 line: c.line,
                 source_line: c.source_line,
-                exit: exit(at),
+                exit: exit(index),
                 save: None,
                 recording: Some(c.recording),
             });
@@ -177,7 +177,7 @@ fn build_step(
 /// Verifies that `needs` only names earlier steps.
 fn validate_needs(lab_path: &str, steps: &[Step], lines: &BTreeMap<String, usize>, found: &mut Vec<Diagnostic>) {
     let line = |id: &str| lines.get(id).copied().unwrap_or(1);
-    for (at, step) in steps.iter().enumerate() {
+    for (index, step) in steps.iter().enumerate() {
         for need in &step.needs {
             match steps.iter().position(|s| s.id == *need) {
                 None => {
@@ -187,7 +187,7 @@ fn validate_needs(lab_path: &str, steps: &[Step], lines: &BTreeMap<String, usize
                         Diagnostic::new(lab_path, line(&step.id), text, "ids of steps that come before it");
                     found.push(diagnostic.did_you_mean(need, others));
                 }
-                Some(there) if there >= at => {
+                Some(needed_index) if needed_index >= index => {
                     let kind = if reaches(steps, need, &step.id) { "a dependency cycle" } else { "a later step" };
                     let text = format!("step `{}` needs `{need}`: {kind}", step.id);
                     found.push(Diagnostic::new(

@@ -42,14 +42,14 @@ impl Lab {
     pub fn prerequisites(&self, id: &str) -> Vec<&Step> {
         let mut wanted: Vec<&str> =
             self.step(id).map(|s| s.needs.iter().map(String::as_str).collect()).unwrap_or_default();
-        let mut at = 0;
-        while at < wanted.len() {
-            for need in self.step(wanted[at]).into_iter().flat_map(|s| &s.needs) {
+        let mut index = 0;
+        while index < wanted.len() {
+            for need in self.step(wanted[index]).into_iter().flat_map(|s| &s.needs) {
                 if !wanted.contains(&need.as_str()) {
                     wanted.push(need);
                 }
             }
-            at += 1;
+            index += 1;
         }
         self.steps.iter().filter(|s| wanted.contains(&s.id.as_str())).collect()
     }

@@ -60,12 +60,12 @@ impl Edit {
 /// Returns every mutant with its name. A name starts with the number of the changed command, as in `2: drop --force`.
 pub(crate) fn mutants(solution: &[Command], nodes: &[String]) -> Vec<(String, Vec<Command>)> {
     let mut all: Vec<(String, Vec<Command>)> = Vec::new();
-    for (at, command) in solution.iter().enumerate() {
+    for (index, command) in solution.iter().enumerate() {
         let mut add = |what: &str, changed: Option<Command>| {
             let mut commands = solution.to_vec();
-            commands.splice(at..=at, changed);
+            commands.splice(index..=index, changed);
             if all.iter().all(|(_, known)| *known != commands) {
-                all.push((format!("{}: {what}", at + 1), commands));
+                all.push((format!("{}: {what}", index + 1), commands));
             }
         };
         if solution.len() > 1 {

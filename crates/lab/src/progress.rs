@@ -134,7 +134,7 @@ impl Progress {
     /// Returns the default step for commands: the one that the cluster was prepared for, or else the next open one.
     pub fn current<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
         let first_open = |steps: &'l [Step]| steps.iter().find(|step| self.is_open(step));
-        self.prepared_step(lab).or_else(|| first_open(self.ahead(lab))).or_else(|| first_open(&lab.steps))
+        self.prepared_step(lab).or_else(|| first_open(self.remaining_steps(lab))).or_else(|| first_open(&lab.steps))
     }
 
     /// Returns the step that the cluster was prepared for, unless it has been finished since.
@@ -187,7 +187,7 @@ impl Progress {
             ProgressEvent::Noticed(step, evidence)
                 if step.kind == StepKind::Demo && self.is_open(step) && self.credits(step, evidence) =>
             {
-                self.pass_by(self.demos_before(lab, step));
+                self.skip_demos(self.demos_before(lab, step));
                 self.finish(lab, step, StepState::Done);
                 self.unannounced = Some(step.id.clone());
             }
@@ -224,7 +224,7 @@ impl Progress {
     }
 
     /// Returns the steps from the one that the learner worked on last to the end.
-    fn ahead<'l>(&self, lab: &'l Lab) -> &'l [Step] {
+    fn remaining_steps<'l>(&self, lab: &'l Lab) -> &'l [Step] {
         &lab.steps[self.last_step(lab).map_or(0, |step| step.number - 1)..]
     }
 
@@ -247,7 +247,7 @@ impl Progress {
     /// started.
     fn fault(&mut self, lab: &Lab, action: &str) {
         let same_verb = |fault: &str| fault.split(' ').next() == action.split(' ').next();
-        let owner = self.ahead(lab).iter().find(|step| match self.step(step).struck {
+        let owner = self.remaining_steps(lab).iter().find(|step| match self.step(step).struck {
             true => step.faults().count() > 1 && step.faults().any(|fault| fault == action),
             false => step.faults().any(same_verb),
         });
@@ -258,7 +258,7 @@ impl Progress {
         }
         if self.is_open(step) && !step.is_observable() {
             // The watcher can't observe this demo, so make it the default for the next `check`.
-            self.pass_by(self.demos_before(lab, step));
+            self.skip_demos(self.demos_before(lab, step));
             self.last = Some(step.id.clone());
         }
     }
@@ -267,7 +267,7 @@ impl Progress {
         // Naming a later step doesn't skip a demo that changes something.
         let before = self.demos_before(lab, step);
         if before.iter().all(|demo| !demo.is_observable() && demo.faults().next().is_none()) {
-            self.pass_by(before);
+            self.skip_demos(before);
         }
         if self.prepared_for.take_if(|id| *id == step.id).is_some() && state == StepState::Done {
             // The learner has now done a step that may have been done for them before.
@@ -286,7 +286,7 @@ impl Progress {
         since.filter(|step| step.kind == StepKind::Demo).collect()
     }
 
-    fn pass_by(&mut self, demos: Vec<&Step>) {
+    fn skip_demos(&mut self, demos: Vec<&Step>) {
         demos.into_iter().for_each(|demo| self.close(demo, StepState::PassedBy));
     }
 

@@ -150,29 +150,29 @@ struct Piece<'a> {
     class: Option<&'static str>,
 }
 
-/// Splits a line into pieces. If `words` is given, any id-shaped word that it doesn't contain is treated as an id.
-fn pieces<'a>(line: &'a str, words: Option<&str>) -> Vec<Piece<'a>> {
+/// Splits a line into pieces. If `known_words` is given, any id-shaped word that is not in it counts as an id.
+fn pieces<'a>(line: &'a str, known_words: Option<&str>) -> Vec<Piece<'a>> {
     let mut out: Vec<Piece<'_>> = Vec::new();
     let mut plain = 0;
-    let mut at = 0;
+    let mut offset = 0;
     let bytes = line.as_bytes();
-    while at < bytes.len() {
-        let word_before = at > 0 && bytes.get(at - 1).is_some_and(u8::is_ascii_alphanumeric);
-        let hit = if word_before || !line.is_char_boundary(at) {
+    while offset < bytes.len() {
+        let word_before = offset > 0 && bytes.get(offset - 1).is_some_and(u8::is_ascii_alphanumeric);
+        let hit = if word_before || !line.is_char_boundary(offset) {
             None
         } else {
-            line.get(at..).and_then(|text| varying(text, words))
+            line.get(offset..).and_then(|text| varying(text, known_words))
         };
         match hit {
             Some((len, class)) => {
-                if plain < at {
-                    out.push(Piece { text: line.get(plain..at).unwrap_or_default(), class: None });
+                if plain < offset {
+                    out.push(Piece { text: line.get(plain..offset).unwrap_or_default(), class: None });
                 }
-                out.push(Piece { text: line.get(at..at + len).unwrap_or_default(), class: Some(class) });
-                at += len;
-                plain = at;
+                out.push(Piece { text: line.get(offset..offset + len).unwrap_or_default(), class: Some(class) });
+                offset += len;
+                plain = offset;
             }
-            None => at += 1,
+            None => offset += 1,
         }
     }
     if plain < line.len() {
@@ -182,8 +182,8 @@ fn pieces<'a>(line: &'a str, words: Option<&str>) -> Vec<Piece<'a>> {
 }
 
 /// Returns the length and placeholder of the run-specific value at the start of `text`.
-fn varying(text: &str, words: Option<&str>) -> Option<(usize, &'static str)> {
-    token(text).or_else(|| time(text)).or_else(|| age(text)).or_else(|| id(text, words))
+fn varying(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
+    token(text).or_else(|| time(text)).or_else(|| age(text)).or_else(|| id(text, known_words))
 }
 
 fn run(text: &str, test: impl Fn(u8) -> bool) -> usize {
@@ -202,8 +202,8 @@ fn token(text: &str) -> Option<(usize, &'static str)> {
 }
 
 /// Matches an object id: 25 alphanumerics for swarm objects, 64 hex digits for containers and images, or 12 characters
-/// when truncated. Twelve letters count as an id only if `words` is given and doesn't contain them.
-fn id(text: &str, words: Option<&str>) -> Option<(usize, &'static str)> {
+/// when truncated. Twelve letters count as an id only if `known_words` is given and doesn't contain them.
+fn id(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
     let len = run(text, |b| b.is_ascii_lowercase() || b.is_ascii_digit());
     let ends = text.as_bytes().get(len).is_none_or(|b| !b.is_ascii_alphanumeric());
     let word = text.get(..len)?;
@@ -214,7 +214,7 @@ fn id(text: &str, words: Option<&str>) -> Option<(usize, &'static str)> {
         _ => return None,
     };
     // No word has 25 letters.
-    let known = len > 12 || cannot_be_word(word) || words.is_some_and(|words| !words.contains(word));
+    let known = len > 12 || cannot_be_word(word) || known_words.is_some_and(|words| !words.contains(word));
     (ends && known).then_some((len, class))
 }
 
@@ -330,7 +330,7 @@ pub fn matches(recorded: &str, observed: &str) -> bool {
 pub fn matches_unordered(recorded: &str, observed: &str) -> bool {
     let mut open: Vec<&str> = lines(observed);
     let mut recorded = lines(recorded);
-    let more = recorded.iter().any(|l| l.trim() == ANY_LINES);
+    let allows_extra = recorded.iter().any(|l| l.trim() == ANY_LINES);
     recorded.retain(|l| l.trim() != ANY_LINES);
     recorded.sort_by_key(|l| l.contains("[..]"));
     for line in recorded {
@@ -339,7 +339,7 @@ pub fn matches_unordered(recorded: &str, observed: &str) -> bool {
             None => return false,
         }
     }
-    more || open.is_empty()
+    allows_extra || open.is_empty()
 }
 
 fn lines(text: &str) -> Vec<&str> {
@@ -566,10 +566,10 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
         let notice = "id\nimage a:1 could not be accessed on a registry to record\nits digest. Each node will access a:1 \
                       independently,\npossibly leading to different nodes running different\nversions of the image.\n\nok\n";
         assert_eq!(tidy(notice), "id\nok");
-        let of_builder = "DEPRECATED: The legacy builder is deprecated and will be removed in a future release.\n            \
+        let builder_notice = "DEPRECATED: The legacy builder is deprecated and will be removed in a future release.\n            \
                           Install the buildx component to build images with BuildKit:\n            \
                           https://docs.docker.com/go/buildx/\n\nsha256:1";
-        assert_eq!(tidy(of_builder), "sha256:1");
+        assert_eq!(tidy(builder_notice), "sha256:1");
     }
 
     #[test]

@@ -27,25 +27,26 @@ pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutpu
     let mut problems = Vec::new();
     let mut changed: Vec<(core::ops::Range<usize>, String)> = Vec::new();
     // Pairs of (recorded, observed) values, for unchanged recordings and for all others.
-    let mut kept: Vec<(String, String)> = Vec::new();
-    let mut gone: Vec<(String, String)> = Vec::new();
+    let mut unchanged: Vec<(String, String)> = Vec::new();
+    let mut replaced: Vec<(String, String)> = Vec::new();
     for new in outputs {
         let Some(step) = lab.step(&new.step) else { continue };
         let Some(command) = step.commands.get(new.command) else { continue };
         let Some(recording) = &command.recording else { continue };
         let observed = tidy(&new.output);
-        gone.extend(bindings(&command.line, &new.ran));
+        replaced.extend(bindings(&command.line, &new.ran));
         let same = match step.recording {
             RecordingMode::Ordered => matches(&recording.text, &observed),
             RecordingMode::Unordered => matches_unordered(&recording.text, &observed),
             RecordingMode::Ignored => !recording.text.is_empty(),
         };
         if same {
-            kept.extend(bindings(&recording.text, &observed));
+            unchanged.extend(bindings(&recording.text, &observed));
             continue;
         }
-        let unfit = |l: &&str| l.starts_with("```") || l.starts_with("~~~") || crate::chapter::prompt(l).is_some();
-        if let Some(line) = observed.lines().find(unfit) {
+        let is_unrecordable =
+            |l: &&str| l.starts_with("```") || l.starts_with("~~~") || crate::chapter::prompt(l).is_some();
+        if let Some(line) = observed.lines().find(is_unrecordable) {
             problems.push(Diagnostic::new(
                 chapter_path,
                 command.source_line,
@@ -54,7 +55,7 @@ pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutpu
             ));
             continue;
         }
-        gone.extend(bindings(&recording.text, &observed));
+        replaced.extend(bindings(&recording.text, &observed));
         let mut text = String::new();
         for (old, line) in pair_lines(&recording.text, &observed) {
             match (old, line) {
@@ -70,22 +71,22 @@ pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutpu
         return Err(problems);
     }
     // Skip short ids, which could be substrings of something else. `substitute` handles truncated long ids.
-    let long = |pairs: &mut Vec<(String, String)>| pairs.retain(|(old, new)| old.len() >= 25 && new.len() >= 25);
-    long(&mut kept);
-    long(&mut gone);
-    let back: Vec<(String, String)> = kept.iter().map(|(old, new)| (new.clone(), old.clone())).collect();
-    gone.retain(|(old, _)| !kept.iter().any(|(k, _)| k == old));
-    for (_, new) in &mut gone {
-        *new = substitute(new, &back);
+    let retain_long = |pairs: &mut Vec<(String, String)>| pairs.retain(|(old, new)| old.len() >= 25 && new.len() >= 25);
+    retain_long(&mut unchanged);
+    retain_long(&mut replaced);
+    let to_recorded: Vec<(String, String)> = unchanged.iter().map(|(old, new)| (new.clone(), old.clone())).collect();
+    replaced.retain(|(old, _)| !unchanged.iter().any(|(k, _)| k == old));
+    for (_, new) in &mut replaced {
+        *new = substitute(new, &to_recorded);
     }
     changed.sort_by_key(|(range, _)| range.start);
     let mut out = String::with_capacity(chapter.len());
-    let mut at = 0;
+    let mut offset = 0;
     for (range, text) in changed {
-        out.push_str(chapter.get(at..range.start).unwrap_or_default());
-        out.push_str(&substitute(&text, &back));
-        at = range.end;
+        out.push_str(chapter.get(offset..range.start).unwrap_or_default());
+        out.push_str(&substitute(&text, &to_recorded));
+        offset = range.end;
     }
-    out.push_str(chapter.get(at..).unwrap_or_default());
-    Ok(substitute(&out, &gone))
+    out.push_str(chapter.get(offset..).unwrap_or_default());
+    Ok(substitute(&out, &replaced))
 }

@@ -157,7 +157,7 @@ impl StepJudge {
         let all_pass = self.history.iter().all(|history| history.passing.is_some());
         self.all_since = all_pass.then(|| self.all_since.unwrap_or(now));
         let all = 0..self.checks.len();
-        if all.clone().all(|at| self.has_lasted(at)) && self.has_converged(now) {
+        if all.clone().all(|index| self.has_lasted(index)) && self.has_converged(now) {
             return Standing::Passed;
         }
         self.expired = match self.policy {
@@ -168,10 +168,10 @@ impl StepJudge {
             WaitPolicy::Forever => false,
         };
         // A check that started passing in time may finish its `stable_for`, so the result doesn't depend on when the wait ends.
-        let mut unconfirmed = all.filter(|at| self.history[*at].passing.is_some() && !self.has_lasted(*at));
+        let mut unconfirmed = all.filter(|index| self.history[*index].passing.is_some() && !self.has_lasted(*index));
         match all_pass {
-            true if !self.expired || unconfirmed.clone().all(|at| !self.history[at].late) => Standing::Confirming,
-            false if !self.expired || unconfirmed.any(|at| !self.history[at].late) => Standing::Waiting,
+            true if !self.expired || unconfirmed.clone().all(|index| !self.history[index].late) => Standing::Confirming,
+            false if !self.expired || unconfirmed.any(|index| !self.history[index].late) => Standing::Waiting,
             _ => Standing::Failed,
         }
     }
@@ -179,9 +179,9 @@ impl StepJudge {
     /// Returns the results of the last round. A check that hasn't yet passed for its whole `stable_for` is reported as
     /// failed.
     pub fn results(&self) -> Vec<CheckResult> {
-        let result = |(at, result): (usize, &CheckResult)| match result.status {
-            Status::Pass if !self.has_lasted(at) => {
-                let stable_for = crate::show_duration(self.stable_for(at));
+        let result = |(index, result): (usize, &CheckResult)| match result.status {
+            Status::Pass if !self.has_lasted(index) => {
+                let stable_for = crate::show_duration(self.stable_for(index));
                 let seen = format!("{}, but it hasn't stayed that way for {stable_for}", result.seen);
                 CheckResult { status: Status::Fail, seen, ..result.clone() }
             }
@@ -190,13 +190,13 @@ impl StepJudge {
         self.results.iter().enumerate().map(result).collect()
     }
 
-    fn stable_for(&self, at: usize) -> Duration {
-        self.checks[at].eventually.map_or(Duration::ZERO, |rule| rule.stable_for)
+    fn stable_for(&self, index: usize) -> Duration {
+        self.checks[index].eventually.map_or(Duration::ZERO, |rule| rule.stable_for)
     }
 
-    fn has_lasted(&self, at: usize) -> bool {
-        let skipped = self.results.get(at).is_some_and(|result| result.status == Status::Skip);
-        let (History { passing, since, .. }, stable_for) = (&self.history[at], self.stable_for(at));
+    fn has_lasted(&self, index: usize) -> bool {
+        let skipped = self.results.get(index).is_some_and(|result| result.status == Status::Skip);
+        let (History { passing, since, .. }, stable_for) = (&self.history[index], self.stable_for(index));
         // The lag is measured in elapsed time. Using observed time would take a slow machine many more rounds.
         let elapsed = self.previous.unwrap_or_default().saturating_sub(*since);
         let lasted = |observed| observed >= stable_for && elapsed >= stable_for + self.lag;
@@ -213,13 +213,13 @@ impl StepJudge {
 
     /// Returns the first check that hasn't passed and still has time.
     fn next_to_wait_for(&self) -> Option<usize> {
-        let timeout = |at: usize| self.checks[at].eventually.map_or(Duration::ZERO, |rule| rule.timeout);
-        (0..self.checks.len()).find(|at| !self.has_lasted(*at) && self.history[*at].waited < timeout(*at))
+        let timeout = |index: usize| self.checks[index].eventually.map_or(Duration::ZERO, |rule| rule.timeout);
+        (0..self.checks.len()).find(|index| !self.has_lasted(*index) && self.history[*index].waited < timeout(*index))
     }
 
     fn charge_timeout(&mut self, time: Duration) {
-        if let Some(at) = self.next_to_wait_for() {
-            self.history[at].waited += time;
+        if let Some(index) = self.next_to_wait_for() {
+            self.history[index].waited += time;
         }
     }
 }

@@ -125,15 +125,15 @@ impl<'t, 'i> Table<'t, 'i> {
     }
 
     /// Reads a string that must be one of the names in `of`, and returns the corresponding value.
-    pub fn choice<T: Copy>(&self, key: &str, of: &[(&str, T)], sink: &mut Sink<'_>) -> Option<T> {
+    pub fn choice<T: Copy>(&self, key: &str, choices: &[(&str, T)], sink: &mut Sink<'_>) -> Option<T> {
         let value = self.map.get(key)?;
-        let names: Vec<&str> = of.iter().map(|(n, _)| *n).collect();
+        let names: Vec<&str> = choices.iter().map(|(n, _)| *n).collect();
         let expected = format!("one of {}", list(&names));
         let Some(text) = value.get_ref().as_str() else {
             self.wrong(key, value, &expected, sink);
             return None;
         };
-        let hit = of.iter().find(|(n, _)| *n == text).map(|(_, t)| *t);
+        let hit = choices.iter().find(|(n, _)| *n == text).map(|(_, t)| *t);
         if hit.is_none() {
             let line = sink.lines.at(value.span().start);
             let found = format!("`{key} = \"{}\"` in {}", cut(text), self.name);
@@ -232,14 +232,14 @@ impl<'t, 'i> Table<'t, 'i> {
 
     /// Reads `requires = ["vip"]`.
     pub(crate) fn features(&self, known: &[&str], sink: &mut Sink<'_>) -> Vec<String> {
-        let asked = self.texts("requires", known.len(), sink).unwrap_or_default();
+        let required = self.texts("requires", known.len(), sink).unwrap_or_default();
         let line = self.line_of("requires", sink);
-        for name in asked.iter().filter(|n| !known.contains(&n.as_str())) {
+        for name in required.iter().filter(|n| !known.contains(&n.as_str())) {
             let found = format!("`requires` of {} names `{}`", self.name, cut(name));
             let diagnostic = Diagnostic::new(sink.file, line, found, format!("one or more of {}", list(known)));
             sink.found.push(diagnostic.did_you_mean(name, known.iter().copied()));
         }
-        asked
+        required
     }
 
     /// Reads `skip = { dockerd = "reason" }`.

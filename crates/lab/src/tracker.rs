@@ -59,8 +59,9 @@ impl Step {
 
     /// Returns the arguments of the step's `swarmlab fault` and `swarmlab backup` commands, such as `kill worker1`.
     pub fn faults(&self) -> impl Iterator<Item = &str> {
-        let own = self.commands.iter().filter(|command| command.node == LAB_NODE);
-        own.filter_map(|command| Some(command.line.strip_prefix("swarmlab ")?.trim().split_once(' ')?.1.trim()))
+        let host_commands = self.commands.iter().filter(|command| command.node == LAB_NODE);
+        host_commands
+            .filter_map(|command| Some(command.line.strip_prefix("swarmlab ")?.trim().split_once(' ')?.1.trim()))
     }
 }
 

@@ -10,11 +10,11 @@ fn schema() -> Value {
     serde_json::from_str(include_str!("../../../labs/lab.schema.json")).unwrap()
 }
 
-fn same(at: &Value, keys: &[&[&str]]) {
-    let published: BTreeSet<&str> = at["properties"].as_object().unwrap().keys().map(String::as_str).collect();
+fn same(schema: &Value, keys: &[&[&str]]) {
+    let published: BTreeSet<&str> = schema["properties"].as_object().unwrap().keys().map(String::as_str).collect();
     let parsed: BTreeSet<&str> = keys.iter().flat_map(|k| k.iter().copied()).collect();
     assert_eq!(published, parsed);
-    assert_eq!(at["additionalProperties"], false);
+    assert_eq!(schema["additionalProperties"], false);
 }
 
 #[test]

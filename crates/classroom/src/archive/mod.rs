@@ -35,8 +35,8 @@ fn open(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>
             if is_tar(&inner) {
                 tar::read(name, &inner, files, found)
             } else {
-                let own = name.rsplit(['/', '\\']).next().unwrap_or(name);
-                files.add(name, own.strip_suffix(".gz").unwrap_or(own), inner)
+                let file_name = name.rsplit(['/', '\\']).next().unwrap_or(name);
+                files.add(name, file_name.strip_suffix(".gz").unwrap_or(file_name), inner)
             }
         }),
         _ if is_tar(bytes) => tar::read(name, bytes, files, found),

@@ -21,11 +21,11 @@ impl Assignment {
         let values = self.values(student);
         let mut found = Vec::new();
         let mut labs = self.labs.clone();
-        for (id, source) in &self.own {
+        for (id, source) in &self.custom_labs {
             let source = self.filled(source, &values);
             match source.parse(self.handed_out) {
                 Ok(lab) => drop(labs.insert(id.clone(), Arc::new(lab))),
-                Err(more) => found.extend(more),
+                Err(diagnostics) => found.extend(diagnostics),
             }
         }
         let mut hidden = self.hidden(&values, &labs, &mut found);
@@ -40,8 +40,8 @@ impl Assignment {
             let open = step.checks.iter().cloned().map(|check| (check, false));
             let hidden = hidden.remove(&plan.id).unwrap_or_default().into_iter().map(|check| (check, true));
             let checks: Vec<(Check, bool)> = open.chain(hidden).collect();
-            let of_book = self.labs.contains_key(&plan.lab);
-            let weights = plan.weights.clone().map(|weights| match of_book {
+            let from_book = self.labs.contains_key(&plan.lab);
+            let weights = plan.weights.clone().map(|weights| match from_book {
                 true => with_added_checks(
                     weights,
                     &format!("{}/{}", plan.lab, plan.step),
@@ -60,15 +60,15 @@ impl Assignment {
                 ));
             }
             let weight = |at: usize| weights.as_ref().map_or(1, |weights| weights.get(at).copied().unwrap_or(0));
-            let weighed = checks.into_iter().enumerate();
+            let weighted = checks.into_iter().enumerate();
             exercises.push(Exercise {
                 id: plan.id.clone(),
                 title: plan.title.as_ref().map_or_else(|| step.title.clone(), |title| fill(title, &values)),
                 points: plan.points.unwrap_or_else(|| Points::hundredths(step.points.saturating_mul(100))),
                 lab: Arc::clone(lab),
-                of_book,
+                of_book: from_book,
                 step: plan.step.clone(),
-                checks: weighed.map(|(at, (check, hidden))| Weighed { check, weight: weight(at), hidden }).collect(),
+                checks: weighted.map(|(at, (check, hidden))| Weighed { check, weight: weight(at), hidden }).collect(),
                 read_on: plan.read_on.as_ref().map(|text| fill(text, &values)),
             });
         }
@@ -81,7 +81,7 @@ impl Assignment {
 
     /// Returns the example answers of a custom exercise in this edition, or `None` for an exercise from the book.
     pub fn examples(&self, edition: &Edition, exercise: &Exercise) -> Option<lab::Examples> {
-        self.filled(self.own.get(&exercise.lab.id)?, &edition.values).examples().remove(&exercise.step)
+        self.filled(self.custom_labs.get(&exercise.lab.id)?, &edition.values).examples().remove(&exercise.step)
     }
 
     /// Returns a custom lab's source with this variant's values filled in.

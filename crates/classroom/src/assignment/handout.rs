@@ -36,7 +36,7 @@ impl Assignment {
         let mut files = Files::new();
         files.text(sheet::FILE, sheet::write(self, edition, student, &Default::default(), &Default::default()));
         files.text(FILE, self.student_toml(edition, student));
-        for (id, source) in &self.own {
+        for (id, source) in &self.custom_labs {
             let source = self.filled(source, &edition.values);
             files.text(&source.chapter_path, without_comments(&source.chapter));
             files.text(&source.lab_path, self.student_lab(&source));
@@ -136,9 +136,9 @@ impl Assignment {
                 .extend(solution.map(|command| (command.line.clone(), format!("the solution of `{}`", exercise.id))));
         }
         for exercise in &edition.exercises {
-            let hidden = exercise.checks.iter().filter(|weighed| weighed.hidden);
+            let hidden = exercise.checks.iter().filter(|weighted| weighted.hidden);
             secrets.extend(
-                hidden.map(|weighed| (weighed.check.words.clone(), format!("a hidden check of `{}`", exercise.id))),
+                hidden.map(|weighted| (weighted.check.words.clone(), format!("a hidden check of `{}`", exercise.id))),
             );
         }
         secrets.extend(
@@ -174,13 +174,15 @@ fn advice(step: &Table) -> Vec<Value> {
     let list = |key: &str| step.get(key).and_then(Value::as_array).into_iter().flatten();
     let handed_out: Vec<i64> =
         (1..).zip(list("check")).filter(|(_, check)| !is_riddle(check)).map(|(n, _)| n).collect();
-    let advice = |wrong: &Value| {
-        let fails = wrong.get("fails")?;
+    let advice = |wrong_answer: &Value| {
+        let fails = wrong_answer.get("fails")?;
         let first = fails.get(0).unwrap_or(fails).as_integer()?;
         let (number, _) = (1_i64..).zip(&handed_out).find(|(_, number)| **number == first)?;
-        let mut entry =
-            Table::from_iter([("fails".to_owned(), number.into()), ("say".to_owned(), wrong.get("say")?.clone())]);
-        entry.extend(wrong.get("when").map(|when| ("when".to_owned(), when.clone())));
+        let mut entry = Table::from_iter([
+            ("fails".to_owned(), number.into()),
+            ("say".to_owned(), wrong_answer.get("say")?.clone()),
+        ]);
+        entry.extend(wrong_answer.get("when").map(|when| ("when".to_owned(), when.clone())));
         Some(Value::Table(entry))
     };
     list("wrong").filter_map(advice).collect()
@@ -190,7 +192,7 @@ fn advice(step: &Table) -> Vec<Value> {
 fn lines(solution: Option<&Value>) -> Vec<String> {
     let entries = match solution {
         Some(Value::Array(list)) => list.iter().collect(),
-        Some(one) => vec![one],
+        Some(single) => vec![single],
         None => Vec::new(),
     };
     let texts = entries.into_iter().filter_map(|entry| entry.as_str().or_else(|| entry.get("run")?.as_str()));
@@ -208,8 +210,8 @@ fn without_comments(chapter: &str) -> String {
     let mut rest = 0;
     while let Some(at) = chapter.get(rest..).and_then(|text| text.find("<!--")).map(|at| rest + at) {
         let end = chapter.get(at..).and_then(|text| text.find("-->")).map_or(chapter.len(), |length| at + length + 3);
-        let kept = if html.iter().any(|range| range.contains(&at)) { at } else { end };
-        out.push_str(chapter.get(rest..kept).unwrap_or_default());
+        let keep_until = if html.iter().any(|range| range.contains(&at)) { at } else { end };
+        out.push_str(chapter.get(rest..keep_until).unwrap_or_default());
         rest = end;
     }
     out.push_str(chapter.get(rest..).unwrap_or_default());

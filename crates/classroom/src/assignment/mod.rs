@@ -90,8 +90,8 @@ pub struct Assignment {
     plans: Vec<Plan>,
     /// Parsed labs of the book, by id.
     labs: BTreeMap<String, Arc<Lab>>,
-    digest_of_book: String,
-    own: BTreeMap<String, Source>,
+    book_digest: String,
+    custom_labs: BTreeMap<String, Source>,
     fixtures: BTreeMap<String, Files>,
     /// The source of `assignment.toml`, kept because hidden checks can contain placeholders.
     toml: String,
@@ -187,8 +187,8 @@ impl Assignment {
 
     /// Returns a digest of everything in the assignment that can affect a grade.
     pub(crate) fn fingerprint(&self) -> String {
-        let mut parts: Vec<&[u8]> = vec![self.toml.as_bytes(), &self.secret, self.digest_of_book.as_bytes()];
-        parts.extend(self.own.values().flat_map(|source| [source.chapter.as_bytes(), source.lab.as_bytes()]));
+        let mut parts: Vec<&[u8]> = vec![self.toml.as_bytes(), &self.secret, self.book_digest.as_bytes()];
+        parts.extend(self.custom_labs.values().flat_map(|source| [source.chapter.as_bytes(), source.lab.as_bytes()]));
         let fixtures = self.fixtures.values().flat_map(Files::iter);
         parts.extend(fixtures.flat_map(|(path, content)| [path.as_bytes(), content]));
         crate::digest::hex(&parts)
@@ -223,7 +223,7 @@ impl Assignment {
         let solutions = edition.exercises.iter().flat_map(|exercise| &exercise.step().solution);
         let right: Vec<&str> = solutions.map(|command| command.line.as_str()).collect();
         let others = variants.0.iter().filter(|(id, _)| *id != edition.student);
-        let whose = variant::fits(&self.choices, &edition.values, &right.join("\n"), written, others);
-        whose.into_iter().map(str::to_owned).collect()
+        let matching = variant::fits(&self.choices, &edition.values, &right.join("\n"), written, others);
+        matching.into_iter().map(str::to_owned).collect()
     }
 }

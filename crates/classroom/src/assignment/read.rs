@@ -124,8 +124,8 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         secret: folder.get("secret.txt").unwrap_or_default().trim_ascii().to_vec(),
         plans,
         labs: BTreeMap::new(),
-        digest_of_book: String::new(),
-        own: BTreeMap::new(),
+        book_digest: String::new(),
+        custom_labs: BTreeMap::new(),
         fixtures: BTreeMap::new(),
         toml: toml.clone(),
     };
@@ -218,8 +218,8 @@ fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
         } else {
             let Some(range) = table.table(name, sink) else { continue };
             range.only(keys::NUMBER, sink);
-            let whole = i64::from(i32::MIN)..=i64::from(i32::MAX);
-            let ends = (range.integer("from", whole.clone(), sink), range.integer("to", whole, sink));
+            let i32_range = i64::from(i32::MIN)..=i64::from(i32::MAX);
+            let ends = (range.integer("from", i32_range.clone(), sink), range.integer("to", i32_range, sink));
             let (Some(from), Some(to)) = ends else {
                 sink.report(line, format!("invalid range for `{name}`"), "{ from = 8100, to = 8999 }");
                 continue;
@@ -303,16 +303,16 @@ fn points(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Points> {
 
 /// Resolves the lab of each exercise. Custom labs take precedence over the book's.
 fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) {
-    let own = |lab: &str| {
+    let custom_texts = |lab: &str| {
         let path = |file: &str| format!("exercises/{lab}/{file}");
         let text = |file: &str| Some(text::decode(&path(file), folder.get(&path(file))?));
         Some((text("chapter.md")?, text("lab.toml")?))
     };
     for plan in &assignment.plans {
-        if assignment.labs.contains_key(&plan.lab) || assignment.own.contains_key(&plan.lab) {
+        if assignment.labs.contains_key(&plan.lab) || assignment.custom_labs.contains_key(&plan.lab) {
             continue;
         }
-        if let Some(texts) = own(&plan.lab) {
+        if let Some(texts) = custom_texts(&plan.lab) {
             let (chapter, lab) = match texts {
                 (Ok(chapter), Ok(lab)) => (chapter, lab),
                 (chapter, lab) => {
@@ -327,15 +327,15 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: 
             }
             let source = Source { id: plan.lab.clone(), chapter_path, chapter, lab_path, lab };
             assignment.fixtures.insert(plan.lab.clone(), folder.below(&format!("exercises/{}/fixtures", plan.lab)));
-            assignment.own.insert(plan.lab.clone(), source);
+            assignment.custom_labs.insert(plan.lab.clone(), source);
         } else if let Some(source) = book.iter().find(|source| source.id == plan.lab) {
             match source.parse(false) {
                 Ok(lab) => {
-                    let parts = [&assignment.digest_of_book, &source.chapter, &source.lab].map(|text| text.as_bytes());
-                    assignment.digest_of_book = digest::hex(&parts);
+                    let parts = [&assignment.book_digest, &source.chapter, &source.lab].map(|text| text.as_bytes());
+                    assignment.book_digest = digest::hex(&parts);
                     assignment.labs.insert(plan.lab.clone(), Arc::new(lab));
                 }
-                Err(more) => found.extend(more),
+                Err(diagnostics) => found.extend(diagnostics),
             }
         } else {
             let text = format!("no chapter `{}`, and no folder `exercises/{}`", plan.lab, plan.lab);
@@ -365,7 +365,7 @@ fn edition(assignment: &Assignment) -> String {
         parts.push(format!("{} {}/{}", plan.id, plan.lab, plan.step));
         if let Some(step) = assignment.labs.get(&plan.lab).and_then(|lab| lab.step(&plan.step)) {
             parts.push(step.task.clone());
-        } else if let Some(source) = assignment.own.get(&plan.lab) {
+        } else if let Some(source) = assignment.custom_labs.get(&plan.lab) {
             parts.push(source.chapter.clone());
         }
     }

@@ -46,13 +46,13 @@ pub fn mistakes(class: &ClassGrades) -> Vec<Mistake<'_>> {
         .into_iter()
         .map(|((exercise, _), all)| {
             let mut examples: Vec<Example<'_>> = Vec::new();
-            for one in &all {
-                let new = examples.iter().all(|other| other.check.report.seen != one.check.report.seen);
+            for failure in &all {
+                let new = examples.iter().all(|other| other.check.report.seen != failure.check.report.seen);
                 if new && examples.len() < limits::EXAMPLES {
-                    examples.push(*one);
+                    examples.push(*failure);
                 }
             }
-            let words = all.first().map_or("", |one| one.check.report.words.as_str());
+            let words = all.first().map_or("", |failure| failure.check.report.words.as_str());
             Mistake { exercise, words, count: all.len(), examples }
         })
         .collect();

@@ -95,14 +95,14 @@ impl ClassGrades {
         submissions: &[Submission],
         graded: Vec<Grade>,
     ) -> Self {
-        let mut own: BTreeMap<String, Vec<Grade>> = BTreeMap::new();
+        let mut by_student: BTreeMap<String, Vec<Grade>> = BTreeMap::new();
         for grade in graded {
-            own.entry(grade.student.id.clone()).or_default().push(grade);
+            by_student.entry(grade.student.id.clone()).or_default().push(grade);
         }
         let mut notes = Vec::new();
         let mut others: Vec<&Submission> = Vec::new();
         for submission in submissions {
-            let graded = own.get(&submission.student.id);
+            let graded = by_student.get(&submission.student.id);
             if graded.is_none() {
                 others.push(submission);
             } else if !submission.counts {
@@ -110,7 +110,7 @@ impl ClassGrades {
             }
         }
         let mut stuck = Vec::new();
-        for (student, grades) in &mut own {
+        for (student, grades) in &mut by_student {
             grades.sort_by_key(|grade| grade.attempt);
             stuck.extend(stuck_in(student, grades));
         }
@@ -122,7 +122,7 @@ impl ClassGrades {
                 continue;
             }
             let last = others.iter().rev().find(|submission| submission.student.id == student.id);
-            grades.push(match (own.remove(&student.id), last) {
+            grades.push(match (by_student.remove(&student.id), last) {
                 (Some(grades), _) => select_grade(assignment.keep, grades),
                 (None, Some(submission)) => assignment.refused(edition, submission),
                 (None, None) => assignment.missing(edition, student),
@@ -181,9 +181,11 @@ fn select_grade(keep: Keep, mut grades: Vec<Grade>) -> Grade {
 fn stuck_in<'a>(student: &'a str, grades: &'a [Grade]) -> impl Iterator<Item = Stuck> + 'a {
     let last = grades.last().map(|grade| grade.exercises.as_slice()).unwrap_or_default();
     last.iter().filter_map(move |exercise| {
-        let tries =
-            grades.iter().flat_map(|grade| &grade.exercises).filter(|one| one.id == exercise.id && one.answered);
-        let tries: Vec<Status> = tries.map(|one| one.status).collect();
+        let tries = grades
+            .iter()
+            .flat_map(|grade| &grade.exercises)
+            .filter(|graded| graded.id == exercise.id && graded.answered);
+        let tries: Vec<Status> = tries.map(|graded| graded.status).collect();
         let attempts = u32::try_from(tries.len()).ok()?;
         let never = tries.iter().all(|status| *status == Status::Fail);
         (attempts > 1 && never).then(|| Stuck { student: student.to_owned(), exercise: exercise.id.clone(), attempts })

@@ -56,9 +56,9 @@ pub fn markdown(assignment: &Assignment, edition: &Edition, grade: &Grade) -> St
         let title = plain(&exercise.title);
         out.push_str(&format!("| {} | {}\\. {title} | {} |\n", Badge::of(exercise).sign, number + 1, points(exercise)));
     }
-    for (number, (exercise, asked)) in grade.exercises.iter().zip(&edition.exercises).enumerate() {
+    for (number, (exercise, definition)) in grade.exercises.iter().zip(&edition.exercises).enumerate() {
         out.push_str(&format!("\n## {}. {}\n\n", number + 1, plain(&exercise.title)));
-        out.push_str(&exercise_section(assignment, asked, exercise));
+        out.push_str(&exercise_section(assignment, definition, exercise));
     }
     out
 }
@@ -85,14 +85,14 @@ fn prose(text: &str) -> String {
     parts.collect::<Vec<_>>().join(if paired { "" } else { "\\`" })
 }
 
-fn exercise_section(assignment: &Assignment, asked: &Exercise, exercise: &ExerciseGrade) -> String {
+fn exercise_section(assignment: &Assignment, definition: &Exercise, exercise: &ExerciseGrade) -> String {
     let badge = Badge::of(exercise);
     let mut out = format!("{} **{}**, {} points", badge.sign, badge.word, points(exercise));
     if exercise.hints > 0 && assignment.hint_costs > 0 {
         out.push_str(&format!(", hints used: {} at {}% each", exercise.hints, assignment.hint_costs));
     }
     out.push_str("\n\n");
-    for line in asked.step().task.trim().lines() {
+    for line in definition.step().task.trim().lines() {
         out.push_str(&format!("> {line}\n"));
     }
     out.push('\n');
@@ -103,7 +103,7 @@ fn exercise_section(assignment: &Assignment, asked: &Exercise, exercise: &Exerci
         return out;
     }
     let open = exercise.checks.iter().filter(|check| !check.hidden);
-    open.for_each(|check| out.push_str(&one_check(check)));
+    open.for_each(|check| out.push_str(&check_item(check)));
     let hidden: Vec<_> = exercise.checks.iter().filter(|check| check.hidden).collect();
     if !hidden.is_empty() {
         let passed = hidden.iter().filter(|check| check.report.status == Status::Pass).count();
@@ -127,15 +127,15 @@ fn exercise_section(assignment: &Assignment, asked: &Exercise, exercise: &Exerci
         });
         out.push_str(&format!("\nThis is what your commands did:\n\n{}", block("console", &shown.collect::<String>())));
     }
-    if let Some(more) = &asked.read_on {
+    if let Some(more) = &definition.read_on {
         out.push_str(&format!("\n**Further reading:** {more}\n"));
-    } else if asked.of_book && exercise.status != Status::Pass {
-        out.push_str(&format!("\n**Further reading:** {}\n", section_of_book(assignment, asked)));
+    } else if definition.of_book && exercise.status != Status::Pass {
+        out.push_str(&format!("\n**Further reading:** {}\n", book_reference(assignment, definition)));
     }
     out
 }
 
-fn one_check(check: &CheckGrade) -> String {
+fn check_item(check: &CheckGrade) -> String {
     let report = &check.report;
     match report.status {
         Status::Pass => format!("- ✓ {}\n", report.words),
@@ -190,8 +190,8 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
 }
 
 /// Returns a Markdown reference to the book section that contains the exercise.
-fn section_of_book(assignment: &Assignment, asked: &Exercise) -> String {
-    let (lab, step) = (&asked.lab, asked.step());
+fn book_reference(assignment: &Assignment, definition: &Exercise) -> String {
+    let (lab, step) = (&definition.lab, definition.step());
     let section = if step.section.is_empty() { String::new() } else { format!(", “{}”", plain(&step.section)) };
     let location = format!("{}{section}", plain(&lab.title));
     if assignment.book.is_empty() {

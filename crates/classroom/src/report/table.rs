@@ -24,9 +24,9 @@ pub fn csv(class: &ClassGrades) -> String {
             grade.submitted.clone().unwrap_or_default(),
             late,
         ];
-        let own =
+        let scores =
             grade.exercises.iter().map(|exercise| exercise.points.map(|points| points.to_string()).unwrap_or_default());
-        cells.extend(own);
+        cells.extend(scores);
         out.push_str(&row(cells.iter().map(String::as_str)));
     }
     out

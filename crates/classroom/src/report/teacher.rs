@@ -108,8 +108,9 @@ fn needs_attention(class: &ClassGrades) -> Markup {
         Some(html! { (late.shown()) ", " @if late.closed { "not accepted" } @else { (late.percent) "%" } })
     });
     let readable = class.grades.iter().filter(|grade| grade.standing != Standing::Unreadable);
-    let problems =
-        readable.flat_map(|grade| grade.notes.iter().map(|one| html! { (link(&grade.student.id)) ": " (note(one)) }));
+    let problems = readable.flat_map(|grade| {
+        grade.notes.iter().map(|diagnostic| html! { (link(&grade.student.id)) ": " (note(diagnostic)) })
+    });
     let mut lists = vec![
         ("Technical problem: grade these again", failed),
         ("Not readable: ask for a resubmission", unreadable),
@@ -140,7 +141,7 @@ fn needs_attention(class: &ClassGrades) -> Markup {
 fn grid(class: &ClassGrades) -> Markup {
     let exercises = &class.assignment.exercises;
     let solved_by = |column: usize| {
-        let solved = |grade: &&Grade| grade.exercises.get(column).is_some_and(|one| one.status == Status::Pass);
+        let solved = |grade: &&Grade| grade.exercises.get(column).is_some_and(|graded| graded.status == Status::Pass);
         class.grades.iter().filter(solved).count()
     };
     let key =
@@ -248,9 +249,9 @@ fn students(class: &ClassGrades) -> Markup {
                         @if !grade.student.email.is_empty() { ", " (grade.student.email) }
                         ". " (grade.submission)
                     }
-                    ul { @for one in &grade.notes { li { (note(one)) } } }
+                    ul { @for diagnostic in &grade.notes { li { (note(diagnostic)) } } }
                     @for (column, exercise) in grade.exercises.iter().enumerate() {
-                        @if exercise.answered { (work(row, column, exercise)) }
+                        @if exercise.answered { (exercise_details(row, column, exercise)) }
                     }
                 }
                 "\n"
@@ -259,7 +260,7 @@ fn students(class: &ClassGrades) -> Markup {
     }
 }
 
-fn work(row: usize, column: usize, exercise: &ExerciseGrade) -> Markup {
+fn exercise_details(row: usize, column: usize, exercise: &ExerciseGrade) -> Markup {
     html! {
         h3 id={ "s" (row) "e" (column) } {
             (Badge::of(exercise).sign) " " (column + 1) ". " (exercise.title) ": "

@@ -38,7 +38,8 @@ impl Room {
     /// others have moved on.
     pub fn calls(&self, now: i64) -> Vec<Call<'_>> {
         let majority_step = self.majority_step();
-        let mut calls: Vec<Call<'_>> = self.students.iter().filter_map(|one| call(one, majority_step, now)).collect();
+        let mut calls: Vec<Call<'_>> =
+            self.students.iter().filter_map(|student| call(student, majority_step, now)).collect();
         calls.sort_by_key(|call| match (call.why, &call.student.position) {
             (Why::Hand, _) => (0, 0, call.since, call.student.number),
             (Why::Long, Position::At(at)) => (2, *at, call.since, call.student.number),
@@ -52,8 +53,8 @@ impl Room {
         let mut positions: Vec<usize> = self
             .students
             .iter()
-            .filter(|one| one.presence == Presence::Here)
-            .filter_map(|one| match one.position {
+            .filter(|student| student.presence == Presence::Here)
+            .filter_map(|student| match student.position {
                 Position::At(at) => Some(at),
                 Position::Through => Some(usize::MAX),
                 Position::Elsewhere(_) => None,

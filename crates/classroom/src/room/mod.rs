@@ -57,9 +57,9 @@ pub struct Student {
     pub marks: BTreeMap<usize, Mark>,
     /// Whether the student is connected.
     pub presence: Presence,
-    heard: i64,
+    last_seen: i64,
     hand: u32,
-    raised: i64,
+    raised_at: i64,
     helped: u32,
     changed: u64,
 }
@@ -89,7 +89,7 @@ pub enum Presence {
 impl Student {
     /// Returns when the student raised their hand, if it's up and the teacher hasn't helped yet.
     pub fn hand_since(&self) -> Option<i64> {
-        (self.hand > self.helped && self.presence != Presence::Gone).then_some(self.raised)
+        (self.hand > self.helped && self.presence != Presence::Gone).then_some(self.raised_at)
     }
 
     /// Returns the student's progress on their current step.
@@ -124,13 +124,13 @@ impl Room {
             ClientMessage::Gone { student } => {
                 self.version += 1;
                 let version = self.version;
-                if let Some(one) = self.students.iter_mut().find(|one| one.id == *student) {
-                    (one.presence, one.heard, one.changed) = (Presence::Gone, now, version);
+                if let Some(entry) = self.students.iter_mut().find(|entry| entry.id == *student) {
+                    (entry.presence, entry.last_seen, entry.changed) = (Presence::Gone, now, version);
                 }
             }
             ClientMessage::Leave { student } => {
                 self.version += 1;
-                self.students.retain(|one| one.id != *student);
+                self.students.retain(|entry| entry.id != *student);
                 if is_id(student) {
                     self.left.push_front(student.clone());
                     self.left.truncate(limits::STUDENTS);
@@ -154,47 +154,47 @@ impl Room {
             return Err("this student has left the class".to_owned());
         }
         let name = clean(&state.name).ok_or("this name has no visible characters; choose another one")?;
-        let at = match self.students.iter().position(|one| one.id == state.student) {
-            Some(at) => at,
+        let index = match self.students.iter().position(|student| student.id == state.student) {
+            Some(index) => index,
             None => self.add_student(&state.student, now)?,
         };
         let version = self.version + 1;
         let plan = &self.plan;
-        let Some(one) = self.students.get_mut(at) else { return Err("the class is full".to_owned()) };
-        let before = one.clone();
+        let Some(student) = self.students.get_mut(index) else { return Err("the class is full".to_owned()) };
+        let before = student.clone();
         for (at, plan_step) in plan.steps.iter().enumerate().filter(|(_, plan_step)| plan_step.chapter == state.chapter)
         {
             match state.steps.get(&plan_step.step).filter(|mark| **mark != Mark::default()) {
                 Some(mark) => {
                     let (tries, hints) = (mark.tries.min(limits::COUNT), mark.hints.min(limits::COUNT));
-                    one.marks.insert(at, Mark { tries, hints, ..*mark });
+                    student.marks.insert(at, Mark { tries, hints, ..*mark });
                 }
-                None => drop(one.marks.remove(&at)),
+                None => drop(student.marks.remove(&at)),
             }
         }
-        one.position = position(plan, state, &one.marks);
-        one.name = name;
-        if one.position != before.position {
-            one.since = now;
+        student.position = position(plan, state, &student.marks);
+        student.name = name;
+        if student.position != before.position {
+            student.since = now;
         }
-        if state.hand > one.hand {
-            one.raised = now;
+        if state.hand > student.hand {
+            student.raised_at = now;
         }
-        one.hand = state.hand;
-        one.presence = Presence::Here;
-        if *one != before {
-            one.changed = version;
+        student.hand = state.hand;
+        student.presence = Presence::Here;
+        if *student != before {
+            student.changed = version;
             self.version = version;
         }
-        one.heard = now;
-        Ok(Reply { helped: one.helped })
+        student.last_seen = now;
+        Ok(Reply { helped: student.helped })
     }
 
     /// Adds a student. If the room is full, the longest-absent student is evicted.
     fn add_student(&mut self, id: &str, now: i64) -> Result<usize, String> {
         if self.students.len() >= limits::STUDENTS {
-            let absent = self.students.iter().enumerate().filter(|(_, one)| one.presence != Presence::Here);
-            let oldest = absent.min_by_key(|(_, one)| one.heard).map(|(at, _)| at);
+            let absent = self.students.iter().enumerate().filter(|(_, student)| student.presence != Presence::Here);
+            let oldest = absent.min_by_key(|(_, student)| student.last_seen).map(|(at, _)| at);
             let full = || format!("the class is full: it has {} students", limits::STUDENTS);
             self.students.remove(oldest.ok_or_else(full)?);
         }
@@ -207,9 +207,9 @@ impl Room {
             since: now,
             marks: BTreeMap::new(),
             presence: Presence::Here,
-            heard: now,
+            last_seen: now,
             hand: 0,
-            raised: now,
+            raised_at: now,
             helped: 0,
             changed: 0,
         });
@@ -219,17 +219,18 @@ impl Room {
     /// Records that the teacher has helped this student. Returns whether the student exists.
     pub fn helped(&mut self, number: u32) -> bool {
         let version = self.version + 1;
-        let Some(one) = self.students.iter_mut().find(|one| one.number == number) else { return false };
-        (one.helped, one.changed, self.version) = (one.hand, version, version);
+        let Some(student) = self.students.iter_mut().find(|student| student.number == number) else { return false };
+        (student.helped, student.changed, self.version) = (student.hand, version, version);
         true
     }
 
     /// Marks students whose heartbeats have stopped as silent. Call this before rendering the room.
     pub fn mark_silent(&mut self, now: i64) {
         let version = self.version + 1;
-        let silent = |one: &&mut Student| one.presence == Presence::Here && now - one.heard > SILENT_AFTER;
-        for one in self.students.iter_mut().filter(silent) {
-            (one.presence, one.changed, self.version) = (Presence::Silent, version, version);
+        let silent =
+            |student: &&mut Student| student.presence == Presence::Here && now - student.last_seen > SILENT_AFTER;
+        for student in self.students.iter_mut().filter(silent) {
+            (student.presence, student.changed, self.version) = (Presence::Silent, version, version);
         }
     }
 
@@ -242,20 +243,20 @@ impl Room {
     /// Returns all students sorted by name, and then by the order in which they joined.
     pub fn students(&self) -> Vec<&Student> {
         let mut all: Vec<&Student> = self.students.iter().collect();
-        all.sort_by_cached_key(|one| (one.name.to_lowercase(), one.number));
+        all.sort_by_cached_key(|student| (student.name.to_lowercase(), student.number));
         all
     }
 
     /// Returns the display names by student number. A second Ada is shown as `Ada (2)`.
     pub fn names(&self) -> BTreeMap<u32, String> {
         let mut seen: BTreeMap<String, usize> = BTreeMap::new();
-        let mut name = |one: &Student| {
-            let count = seen.entry(one.name.to_lowercase()).or_default();
+        let mut name = |student: &Student| {
+            let count = seen.entry(student.name.to_lowercase()).or_default();
             *count += 1;
-            if *count == 1 { one.name.clone() } else { format!("{} ({count})", one.name) }
+            if *count == 1 { student.name.clone() } else { format!("{} ({count})", student.name) }
         };
         // `students` is in the order in which they joined.
-        self.students.iter().map(|one| (one.number, name(one))).collect()
+        self.students.iter().map(|student| (student.number, name(student))).collect()
     }
 
     /// Returns a counter that increases with every change.
@@ -265,19 +266,19 @@ impl Room {
 
     /// Returns the number of connected students.
     pub fn present(&self) -> usize {
-        self.students.iter().filter(|one| one.presence == Presence::Here).count()
+        self.students.iter().filter(|student| student.presence == Presence::Here).count()
     }
 
     /// Returns, for each step in the plan, how many connected students are on it and how many students have solved it.
     pub fn crowd(&self) -> Vec<Crowd> {
         let mut crowd = vec![Crowd::default(); self.plan.steps.len()];
-        for one in &self.students {
-            if let (Position::At(at), Presence::Here) = (&one.position, one.presence)
+        for student in &self.students {
+            if let (Position::At(at), Presence::Here) = (&student.position, student.presence)
                 && let Some(step) = crowd.get_mut(*at)
             {
                 step.here += 1;
             }
-            for (at, _) in one.marks.iter().filter(|(_, mark)| mark.is == StepStatus::Solved) {
+            for (at, _) in student.marks.iter().filter(|(_, mark)| mark.is == StepStatus::Solved) {
                 if let Some(step) = crowd.get_mut(*at) {
                     step.solved += 1;
                 }

@@ -57,7 +57,7 @@ impl Room {
                     div.map.room role="region" aria-label="Students and steps" tabindex="0" {
                         table id="map" {
                             thead id="head" { (header_row(self)) }
-                            tbody.named id="rows" { @for one in self.students() { (row(self, &names, one)) } }
+                            tbody.named id="rows" { @for student in self.students() { (row(self, &names, student)) } }
                         }
                     }
                     p.key.named {
@@ -77,8 +77,9 @@ impl Room {
         let all = self.students();
         // A version from the future must belong to an earlier class.
         let since = if since > self.version() { 0 } else { since };
-        let changed = all.iter().filter(|one| one.changed > since);
-        let rows: Vec<Value> = changed.map(|one| json!([one.number, render(row(self, &names, one))])).collect();
+        let changed = all.iter().filter(|student| student.changed > since);
+        let rows: Vec<Value> =
+            changed.map(|student| json!([student.number, render(row(self, &names, student))])).collect();
         let hands = self.calls(now).into_iter().filter(|call| call.why == Why::Hand);
         json!({
             "version": self.version(),
@@ -86,7 +87,7 @@ impl Room {
                 "facts": render(facts(self)), "help": render(help(self, now)), "most": render(busiest_steps(self)),
                 "head": render(header_row(self)), "steps": render(step_table(self)),
             },
-            "order": all.iter().map(|one| one.number).collect::<Vec<_>>(),
+            "order": all.iter().map(|student| student.number).collect::<Vec<_>>(),
             "rows": rows,
             "hands": hands.filter_map(|call| names.get(&call.student.number)).collect::<Vec<_>>(),
         })
@@ -97,14 +98,15 @@ impl Room {
         let names = self.names();
         let calls: BTreeMap<u32, Call<'_>> =
             self.calls(now).into_iter().map(|call| (call.student.number, call)).collect();
-        let student = |one: &Student| {
+        let student = |entry: &Student| {
             let marks =
-                one.marks.iter().filter_map(|(at, mark)| Some((self.plan.steps.get(*at)?.step.clone(), json!(mark))));
+                entry.marks.iter().filter_map(|(at, mark)| Some((self.plan.steps.get(*at)?.step.clone(), json!(mark))));
             json!({
-                "number": one.number, "name": names.get(&one.number), "presence": format!("{:?}", one.presence).to_lowercase(),
-                "at": match &one.position { Position::At(at) => self.plan.steps.get(*at).map(|plan_step| plan_step.step.clone()), _ => None },
-                "seconds": now - one.since, "solved": one.solved(), "hand": one.hand_since().is_some(),
-                "needs_help": calls.contains_key(&one.number), "steps": marks.collect::<serde_json::Map<_, _>>(),
+                "number": entry.number, "name": names.get(&entry.number),
+                "presence": format!("{:?}", entry.presence).to_lowercase(),
+                "at": match &entry.position { Position::At(at) => self.plan.steps.get(*at).map(|plan_step| plan_step.step.clone()), _ => None },
+                "seconds": now - entry.since, "solved": entry.solved(), "hand": entry.hand_since().is_some(),
+                "needs_help": calls.contains_key(&entry.number), "steps": marks.collect::<serde_json::Map<_, _>>(),
             })
         };
         let steps = self.plan.steps.iter().zip(self.crowd()).map(|(plan_step, crowd)| {
@@ -152,14 +154,14 @@ fn step_table(room: &Room) -> Markup {
 }
 
 fn facts(room: &Room) -> Markup {
-    let count = |wanted: &dyn Fn(&Student) -> bool| room.students.iter().filter(|one| wanted(one)).count();
+    let count = |wanted: &dyn Fn(&Student) -> bool| room.students.iter().filter(|student| wanted(student)).count();
     let facts = [
         (room.present(), "here", true),
-        (count(&|one| one.hand_since().is_some()), "with a hand up", false),
-        (count(&|one| one.position == Position::Through), "finished", false),
-        (count(&|one| matches!(one.position, Position::Elsewhere(_))), "in another chapter", false),
-        (count(&|one| one.presence == Presence::Silent), "not responding", false),
-        (count(&|one| one.presence == Presence::Gone), "gone", false),
+        (count(&|student| student.hand_since().is_some()), "with a hand up", false),
+        (count(&|student| student.position == Position::Through), "finished", false),
+        (count(&|student| matches!(student.position, Position::Elsewhere(_))), "in another chapter", false),
+        (count(&|student| student.presence == Presence::Silent), "not responding", false),
+        (count(&|student| student.presence == Presence::Gone), "gone", false),
     ];
     let shown = facts.iter().filter(|(count, _, always)| *always || *count > 0);
     html! { @for (count, word, _) in shown { li { b { (count) } " " (word) } } }
@@ -200,10 +202,10 @@ fn help_item(room: &Room, names: &BTreeMap<u32, String>, call: &Call<'_>, now: i
     let number = call.student.number;
     let name = names.get(&number).map_or("", String::as_str);
     let mark = call.student.here();
-    let times = |count: u32, one: &str, many: &str| match count {
+    let times = |count: u32, singular: &str, plural: &str| match count {
         0 => None,
-        1 => Some(one.to_owned()),
-        count => Some(many.replace('#', &count.to_string())),
+        1 => Some(singular.to_owned()),
+        count => Some(plural.replace('#', &count.to_string())),
     };
     let tried = times(mark.tries, "tried once", "tried # times");
     let details: Vec<String> = tried.into_iter().chain(times(mark.hints, "a hint", "# hints")).collect();
@@ -241,28 +243,28 @@ fn format_duration(seconds: i64) -> String {
     }
 }
 
-fn row(room: &Room, names: &BTreeMap<u32, String>, one: &Student) -> Markup {
-    let (label, position) = match &one.position {
+fn row(room: &Room, names: &BTreeMap<u32, String>, student: &Student) -> Markup {
+    let (label, position) = match &student.position {
         Position::At(at) => (room.plan.steps.get(*at).map_or("", |step| step.label.as_str()), *at),
         Position::Through => ("all done", room.plan.steps.len()),
         Position::Elsewhere(chapter) => (chapter.as_str(), 0),
     };
-    let note = match (one.hand_since().is_some(), one.presence) {
+    let note = match (student.hand_since().is_some(), student.presence) {
         (true, _) => Some(("up", "hand")),
         (_, Presence::Here) => None,
         (_, Presence::Silent) => Some(("quiet", "silent")),
         (_, Presence::Gone) => Some(("quiet", "gone")),
     };
     html! {
-        tr id={ "r" (one.number) } data-place=(position) {
+        tr id={ "r" (student.number) } data-place=(position) {
             th scope="row" {
-                (names.get(&one.number).map_or("", String::as_str))
+                (names.get(&student.number).map_or("", String::as_str))
                 @if let Some((class, word)) = note { " " span class=(class) { (word) } }
             }
             td { (label) }
             @for at in 0..room.plan.steps.len() {
-                @let here = one.position == Position::At(at);
-                @let (class, sign) = cell_style(one.marks.get(&at).copied().unwrap_or_default(), here);
+                @let here = student.position == Position::At(at);
+                @let (class, sign) = cell_style(student.marks.get(&at).copied().unwrap_or_default(), here);
                 @let class = if here { format!("{class} here") } else { class.to_owned() };
                 td class=[(!class.is_empty()).then_some(class)] { (sign) }
             }

@@ -81,7 +81,7 @@ impl Plan {
     }
 
     /// Returns the name of the step at this index.
-    pub fn name(&self, at: usize) -> String {
-        self.steps.get(at).map(PlanStep::name).unwrap_or_default()
+    pub fn name(&self, index: usize) -> String {
+        self.steps.get(index).map(PlanStep::name).unwrap_or_default()
     }
 }

@@ -59,7 +59,7 @@ fn send(
             .enable_all()
             .build()
             .map_err(|error| ApiError::Transport(error.to_string()))?;
-        runtime.block_on(within(timeout, exchange(socket, method, path, kind, body)))
+        runtime.block_on(with_timeout(timeout, exchange(socket, method, path, kind, body)))
     };
     // Runtimes can't nest, so use a thread inside one. Avoid it otherwise, because it costs more than the request.
     if tokio::runtime::Handle::try_current().is_err() {
@@ -72,10 +72,10 @@ fn send(
 
 /// Sends a GET request and returns the JSON response.
 pub async fn get(socket: &Path, path: &str, timeout: Duration) -> Result<Value, ApiError> {
-    within(timeout, exchange(socket, "GET", path, "application/json", Bytes::new())).await
+    with_timeout(timeout, exchange(socket, "GET", path, "application/json", Bytes::new())).await
 }
 
-async fn within<T>(timeout: Duration, call: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
+async fn with_timeout<T>(timeout: Duration, call: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
     let late = || ApiError::Transport(format!("no answer within {} s", timeout.as_secs_f32()));
     tokio::time::timeout(timeout, call).await.map_err(|_| late())?
 }

@@ -125,7 +125,7 @@ pub fn boot(
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Box<dyn Cluster>, EngineError> {
     spec.validate()?;
-    let began = Instant::now();
+    let started = Instant::now();
     let nodes = spec.nodes();
     let BootDisks { dir, saved } =
         if spec.persistent { stopped::prepare(spec, &*daemon)? } else { BootDisks::default() };
@@ -160,8 +160,8 @@ pub fn boot(
     };
     let heartbeat = spec.heartbeat.unwrap_or(formation::HEARTBEAT);
     let from_snapshot = saved.as_mut().filter(|_| spec.snapshot.is_some());
-    let off = from_snapshot.map(|saved| saved.break_early(&cluster.sandbox)).transpose()?.unwrap_or_default();
-    cluster.bring_up(&off, (spec.form_swarm && saved.is_none()).then_some(heartbeat), progress)?;
+    let powered_off = from_snapshot.map(|saved| saved.break_early(&cluster.sandbox)).transpose()?.unwrap_or_default();
+    cluster.bring_up(&powered_off, (spec.form_swarm && saved.is_none()).then_some(heartbeat), progress)?;
     if !spec.strict {
         cluster.forward_ports(spec.listen);
     }
@@ -175,7 +175,7 @@ pub fn boot(
     if spec.lifetime == Lifetime::Detached {
         cluster.sandbox.detach()?;
     }
-    progress(Progress::Done { elapsed: began.elapsed() });
+    progress(Progress::Done { elapsed: started.elapsed() });
     Ok(Box::new(cluster))
 }
 
@@ -208,16 +208,16 @@ struct SandboxCluster {
 }
 
 impl SandboxCluster {
-    /// Starts the daemons on all nodes except those in `off`. If `swarm` is set, forms a swarm with that heartbeat
+    /// Starts the daemons on the nodes not in `powered_off`. If `swarm` is set, forms a swarm with that heartbeat
     /// period.
     fn bring_up(
         &self,
-        off: &[String],
+        powered_off: &[String],
         swarm: Option<Duration>,
         progress: &mut dyn FnMut(Progress),
     ) -> Result<(), EngineError> {
         let mut starting = Vec::new();
-        for node in self.record.nodes.iter().filter(|node| !off.contains(&node.name)) {
+        for node in self.record.nodes.iter().filter(|node| !powered_off.contains(&node.name)) {
             starting.push((node, daemon::start(&*self.daemon, &self.sandbox, node)?));
         }
         let (done, finished) = std::sync::mpsc::channel();
@@ -281,7 +281,7 @@ impl SandboxCluster {
         if dir.join(state::KEPT).exists() { SavedState::while_running(self).write(&dir) } else { Ok(()) }
     }
 
-    fn end_forwarder(&self) {
+    fn stop_forwarder(&self) {
         if let Some(mut forwarder) = self.forwarder.lock().unwrap_or_else(PoisonError::into_inner).take() {
             // The forwarder exits with the sandbox, so this mainly reaps it.
             let _ = forwarder.kill();
@@ -316,7 +316,7 @@ impl Cluster for SandboxCluster {
 
     fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError> {
         self.node(node)?;
-        let began = Instant::now();
+        let started = Instant::now();
         let argv = match command {
             Command::Shell(line) => vec!["sh".into(), "-c".into(), line.clone()],
             Command::Argv(argv) => argv.clone(),
@@ -354,8 +354,8 @@ impl Cluster for SandboxCluster {
             let input = options.stdin.is_some().then_some(stdin);
             (running, Streams::new(input, stdout, Some(stderr), options))
         };
-        let (exit_code, timed_out) = streams.pump(&running, began + options.timeout)?;
-        Ok(ExecResult { exit_code, timed_out, duration: began.elapsed(), ..streams.result })
+        let (exit_code, timed_out) = streams.pump(&running, started + options.timeout)?;
+        Ok(ExecResult { exit_code, timed_out, duration: started.elapsed(), ..streams.result })
     }
 
     fn run(&self, node: &str, argv: &[String]) -> Result<i32, EngineError> {
@@ -467,7 +467,7 @@ impl Cluster for SandboxCluster {
         }
         SavedState::at_stop(self).write(&self.sandbox.disk_dir()?)?;
         self.sandbox.shutdown()?;
-        self.end_forwarder();
+        self.stop_forwarder();
         // The disks are still in the runtime directory if release 0.1.0 booted this lab.
         stopped::move_to_persistent(&DiskStore::open()?);
         Ok(())
@@ -475,7 +475,7 @@ impl Cluster for SandboxCluster {
 
     fn shutdown(&self) -> Result<(), EngineError> {
         self.sandbox.destroy()?;
-        self.end_forwarder();
+        self.stop_forwarder();
         Ok(())
     }
 }
@@ -537,12 +537,12 @@ impl Streams {
                 Some(fd) => (fd.as_fd().as_raw_fd(), flags),
                 None => (-1, flags),
             };
-            let ended = if code.is_none() { none.as_raw_fd() } else { -1 };
+            let exit_fd = if code.is_none() { none.as_raw_fd() } else { -1 };
             let mut fds = [
                 interest(&self.stdout, libc::POLLIN),
                 interest(&self.stderr, libc::POLLIN),
                 interest(&self.input, libc::POLLOUT),
-                (ended, libc::POLLIN),
+                (exit_fd, libc::POLLIN),
             ]
             .map(|(fd, events)| libc::pollfd { fd, events, revents: 0 });
             let millis = i32::from(poll_timeout(left).as_millis().unwrap_or(0) as u16);
@@ -579,9 +579,9 @@ impl Streams {
             // A terminal returns EIO once its other side is closed.
             Ok(0) | Err(Errno::EIO) => *stream = None,
             Ok(count) => {
-                let kept = if out { &mut self.result.stdout } else { &mut self.result.stderr };
-                let room = self.limit.saturating_sub(kept.len()).min(count);
-                kept.extend_from_slice(&bytes[..room]);
+                let captured = if out { &mut self.result.stdout } else { &mut self.result.stderr };
+                let room = self.limit.saturating_sub(captured.len()).min(count);
+                captured.extend_from_slice(&bytes[..room]);
                 self.result.output.extend_from_slice(&bytes[..room]);
                 self.result.truncated |= room < count;
             }

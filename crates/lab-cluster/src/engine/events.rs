@@ -49,9 +49,9 @@ impl Events {
 
 fn subscribe(path: &Path) -> Option<UnixStream> {
     let flags = SockFlag::SOCK_CLOEXEC | SockFlag::SOCK_NONBLOCK;
-    let own = socket(AddressFamily::Unix, SockType::Stream, flags, None).ok()?;
-    connect(own.as_raw_fd(), &UnixAddr::new(path).ok()?).ok()?;
-    let mut stream = UnixStream::from(own);
+    let client = socket(AddressFamily::Unix, SockType::Stream, flags, None).ok()?;
+    connect(client.as_raw_fd(), &UnixAddr::new(path).ok()?).ok()?;
+    let mut stream = UnixStream::from(client);
     stream.write_all(format!("GET {} HTTP/1.1\r\nHost: docker\r\n\r\n", changes()).as_bytes()).ok()?;
     Some(stream)
 }

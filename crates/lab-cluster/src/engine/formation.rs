@@ -58,10 +58,10 @@ pub fn form_swarm(
     let (manager, worker) = (token("Manager")?, token("Worker")?);
     let remote = format!("{address}:2377");
     let join = |joiner: &Joiner<'_>, token: &str| {
-        let own = joiner.node.address.to_string();
+        let joiner_address = joiner.node.address.to_string();
         let body = json!({
             "ListenAddr": "0.0.0.0:2377",
-            "AdvertiseAddr": own,
+            "AdvertiseAddr": joiner_address,
             "RemoteAddrs": [remote.as_str()],
             "JoinToken": token,
         });

@@ -82,8 +82,8 @@ pub fn run(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<i32, Engine
 
 /// Starts a program with no input, and returns a pipe with its combined stdout and stderr.
 pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
-    let ((nothing, _), (output, theirs)) = (pipe()?, pipe()?);
-    let files = vec![nothing.as_fd(), theirs.as_fd(), theirs.as_fd()];
+    let ((empty_stdin, _), (output, output_writer)) = (pipe()?, pipe()?);
+    let files = vec![empty_stdin.as_fd(), output_writer.as_fd(), output_writer.as_fd()];
     let spec = SpawnSpec { argv: argv.to_vec(), env: Vec::new(), files, ..shell_in(node, &[]) };
     Ok((sandbox.spawn(node, &spec)?, output.into()))
 }

@@ -115,8 +115,10 @@ impl SavedState {
         let up = cluster.nodes().iter().filter(|node| !self.broken.nodes.iter().any(|down| down.name == node.name));
         up.filter_map(|node| {
             let list = call(cluster, &node.name, "GET", path).ok()?;
-            let own = list.as_array()?.iter().filter(|one| one["Labels"]["com.docker.swarm.task.id"].is_null());
-            let ids: Vec<String> = own.filter_map(|one| Some(one["Id"].as_str()?.to_owned())).collect();
+            let containers =
+                list.as_array()?.iter().filter(|container| container["Labels"]["com.docker.swarm.task.id"].is_null());
+            let ids: Vec<String> =
+                containers.filter_map(|container| Some(container["Id"].as_str()?.to_owned())).collect();
             (!ids.is_empty()).then(|| (node.name.clone(), ids))
         })
         .collect()

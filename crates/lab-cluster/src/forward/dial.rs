@@ -34,22 +34,22 @@ pub struct Dialer(Arc<Mutex<InitConnection>>);
 
 impl Dialer {
     /// Creates a dialer that uses this connection to sandbox-init.
-    pub fn new(courier: InitConnection) -> Self {
-        Self(Arc::new(Mutex::new(courier)))
+    pub fn new(connection: InitConnection) -> Self {
+        Self(Arc::new(Mutex::new(connection)))
     }
 
     /// Runs a request to sandbox-init on a blocking thread. It normally takes milliseconds.
     pub async fn ask<T: Send + 'static>(
         &self,
-        question: impl FnOnce(&InitConnection) -> Result<T, SandboxError> + Send + 'static,
+        request: impl FnOnce(&InitConnection) -> Result<T, SandboxError> + Send + 'static,
     ) -> Result<T, DialError> {
-        let courier = Arc::clone(&self.0);
-        let asked = move || question(&courier.lock().unwrap_or_else(PoisonError::into_inner));
-        Ok(tokio::task::spawn_blocking(asked).await??)
+        let connection = Arc::clone(&self.0);
+        let task = move || request(&connection.lock().unwrap_or_else(PoisonError::into_inner));
+        Ok(tokio::task::spawn_blocking(task).await??)
     }
 
     async fn socket(&self, protocol: Protocol) -> Result<OwnedFd, DialError> {
-        self.ask(move |courier| courier.socket(protocol)).await
+        self.ask(move |connection| connection.socket(protocol)).await
     }
 
     /// Connects to the first address that accepts a TCP connection.

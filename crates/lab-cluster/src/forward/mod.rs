@@ -45,16 +45,16 @@ pub fn main(args: &[OsString]) -> ExitCode {
 }
 
 fn run(dir: &Path, listen: Option<IpAddr>) -> Result<(), SandboxError> {
-    let life = InitConnection::connect(dir)?;
-    let courier = InitConnection::connect(dir)?;
+    let exit_watch = InitConnection::connect(dir)?;
+    let connection = InitConnection::connect(dir)?;
     let nodes = nodes(dir)?;
     std::thread::spawn(move || {
-        life.wait_for_exit();
+        exit_watch.wait_for_exit();
         std::process::exit(0);
     });
     let io = |source| SandboxError::Io { what: "start event loop".into(), source };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io)?;
-    runtime.block_on(serve(dir, &nodes, listen, Dialer::new(courier)));
+    runtime.block_on(serve(dir, &nodes, listen, Dialer::new(connection)));
     Ok(())
 }
 
@@ -91,7 +91,7 @@ async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAd
         let forwards = Forwards { ready: views.len() == nodes.len(), ports: listeners.set(&ports) };
         if before.as_ref() != Some(&forwards) {
             let reported = forwards.clone();
-            match dialer.ask(move |courier| courier.report_forwards(&reported)).await {
+            match dialer.ask(move |connection| connection.report_forwards(&reported)).await {
                 Ok(()) => before = Some(forwards),
                 Err(why) => eprintln!("{why}"),
             }
@@ -102,9 +102,9 @@ async fn serve(dir: &Path, nodes: &BTreeMap<String, IpAddr>, listen: Option<IpAd
 fn apply_report(view: &mut NodeView, report: Report, sequence: u64) {
     match report {
         Report::Unreachable => view.connected = false,
-        Report::Ports { swarm, own } => {
+        Report::Ports { swarm, container_ports } => {
             view.connected = true;
-            view.own = own;
+            view.container_ports = container_ports;
             match swarm {
                 Swarm::Known(known) => {
                     view.swarm = Some(known);
@@ -183,8 +183,8 @@ impl Listeners {
             None => Arc::clone(&self.mesh),
             Some(node) => {
                 let targets = SharedTargets::default();
-                let own = self.nodes.get(node).copied().into_iter().collect();
-                targets.lock().unwrap_or_else(PoisonError::into_inner).set(own);
+                let node_address = self.nodes.get(node).copied().into_iter().collect();
+                targets.lock().unwrap_or_else(PoisonError::into_inner).set(node_address);
                 targets
             }
         };

@@ -59,9 +59,9 @@ pub fn swarm(swarm: &Value, services: &Value, nodes: &Value) -> SwarmView {
     let mut view = SwarmView { cluster: swarm["ID"].as_str().unwrap_or_default().to_owned(), ..SwarmView::default() };
     let ingress = |wanted: &&Value| wanted["PublishMode"].as_str().unwrap_or("ingress") == "ingress";
     for service in list(services) {
-        let given = list(&service["Endpoint"]["Ports"]).filter(ingress).count();
-        let asked = list(&service["Spec"]["EndpointSpec"]["Ports"]).filter(ingress).count();
-        view.pending |= given < asked;
+        let allocated = list(&service["Endpoint"]["Ports"]).filter(ingress).count();
+        let requested = list(&service["Spec"]["EndpointSpec"]["Ports"]).filter(ingress).count();
+        view.pending |= allocated < requested;
         for entry in list(&service["Endpoint"]["Ports"]).filter(ingress) {
             let (Some(port), Some(protocol)) = (port(&entry["PublishedPort"]), protocol(&entry["Protocol"])) else {
                 continue;
@@ -108,7 +108,7 @@ pub struct NodeView {
     /// The node's view of its swarm, if it is a manager.
     pub swarm: Option<SwarmView>,
     /// The ports that the node's containers publish.
-    pub own: Ports,
+    pub container_ports: Ports,
 }
 
 /// Merges all nodes' published ports, and returns them with the addresses of the routing mesh.
@@ -126,7 +126,7 @@ pub fn merge(nodes: &BTreeMap<String, NodeView>) -> (Ports, Vec<IpAddr>) {
                 *known = report;
             }
         }
-        ports.extend(view.own.clone());
+        ports.extend(view.container_ports.clone());
     }
     let mut addresses = Vec::new();
     for (_, _, swarm) in swarms.into_values() {
@@ -181,8 +181,8 @@ mod tests {
         assert_eq!(keys, [&key(None, 5353, Protocol::Udp), &key(None, 8080, Protocol::Tcp)]);
         assert_eq!(view.addresses, [IpAddr::from([10, 77, 0, 11]), IpAddr::from([10, 77, 0, 12])]);
         assert!(!view.pending);
-        let asked = json!([{"Spec": {"EndpointSpec": {"Ports": [{"TargetPort": 80}]}}, "Endpoint": {}}]);
-        assert!(swarm(&json!({}), &asked, &json!([])).pending);
+        let unallocated = json!([{"Spec": {"EndpointSpec": {"Ports": [{"TargetPort": 80}]}}, "Endpoint": {}}]);
+        assert!(swarm(&json!({}), &unallocated, &json!([])).pending);
     }
 
     #[test]
@@ -211,7 +211,7 @@ mod tests {
 
     #[test]
     fn the_latest_report_wins_and_connected_managers_are_preferred() {
-        let node = |connected, sequence, swarm| NodeView { connected, sequence, swarm, own: Ports::new() };
+        let node = |connected, sequence, swarm| NodeView { connected, sequence, swarm, container_ports: Ports::new() };
         let mut nodes = BTreeMap::from([
             ("manager1".to_owned(), node(true, 2, view("a", &[80, 81]))),
             ("manager2".to_owned(), node(true, 3, view("a", &[80]))),
@@ -228,8 +228,8 @@ mod tests {
 
     #[test]
     fn the_number_of_ports_is_capped() {
-        let own = (1..=400).map(|port| (key(Some("n"), port, Protocol::Tcp), BTreeSet::new())).collect();
-        let nodes = BTreeMap::from([("n".to_owned(), NodeView { own, ..NodeView::default() })]);
+        let container_ports = (1..=400).map(|port| (key(Some("n"), port, Protocol::Tcp), BTreeSet::new())).collect();
+        let nodes = BTreeMap::from([("n".to_owned(), NodeView { container_ports, ..NodeView::default() })]);
         assert_eq!(merge(&nodes).0.len(), MAX_PORTS);
     }
 }

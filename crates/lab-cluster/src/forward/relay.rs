@@ -28,7 +28,7 @@ const MAX_DATAGRAM: usize = 65_535;
 #[derive(Debug, Default)]
 pub struct Targets {
     addresses: Vec<IpAddr>,
-    good: Option<IpAddr>,
+    last_good: Option<IpAddr>,
 }
 
 /// The targets that all connections of a port share.
@@ -42,8 +42,11 @@ impl Targets {
 
     /// Returns the addresses to try, starting with the last one that worked.
     fn order(&self) -> Vec<IpAddr> {
-        let good = self.good.filter(|good| self.addresses.contains(good));
-        good.into_iter().chain(self.addresses.iter().copied().filter(|address| Some(*address) != good)).collect()
+        let last_good = self.last_good.filter(|address| self.addresses.contains(address));
+        last_good
+            .into_iter()
+            .chain(self.addresses.iter().copied().filter(|address| Some(*address) != last_good))
+            .collect()
     }
 }
 
@@ -82,23 +85,23 @@ impl Relay {
         let mut bound = port;
         let mut missing = None;
         for address in addresses {
-            let at = SocketAddr::new(*address, bound);
+            let local_addr = SocketAddr::new(*address, bound);
             let (targets, context) = (Arc::clone(targets), context.clone());
             let opened = match protocol {
-                Protocol::Tcp => listen(at).map(|listener| {
-                    let port = listener.local_addr().map(|at| at.port());
+                Protocol::Tcp => listen(local_addr).map(|listener| {
+                    let port = listener.local_addr().map(|addr| addr.port());
                     tasks.spawn(tcp(listener, published, targets, context));
                     port
                 }),
-                Protocol::Udp => bind(at).map(|socket| {
-                    let port = socket.local_addr().map(|at| at.port());
+                Protocol::Udp => bind(local_addr).map(|socket| {
+                    let port = socket.local_addr().map(|addr| addr.port());
                     tasks.spawn(udp(socket, published, targets, context.dialer));
                     port
                 }),
             };
             match opened {
                 Ok(port) => bound = port?,
-                Err(error) if absent(&error) => missing = Some(error),
+                Err(error) if is_address_unavailable(&error) => missing = Some(error),
                 Err(error) => return Err(error),
             }
         }
@@ -110,20 +113,20 @@ impl Relay {
 }
 
 /// Returns `true` if binding failed because this machine doesn't have the address.
-fn absent(error: &io::Error) -> bool {
+fn is_address_unavailable(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::AddrNotAvailable || error.raw_os_error() == Some(nix::libc::EAFNOSUPPORT)
 }
 
-fn listen(at: SocketAddr) -> io::Result<TcpListener> {
-    let socket = if at.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
+fn listen(local_addr: SocketAddr) -> io::Result<TcpListener> {
+    let socket = if local_addr.is_ipv4() { TcpSocket::new_v4()? } else { TcpSocket::new_v6()? };
     // Let a restarted lab reuse its port while old connections are in TIME_WAIT.
     socket.set_reuseaddr(true)?;
-    socket.bind(at)?;
+    socket.bind(local_addr)?;
     socket.listen(BACKLOG)
 }
 
-fn bind(at: SocketAddr) -> io::Result<UdpSocket> {
-    let socket = std::net::UdpSocket::bind(at)?;
+fn bind(local_addr: SocketAddr) -> io::Result<UdpSocket> {
+    let socket = std::net::UdpSocket::bind(local_addr)?;
     socket.set_nonblocking(true)?;
     UdpSocket::from_std(socket)
 }
@@ -155,7 +158,7 @@ async fn forward_connection(mut client: TcpStream, published: u16, targets: &Sha
     match dialer.tcp(&order(targets), published).await {
         Ok(mut node) => {
             if let Ok(peer) = node.peer_addr() {
-                targets.lock().unwrap_or_else(PoisonError::into_inner).good = Some(peer.ip());
+                targets.lock().unwrap_or_else(PoisonError::into_inner).last_good = Some(peer.ip());
             }
             let _ = (client.set_nodelay(true), node.set_nodelay(true));
             // Ignore the result, because both sides see the connection close.
@@ -173,13 +176,13 @@ async fn forward_connection(mut client: TcpStream, published: u16, targets: &Sha
 async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: Dialer) {
     let socket = Arc::new(socket);
     let mut clients: HashMap<SocketAddr, Client> = HashMap::new();
-    let mut answers: JoinSet<SocketAddr> = JoinSet::new();
+    let mut reply_tasks: JoinSet<SocketAddr> = JoinSet::new();
     let mut bytes = vec![0; MAX_DATAGRAM];
     loop {
         let received = tokio::select! {
             received = socket.recv_from(&mut bytes) => received,
-            Some(ended) = answers.join_next() => {
-                if let Ok(client) = ended {
+            Some(finished) = reply_tasks.join_next() => {
+                if let Ok(client) = finished {
                     clients.remove(&client);
                 }
                 continue;
@@ -189,7 +192,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
         let Ok((length, from)) = received else { continue };
         if !clients.contains_key(&from) {
             if clients.len() >= MAX_CLIENTS
-                && let Some(silent) = clients.iter().min_by_key(|(_, client)| client.last_active).map(|(at, _)| *at)
+                && let Some(silent) = clients.iter().min_by_key(|(_, client)| client.last_active).map(|(addr, _)| *addr)
             {
                 clients.remove(&silent);
             }
@@ -197,7 +200,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
             match dialer.udp(target, published).await {
                 Ok(node) => {
                     let node = Arc::new(node);
-                    let task = answers.spawn(answer(Arc::clone(&node), Arc::clone(&socket), from));
+                    let task = reply_tasks.spawn(relay_replies(Arc::clone(&node), Arc::clone(&socket), from));
                     clients.insert(from, Client { node, task, last_active: Instant::now() });
                 }
                 Err(why) => {
@@ -227,7 +230,7 @@ impl Drop for Client {
 }
 
 /// Forwards a node's replies to one client until the node has been idle for too long.
-async fn answer(node: Arc<UdpSocket>, socket: Arc<UdpSocket>, client: SocketAddr) -> SocketAddr {
+async fn relay_replies(node: Arc<UdpSocket>, socket: Arc<UdpSocket>, client: SocketAddr) -> SocketAddr {
     let mut bytes = vec![0; MAX_DATAGRAM];
     loop {
         match tokio::time::timeout(UDP_IDLE_TIMEOUT, node.recv(&mut bytes)).await {
@@ -252,7 +255,7 @@ mod tests {
     #[test]
     fn the_last_working_target_is_tried_first_while_it_is_listed() {
         let ip = |last| IpAddr::from([10, 77, 0, last]);
-        let mut targets = Targets { addresses: vec![ip(1), ip(2)], good: Some(ip(2)) };
+        let mut targets = Targets { addresses: vec![ip(1), ip(2)], last_good: Some(ip(2)) };
         assert_eq!(targets.order(), [ip(2), ip(1)]);
         targets.set(vec![ip(1), ip(3)]);
         assert_eq!(targets.order(), [ip(1), ip(3)]);
@@ -279,7 +282,7 @@ mod tests {
             for protocol in [Protocol::Tcp, Protocol::Udp] {
                 let open = |addresses: &[IpAddr]| Relay::open(addresses, 0, protocol, 80, &targets, &context);
                 assert!(open(&[v4, foreign]).unwrap().port > 0);
-                assert!(absent(&open(&[foreign]).err().unwrap()));
+                assert!(is_address_unavailable(&open(&[foreign]).err().unwrap()));
             }
             let relay = Relay::open(&[v4, v6], 0, Protocol::Tcp, 80, &targets, &context).unwrap();
             assert!(std::net::TcpStream::connect((v4, relay.port)).is_ok());

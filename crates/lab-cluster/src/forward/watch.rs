@@ -36,7 +36,7 @@ pub enum Report {
         /// The node's view of its swarm.
         swarm: Swarm,
         /// The ports that the node's containers publish.
-        own: Ports,
+        container_ports: Ports,
     },
 }
 
@@ -55,19 +55,19 @@ pub async fn node(name: String, socket: std::path::PathBuf, reports: mpsc::Sende
     loop {
         if let Ok(mut events) = subscribe(&socket).await {
             loop {
-                let began = Instant::now();
+                let started = Instant::now();
                 let Ok((report, pending)) = query(&name, &socket).await else { break };
                 let (wait, nodes_matter) = match &report {
                     _ if pending => (PENDING_INTERVAL, true),
                     // There is no event for the election of a new leader.
                     Report::Ports { swarm: Swarm::Unknown, .. } => (MIN_POLL_INTERVAL, true),
-                    Report::Ports { swarm: Swarm::Known(view), .. } => (poll_interval(began), !view.ports.is_empty()),
-                    _ => (poll_interval(began), true),
+                    Report::Ports { swarm: Swarm::Known(view), .. } => (poll_interval(started), !view.ports.is_empty()),
+                    _ => (poll_interval(started), true),
                 };
                 if reports.send((name.clone(), report)).await.is_err() {
                     return;
                 }
-                if !change(&mut events, wait, nodes_matter).await {
+                if !wait_for_change(&mut events, wait, nodes_matter).await {
                     break;
                 }
             }
@@ -79,9 +79,9 @@ pub async fn node(name: String, socket: std::path::PathBuf, reports: mpsc::Sende
     }
 }
 
-/// Returns the polling interval after a query that started at `began`.
-fn poll_interval(began: Instant) -> Duration {
-    (began.elapsed() * POLL_BACKOFF_FACTOR).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
+/// Returns the polling interval after a query that began at `started`.
+fn poll_interval(started: Instant) -> Duration {
+    (started.elapsed() * POLL_BACKOFF_FACTOR).clamp(MIN_POLL_INTERVAL, MAX_POLL_INTERVAL)
 }
 
 /// An error from opening a node's event stream.
@@ -122,8 +122,8 @@ async fn subscribe(socket: &Path) -> Result<Incoming, SubscribeError> {
 
 /// Waits for a burst of events or a timeout, and returns `false` if the stream has ended. Node events only matter while
 /// the routing mesh has ports.
-async fn change(events: &mut Incoming, longest: Duration, nodes_matter: bool) -> bool {
-    let mut end = Instant::now() + longest;
+async fn wait_for_change(events: &mut Incoming, max_wait: Duration, nodes_matter: bool) -> bool {
+    let mut end = Instant::now() + max_wait;
     loop {
         match timeout_at(end, events.frame()).await {
             Err(_) => return true,
@@ -144,7 +144,7 @@ fn only_node_events(events: &[u8]) -> bool {
 /// Queries a node. The flag says whether to query it again soon.
 async fn query(name: &str, socket: &Path) -> Result<(Report, bool), ApiError> {
     let get = |path: &'static str| api::get(socket, path, TIMEOUT);
-    let own = containers(name, &get("/containers/json").await?);
+    let container_ports = containers(name, &get("/containers/json").await?);
     let known = async {
         let (cluster, services) = (get("/swarm").await?, get("/services").await?);
         let view = swarm(&cluster, &services, &Value::Null);
@@ -157,7 +157,7 @@ async fn query(name: &str, socket: &Path) -> Result<(Report, bool), ApiError> {
         Err(error) => return Err(error),
     };
     let pending = matches!(&swarm, Swarm::Known(view) if view.pending);
-    Ok((Report::Ports { swarm, own }, pending))
+    Ok((Report::Ports { swarm, container_ports }, pending))
 }
 
 #[cfg(test)]

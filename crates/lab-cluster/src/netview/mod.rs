@@ -80,7 +80,7 @@ async fn show(what: &TargetArgs) -> Result<String, TargetError> {
         Format::Table => text::page(&target, &view),
         Format::Json => {
             let namespaces: Vec<_> =
-                target.namespaces.iter().map(|(file, of)| json!({ "name": file, "network": of })).collect();
+                target.namespaces.iter().map(|(file, network)| json!({ "name": file, "network": network })).collect();
             let document = json!({
                 "format_version": 1, "of": target.title, "namespace": target.file, "view": view, "namespaces": namespaces,
             });

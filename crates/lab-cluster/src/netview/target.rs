@@ -61,7 +61,7 @@ impl Target {
             return container(name).await;
         }
         let Some(wanted) = &what.network else {
-            return own().await;
+            return node_namespace().await;
         };
         let pinned = Path::new(NAMESPACES).join(wanted);
         if !wanted.contains('/') && pinned.exists() {
@@ -80,18 +80,18 @@ impl Target {
         let view = namespace?.inspect().await?;
         Ok(match &self.bridge {
             None => view,
-            Some(bridge) => only(view, bridge),
+            Some(bridge) => restrict_to_bridge(view, bridge),
         })
     }
 }
 
 /// Reduces a view to one bridge and its ports.
-fn only(mut view: View, bridge: &str) -> View {
+fn restrict_to_bridge(mut view: View, bridge: &str) -> View {
     view.links.retain(|link| link.name == bridge || link.master.as_deref() == Some(bridge));
-    let ours: Vec<String> = view.links.iter().map(|link| link.name.clone()).collect();
-    view.routes.retain(|route| ours.contains(&route.dev));
-    view.neighbors.retain(|entry| ours.contains(&entry.dev));
-    view.forwarding.retain(|entry| ours.contains(&entry.dev));
+    let link_names: Vec<String> = view.links.iter().map(|link| link.name.clone()).collect();
+    view.routes.retain(|route| link_names.contains(&route.dev));
+    view.neighbors.retain(|entry| link_names.contains(&entry.dev));
+    view.forwarding.retain(|entry| link_names.contains(&entry.dev));
     // The node's firewall rules cover all bridges, so only plain `netview` shows them.
     view.tables.clear();
     view
@@ -101,7 +101,7 @@ async fn get(path: &str) -> Result<Value, ApiError> {
     api::get(Path::new(SOCKET), &lab::encode_query(path), TIMEOUT).await
 }
 
-async fn own() -> Result<Target, TargetError> {
+async fn node_namespace() -> Result<Target, TargetError> {
     let host = nix::unistd::gethostname().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
     let mut files: Vec<String> = std::fs::read_dir(NAMESPACES)
         .into_iter()
@@ -113,9 +113,10 @@ async fn own() -> Result<Target, TargetError> {
     // If Docker doesn't respond, list the files without network names.
     let names = if files.is_empty() { BTreeMap::new() } else { networks().await.unwrap_or_default() };
     let named = |file: String| {
-        let of = |id: &str| names.iter().find(|(whole, _)| whole.starts_with(id)).map(|(_, name)| name.clone());
-        let of = file.split_once('-').and_then(|(_, id)| of(id));
-        (file, of)
+        let name_of =
+            |id: &str| names.iter().find(|(full_id, _)| full_id.starts_with(id)).map(|(_, name)| name.clone());
+        let network_name = file.split_once('-').and_then(|(_, id)| name_of(id));
+        (file, network_name)
     };
     Ok(Target {
         title: format!("node {host}"),
@@ -171,13 +172,18 @@ async fn network(wanted: &str) -> Result<Target, TargetError> {
         }
         "bridge" => {
             let option = found["Options"]["com.docker.network.bridge.name"].as_str();
-            let made = format!("br-{}", id.chars().take(12).collect::<String>());
-            let usual = match name {
+            let generated = format!("br-{}", id.chars().take(12).collect::<String>());
+            let default_bridge = match name {
                 "bridge" => "docker0".to_owned(),
                 "docker_gwbridge" => name.to_owned(),
-                _ => made,
+                _ => generated,
             };
-            Ok(Target { title, file: None, bridge: Some(option.map_or(usual, str::to_owned)), namespaces: none })
+            Ok(Target {
+                title,
+                file: None,
+                bridge: Some(option.map_or(default_bridge, str::to_owned)),
+                namespaces: none,
+            })
         }
         _ => Err(TargetError::UnsupportedDriver(title)),
     }
@@ -186,8 +192,8 @@ async fn network(wanted: &str) -> Result<Target, TargetError> {
 /// Finds a network that has a namespace on this node but isn't listed by it.
 async fn unlisted(wanted: &str) -> Result<Target, TargetError> {
     let names = networks().await.unwrap_or_default();
-    let meant = names.iter().find(|(id, name)| *name == wanted || id.starts_with(wanted));
-    match meant.map(|(id, name)| (pinned(id), name)).filter(|(file, _)| file.exists()) {
+    let matched = names.iter().find(|(id, name)| *name == wanted || id.starts_with(wanted));
+    match matched.map(|(id, name)| (pinned(id), name)).filter(|(file, _)| file.exists()) {
         Some((file, name)) => {
             let title = format!("overlay network {name}");
             Ok(Target { title, file: Some(file), bridge: None, namespaces: Vec::new() })

@@ -32,10 +32,9 @@ pub fn page(target: &Target, view: &View) -> String {
         vec![entry.mac.clone(), entry.dev.clone(), to, entry.state.to_owned()]
     });
     section(&mut page, "forwarding (MAC -> port, node)", aligned(forwarding));
-    let namespaces = target
-        .namespaces
-        .iter()
-        .map(|(file, of)| vec![file.clone(), of.as_ref().map(|name| format!("network {name}")).unwrap_or_default()]);
+    let namespaces = target.namespaces.iter().map(|(file, network)| {
+        vec![file.clone(), network.as_ref().map(|name| format!("network {name}")).unwrap_or_default()]
+    });
     section(&mut page, "namespaces in /var/run/docker/netns", aligned(namespaces));
     for found in &view.tables {
         page.push('\n');
@@ -91,12 +90,12 @@ fn row(link: &Link, indent: &str) -> Vec<String> {
         (true, true) => "up",
     };
     // Skip link-local addresses, which every interface has.
-    let mut more: Vec<String> = link.addresses.iter().filter(|text| !text.starts_with("fe80:")).cloned().collect();
+    let mut details: Vec<String> = link.addresses.iter().filter(|text| !text.starts_with("fe80:")).cloned().collect();
     if let Some(vxlan) = &link.vxlan {
-        more.push(format!("vni {} port {}", vxlan.vni, vxlan.port));
-        more.extend(vxlan.local.map(|local| format!("local {local}")));
-        more.extend(vxlan.proxy.then(|| "proxy".to_owned()));
-        more.extend(vxlan.learning.then(|| "learning".to_owned()));
+        details.push(format!("vni {} port {}", vxlan.vni, vxlan.port));
+        details.extend(vxlan.local.map(|local| format!("local {local}")));
+        details.extend(vxlan.proxy.then(|| "proxy".to_owned()));
+        details.extend(vxlan.learning.then(|| "learning".to_owned()));
     }
     vec![
         format!("{indent}{}", link.name),
@@ -104,7 +103,7 @@ fn row(link: &Link, indent: &str) -> Vec<String> {
         state.to_owned(),
         format!("mtu {}", link.mtu),
         link.mac.clone().unwrap_or_default(),
-        more.join(" "),
+        details.join(" "),
     ]
 }
 

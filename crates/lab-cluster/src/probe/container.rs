@@ -86,9 +86,9 @@ mod tests {
         assert!(!container.ended());
         child.kill().unwrap();
         // Wait for the exit without reaping the child, so that it stays a zombie.
-        let one = nix::sys::wait::Id::Pid(nix::unistd::Pid::from_raw(child.id().try_into().unwrap()));
+        let child_id = nix::sys::wait::Id::Pid(nix::unistd::Pid::from_raw(child.id().try_into().unwrap()));
         let flags = nix::sys::wait::WaitPidFlag::WEXITED | nix::sys::wait::WaitPidFlag::WNOWAIT;
-        nix::sys::wait::waitid(one, flags).unwrap();
+        nix::sys::wait::waitid(child_id, flags).unwrap();
         assert!(container.ended() && container.enter_network().is_err());
         child.wait().unwrap();
         assert!(container.ended());

@@ -76,22 +76,22 @@ pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr
     Err(ResolveError::NotFound(host.into()))
 }
 
-/// Sends a GET request for `url` to the address `at`.
-pub async fn get(url: &str, at: SocketAddr) -> Reply {
-    match tokio::time::timeout(TIMEOUT, request(url, at)).await {
+/// Sends a GET request for `url` to `addr`.
+pub async fn get(url: &str, addr: SocketAddr) -> Reply {
+    match tokio::time::timeout(TIMEOUT, request(url, addr)).await {
         Ok(Ok(reply)) => reply,
-        Ok(Err(why)) => Reply::Err(format!("{}: {why}", peer(at))),
-        Err(_) => Reply::Err(format!("{}: no reply within {} s", peer(at), TIMEOUT.as_secs())),
+        Ok(Err(why)) => Reply::Err(format!("{}: {why}", peer(addr))),
+        Err(_) => Reply::Err(format!("{}: no reply within {} s", peer(addr), TIMEOUT.as_secs())),
     }
 }
 
-fn peer(at: SocketAddr) -> String {
-    if at.ip().is_loopback() { format!("localhost:{}", at.port()) } else { at.to_string() }
+fn peer(addr: SocketAddr) -> String {
+    if addr.ip().is_loopback() { format!("localhost:{}", addr.port()) } else { addr.to_string() }
 }
 
-async fn request(url: &str, at: SocketAddr) -> Result<Reply, RequestError> {
+async fn request(url: &str, addr: SocketAddr) -> Result<Reply, RequestError> {
     let uri: hyper::Uri = url.parse()?;
-    let stream = tokio::net::TcpStream::connect(at).await.map_err(|error| RequestError::Connect(error.kind()))?;
+    let stream = tokio::net::TcpStream::connect(addr).await.map_err(|error| RequestError::Connect(error.kind()))?;
     let path = uri.path_and_query().map_or("/", |p| p.as_str());
     let authority = uri.authority().map_or("localhost", |a| a.as_str());
     let request = hyper::Request::get(path)

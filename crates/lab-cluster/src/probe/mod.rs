@@ -89,7 +89,7 @@ fn print_json(answer: &impl serde::Serialize) -> Option<()> {
 async fn replies(url: &str, count: u32, inside: Option<&Container>) -> Option<()> {
     for _ in 0..count {
         let reply = match http::address(url, inside).await {
-            Ok(at) => get(url, at).await,
+            Ok(addr) => get(url, addr).await,
             Err(why) => Reply::Err(why.to_string()),
         };
         print_json(&reply)?;

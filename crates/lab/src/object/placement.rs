@@ -50,8 +50,8 @@ impl<'s> Constraint<'s> {
 }
 
 /// Simulates a newly joined node, with the same platform as `like`, a new name and no labels.
-pub(super) fn new_node(like: Option<&Value>, role: &str) -> Value {
-    let platform = like.and_then(|node| node.pointer("/Description/Platform"));
+pub(super) fn new_node(template: Option<&Value>, role: &str) -> Value {
+    let platform = template.and_then(|node| node.pointer("/Description/Platform"));
     serde_json::json!({
         "ID": "new", "Spec": { "Role": role }, "Description": { "Hostname": "new-node", "Platform": platform },
     })

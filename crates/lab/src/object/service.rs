@@ -27,12 +27,12 @@ pub(super) fn describe(snapshot: &Snapshot<'_>, wanted: &str) -> Option<Value> {
     Some(Value::Object(properties.collect()))
 }
 
-fn text_or<'v>(value: &'v Value, at: &str, default: &'v str) -> &'v str {
-    Some(text(value, at)).filter(|text| !text.is_empty()).unwrap_or(default)
+fn text_or<'v>(value: &'v Value, pointer: &str, default: &'v str) -> &'v str {
+    Some(text(value, pointer)).filter(|text| !text.is_empty()).unwrap_or(default)
 }
 
-fn texts<'v>(value: &'v Value, at: &str) -> impl Iterator<Item = &'v str> + use<'v> {
-    list(value, at).filter_map(Value::as_str)
+fn texts<'v>(value: &'v Value, pointer: &str) -> impl Iterator<Item = &'v str> + use<'v> {
+    list(value, pointer).filter_map(Value::as_str)
 }
 
 fn image(task_spec: &Value) -> &str {
@@ -57,7 +57,7 @@ fn declaration(service: &Value) -> Value {
     let replicas = ["/Mode/Replicated/Replicas", "/Mode/ReplicatedJob/TotalCompletions"];
     json!({
         "mode": mode(service),
-        "replicas": replicas.into_iter().find_map(|at| spec.pointer(at)),
+        "replicas": replicas.into_iter().find_map(|pointer| spec.pointer(pointer)),
         "labels": pairs(spec, "/Labels"),
         "stack": stack_of(service),
         "update_order": text_or(spec, "/UpdateConfig/Order", "stop-first"),
@@ -71,7 +71,7 @@ fn declaration(service: &Value) -> Value {
 }
 
 fn container(template: &Value) -> Value {
-    let resource = |at: &str, per_unit: f64| scaled(&template["Resources"], at, per_unit).unwrap_or(json!(0));
+    let resource = |pointer: &str, per_unit: f64| scaled(&template["Resources"], pointer, per_unit).unwrap_or(json!(0));
     let mount = |mount: &Value| {
         let source = text_or(mount, "/Source", if text(mount, "/Type") == "tmpfs" { "tmpfs" } else { "" });
         format!("{source}:{}{}", text(mount, "/Target"), if mount["ReadOnly"] == true { ":ro" } else { "" })
@@ -134,7 +134,7 @@ fn placement(snapshot: &Snapshot<'_>, service: &Value) -> Value {
         "allows_new_manager": allows_new("manager"),
         "constraints": distinct(constraints.iter().map(Constraint::normalized)),
         "placed_by": distinct(constraints.iter().map(|constraint| constraint.key)),
-        "spread": distinct(list(placement, "/Preferences").map(|one| text(one, "/Spread/SpreadDescriptor"))),
+        "spread": distinct(list(placement, "/Preferences").map(|entry| text(entry, "/Spread/SpreadDescriptor"))),
         "max_per_node": if mode(service).starts_with("global") { Some(1) } else { limit },
     })
 }

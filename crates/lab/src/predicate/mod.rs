@@ -64,16 +64,16 @@ impl Table<'_, '_> {
 impl Predicate {
     /// Creates a predicate that tests for equality with `value`.
     pub fn equals(value: Value) -> Self {
-        Self::of(vec![Condition::Eq(value)])
+        Self::from_conditions(vec![Condition::Eq(value)])
     }
 
-    fn of(conditions: Vec<Condition>) -> Self {
+    fn from_conditions(conditions: Vec<Condition>) -> Self {
         Self { conditions, feedback: Feedback::default() }
     }
 
     /// Creates a predicate without conditions, for a check that has feedback but no `expect`.
     pub(crate) fn anything() -> Self {
-        Self::of(Vec::new())
+        Self::from_conditions(Vec::new())
     }
 
     /// Reads the `expect` of an object check, which has a predicate for each property.
@@ -85,7 +85,7 @@ impl Predicate {
             predicate.sort_lists();
             Some(Condition::Property(property, predicate))
         };
-        Self::of(known.iter().filter_map(condition).collect())
+        Self::from_conditions(known.iter().filter_map(condition).collect())
     }
 
     /// Sorts the expected lists. An object's lists are sorted too, so authors can write them in any order.
@@ -159,7 +159,7 @@ impl Predicate {
             }
             conditions.extend(Condition::read(name, entry, what, depth, sink));
         }
-        (!conditions.is_empty()).then(|| Self::of(conditions))
+        (!conditions.is_empty()).then(|| Self::from_conditions(conditions))
     }
 }
 
@@ -318,8 +318,8 @@ pub(crate) fn counts<'v>(all: impl IntoIterator<Item = &'v Value>) -> Vec<(&'v V
 /// Returns the fraction of all elements that each distinct value accounts for, from 0 to 1.
 fn shares(value: Option<&Value>) -> Vec<f64> {
     let all = elements(value);
-    let whole = all.len() as f64;
-    counts(all).into_iter().map(|(_, count)| count as f64 / whole).collect()
+    let total = all.len() as f64;
+    counts(all).into_iter().map(|(_, count)| count as f64 / total).collect()
 }
 
 fn size(value: Option<&Value>) -> usize {

@@ -64,9 +64,11 @@ mod tests {
 
     #[test]
     fn annotations_round_trip_and_other_comments_are_ignored() {
-        for one in [Annotation::Interrupted(Duration::from_millis(2500)), Annotation::Waited(Duration::from_secs(12))] {
+        for annotation in
+            [Annotation::Interrupted(Duration::from_millis(2500)), Annotation::Waited(Duration::from_secs(12))]
+        {
             for command in ["docker ps # mine", "cat <<E\nx\nE"] {
-                assert_eq!(Annotation::of(&one.append_to(command)), Some(one));
+                assert_eq!(Annotation::of(&annotation.append_to(command)), Some(annotation));
             }
         }
         for command in ["a # took 3 s", "a# waited 3 s", "a # waited -1 s", "a # waited 1e99 s", "a"] {

@@ -34,7 +34,7 @@ pub(super) struct Block<'a> {
 /// A command that was found.
 struct Found {
     /// The index of its first line.
-    at: usize,
+    line_index: usize,
     node: String,
     text: String,
 }
@@ -45,13 +45,14 @@ impl Block<'_> {
         let before = notes.len();
         let commands = self.commands(notes);
         let is_filled = |line: &&str| !line.trim().is_empty() && self.prompt(line).is_none();
-        if let Some(at) = self.lines.iter().position(is_filled).filter(|_| commands.is_empty() && notes.len() == before)
+        if let Some(line_index) =
+            self.lines.iter().position(is_filled).filter(|_| commands.is_empty() && notes.len() == before)
         {
-            self.note(notes, at, "no command in this block", &self.expected_prompt());
+            self.note(notes, line_index, "no command in this block", &self.expected_prompt());
         }
         let mut out = vec![String::new(); self.lines.len()];
-        for Found { at, node, text } in commands {
-            for (number, (line, part)) in out.iter_mut().skip(at).zip(text.split('\n')).enumerate() {
+        for Found { line_index, node, text } in commands {
+            for (number, (line, part)) in out.iter_mut().skip(line_index).zip(text.split('\n')).enumerate() {
                 *line = if number == 0 { format!("{node}$ {part}") } else { format!("> {part}") };
             }
         }
@@ -75,7 +76,7 @@ impl Block<'_> {
         let (mut in_output, mut ambiguous) = (false, false);
         let mut next = 0;
         while let Some(line) = self.lines.get(next).map(|line| line.trim_start_matches(is_invisible)) {
-            let at = next;
+            let line_index = next;
             next += 1;
             let text = line.trim();
             let first = if let Some(mut prompt) = self.prompt(line) {
@@ -99,7 +100,7 @@ impl Block<'_> {
                     Some(_) if prompt.command.starts_with("swarmlab ") => {}
                     Some(host) => {
                         let what = format!("`{}` is not a node of this lab, so this line is not run", cut(&host, 40));
-                        let note = self.diagnostic(at, &what, &format!("one of {}", self.nodes.join(", ")));
+                        let note = self.diagnostic(line_index, &what, &format!("one of {}", self.nodes.join(", ")));
                         notes.push(note.did_you_mean(&host, self.nodes.iter().map(String::as_str)));
                         (in_output, ambiguous) = (true, true);
                         continue;
@@ -114,7 +115,12 @@ impl Block<'_> {
                 continue;
             } else if text.starts_with('#') {
                 if prompt::runs_docker(text.trim_start_matches('#')) && !ambiguous {
-                    self.note(notes, at, "a command after `#` is a comment, and is not run", &self.expected_prompt());
+                    self.note(
+                        notes,
+                        line_index,
+                        "a command after `#` is a comment, and is not run",
+                        &self.expected_prompt(),
+                    );
                 }
                 continue;
             } else if in_output && line.starts_with(' ') && text.starts_with("docker swarm join --token") {
@@ -123,15 +129,21 @@ impl Block<'_> {
             } else if bare || !ambiguous && prompt::is_command(text) {
                 text
             } else {
-                let follows_command = commands.last().is_some_and(|last| last.at + last.text.split('\n').count() == at);
+                let follows_command =
+                    commands.last().is_some_and(|last| last.line_index + last.text.split('\n').count() == line_index);
                 if ambiguous && prompt::runs_docker(text) {
                     let what = "this line has no prompt, so it is read as output of the command above and is not run";
-                    self.note(notes, at, what, &self.expected_prompt());
+                    self.note(notes, line_index, what, &self.expected_prompt());
                 } else if !ambiguous && follows_command && text.starts_with("--") && !text.starts_with("---") {
                     let what = "this line looks like the rest of the command above, but is not run";
-                    self.note(notes, at, what, "a `\\` at the end of the line above");
+                    self.note(notes, line_index, what, "a `\\` at the end of the line above");
                 } else if !ambiguous && prompt::hides_command(text) {
-                    self.note(notes, at, "a command after an unknown prompt is not run", &self.expected_prompt());
+                    self.note(
+                        notes,
+                        line_index,
+                        "a command after an unknown prompt is not run",
+                        &self.expected_prompt(),
+                    );
                 }
                 continue;
             };
@@ -139,17 +151,17 @@ impl Block<'_> {
             if whole.trim().is_empty() {
                 continue;
             }
-            let text = self.clean(&whole, at, notes);
+            let text = self.clean(&whole, line_index, notes);
             if bare && !prompt::is_command(&text) && prompt::hides_command(first) && !first.contains(['|', '(', ';']) {
                 self.note(
                     notes,
-                    at,
+                    line_index,
                     "the text before `docker` is read as part of the command",
                     &self.expected_prompt(),
                 );
             }
             (in_output, ambiguous) = (true, !bare && prompt::may_print_commands(&text));
-            commands.extend(self.place(Found { at, node: node.clone(), text }, &mut node));
+            commands.extend(self.place(Found { line_index, node: node.clone(), text }, &mut node));
         }
         commands
     }
@@ -159,37 +171,37 @@ impl Block<'_> {
         let mut script = Script::of(first);
         let mut lines = vec![first];
         // If a loop or quote is never closed, the command ends here, so that one typo doesn't swallow later commands.
-        let mut certain = 1;
+        let mut confirmed_len = 1;
         while let Some(line) = self.lines.get(*next + lines.len() - 1) {
             let marked = line.strip_prefix("> ").or((*line == ">").then_some(""));
             let is_prompt =
                 prompt::standard(line).is_some() || !script.in_here_document() && self.prompt(line).is_some();
-            let unmarked = script.is_open() && !is_prompt && lines.len() < certain + MAX_CONTINUATION;
+            let unmarked = script.is_open() && !is_prompt && lines.len() < confirmed_len + MAX_CONTINUATION;
             let Some(mut more) = marked.or(unmarked.then_some(*line)) else { break };
             if marked.is_none() && !script.in_here_document() && more.trim_end().ends_with('\\') {
                 more = more.trim_end();
             }
-            let sure = certain == lines.len() && (marked.is_some() || script.takes_next_line());
+            let confirmed = confirmed_len == lines.len() && (marked.is_some() || script.takes_next_line());
             script.feed(more);
             lines.push(more);
-            if sure || !script.is_open() {
-                certain = lines.len();
+            if confirmed || !script.is_open() {
+                confirmed_len = lines.len();
             }
         }
-        if script.in_here_document() || lines.iter().skip(certain).any(|line| !line.trim().is_empty()) {
+        if script.in_here_document() || lines.iter().skip(confirmed_len).any(|line| !line.trim().is_empty()) {
             let expected =
                 "its closing quote, `done` or `fi`, or the word that ends its here-document on a line of its own";
             self.note(notes, *next - 1, "this command is incomplete", expected);
         }
-        lines.truncate(certain);
-        *next += certain - 1;
+        lines.truncate(confirmed_len);
+        *next += confirmed_len - 1;
         lines.join("\n")
     }
 
     /// Fixes obvious accidents (unusual spaces, `sudo`, a capitalized `Docker`), and adds a note for possible ones.
-    fn clean(&self, text: &str, at: usize, notes: &mut Vec<Diagnostic>) -> String {
+    fn clean(&self, text: &str, line_index: usize, notes: &mut Vec<Diagnostic>) -> String {
         let script = Script::of(text);
-        let (mut out, mut line, mut skip_to, mut noted) = (String::new(), at, 0, false);
+        let (mut out, mut line, mut skip_to, mut noted) = (String::new(), line_index, 0, false);
         for (offset, c) in text.char_indices() {
             line += usize::from(c == '\n');
             let (syntax, rest) = (script.is_syntax(offset), text.get(offset..).unwrap_or_default());
@@ -230,7 +242,8 @@ impl Block<'_> {
     fn place(&self, found: Found, node: &mut String) -> Option<Found> {
         let calls = shell::calls(&found.text);
         let [call] = calls.as_slice() else { return Some(found) };
-        let moved = |node: &str, text: String| Some(Found { at: found.at, node: node.to_owned(), text });
+        let moved =
+            |node: &str, text: String| Some(Found { line_index: found.line_index, node: node.to_owned(), text });
         match call.argv().as_slice() {
             argv @ ["swarmlab", "fault" | "backup", ..] => moved(LAB_NODE, argv.join(" ")),
             ["swarmlab", "shell", name] if self.is_node(name) => {
@@ -242,7 +255,8 @@ impl Block<'_> {
             }
             // A `lab$` prompt on an earlier line doesn't mean that Docker runs on the student's machine.
             ["docker", ..]
-                if found.node == LAB_NODE && self.lines.get(found.at).is_some_and(|l| self.prompt(l).is_none()) =>
+                if found.node == LAB_NODE
+                    && self.lines.get(found.line_index).is_some_and(|l| self.prompt(l).is_none()) =>
             {
                 moved(self.default_node, found.text.clone())
             }
@@ -258,12 +272,12 @@ impl Block<'_> {
         format!("each command after its node's prompt, such as `{}$ docker node ls`", self.default_node)
     }
 
-    fn diagnostic(&self, at: usize, what: &str, expected: &str) -> Diagnostic {
-        Diagnostic::new(self.path, self.first_line + at, what, expected)
+    fn diagnostic(&self, line_index: usize, what: &str, expected: &str) -> Diagnostic {
+        Diagnostic::new(self.path, self.first_line + line_index, what, expected)
     }
 
-    fn note(&self, notes: &mut Vec<Diagnostic>, at: usize, what: &str, expected: &str) {
-        notes.push(self.diagnostic(at, what, expected));
+    fn note(&self, notes: &mut Vec<Diagnostic>, line_index: usize, what: &str, expected: &str) {
+        notes.push(self.diagnostic(line_index, what, expected));
     }
 }
 

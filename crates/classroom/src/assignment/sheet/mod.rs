@@ -78,8 +78,8 @@ impl Sheet {
             sheet.read_head(text);
             return (sheet, vec![newer]);
         }
-        let (answers, more) = Self::read_answers(path, text, edition);
-        found.extend(more);
+        let (answers, answer_notes) = Self::read_answers(path, text, edition);
+        found.extend(answer_notes);
         let mut sheet = Self::default();
         sheet.read_head(text);
         let mut report = |line, what: String, expected: &str| found.push(Diagnostic::new(path, line, what, expected));
@@ -153,8 +153,8 @@ impl Sheet {
             }
         });
         // Normalization has given every command a prompt, so no default node is needed.
-        let (answers, more) = lab::answers(path, &lines.join("\n"), &|_| String::new());
-        found.extend(more);
+        let (answers, diagnostics) = lab::answers(path, &lines.join("\n"), &|_| String::new());
+        found.extend(diagnostics);
         (answers, found)
     }
 
@@ -166,7 +166,7 @@ impl Sheet {
             let value = value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned();
             let value = Some(value).filter(|value| !value.is_empty());
             // The first match wins, because the teacher's introduction comes later and may contain similar lines.
-            let first = |own: &mut Option<String>| *own = own.take().or_else(|| value.clone());
+            let first = |field: &mut Option<String>| *field = field.take().or_else(|| value.clone());
             match key.as_str() {
                 "assignment" => first(&mut self.assignment),
                 "edition" => first(&mut self.edition),
@@ -247,8 +247,8 @@ fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
     let mut lines: Vec<&str> = text.lines().collect();
     // The current block's starting line and its first blank line.
     let mut open: Option<(usize, Option<usize>)> = None;
-    for at in 0..=lines.len() {
-        let line = lines.get(at).copied();
+    for index in 0..=lines.len() {
+        let line = lines.get(index).copied();
         let begins = line.is_some_and(|line| line.starts_with("```") && line.contains("{step="));
         match (open, line) {
             (Some((start, gap)), line) if begins || line.is_none() => {
@@ -264,13 +264,13 @@ fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
                     // The two blocks are adjacent, so there is no blank line to replace with a fence.
                     (None, Some(_)) => {}
                 }
-                open = begins.then_some((at, None));
+                open = begins.then_some((index, None));
             }
-            (Some((start, None)), Some("")) => open = Some((start, Some(at))),
+            (Some((start, None)), Some("")) => open = Some((start, Some(index))),
             (Some(_), Some(line)) if line.trim_end().trim_start_matches('`').is_empty() && line.starts_with("```") => {
                 open = None
             }
-            (None, Some(_)) if begins => open = Some((at, None)),
+            (None, Some(_)) if begins => open = Some((index, None)),
             _ => {}
         }
     }

@@ -61,9 +61,9 @@ pub fn update(
 fn set_head(lines: &mut Vec<String>, key: &str, line: &str) {
     let head = lines.iter().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
     let keys: Vec<Option<String>> = head.map(|line| Some(head_key(line)?.0)).collect();
-    let find = |key: &str| keys.iter().position(|own| own.as_deref() == Some(key));
+    let find = |key: &str| keys.iter().position(|existing| existing.as_deref() == Some(key));
     match find(key).and_then(|at| lines.get_mut(at)) {
-        Some(own) => line.clone_into(own),
+        Some(existing) => line.clone_into(existing),
         None => {
             let last = ["assignment", "edition", "student"].into_iter().filter_map(find).max();
             lines.insert(last.map_or(0, |at| at + 1), line.to_owned());

@@ -34,7 +34,7 @@ const STATE: &str = "/state";
 /// The mount options of that tmpfs.
 const STATE_OPTIONS: &str = "exec,mode=755";
 /// The mount point of the lab's directories in a container.
-const SHOWN: &str = "/shown";
+const BIND_ROOT: &str = "/shown";
 /// The capabilities that mounts, namespaces and networking need, beyond Docker's defaults.
 const CAPABILITIES: [&str; 2] = ["SYS_ADMIN", "NET_ADMIN"];
 /// Docker's default profiles forbid creating namespaces and mounting `/proc`.
@@ -63,16 +63,16 @@ struct Containers {
 }
 
 impl Machines for Containers {
-    fn start(&mut self, spec: &mut SandboxSpec, doors: &[(String, PathBuf)]) -> Result<(), SandboxError> {
+    fn start(&mut self, spec: &mut SandboxSpec, socket_dirs: &[(String, PathBuf)]) -> Result<(), SandboxError> {
         let mut parts = switch::parts(&self.dir)?;
         for (number, (outside, _)) in spec.binds.iter_mut().enumerate() {
-            let there = Path::new(SHOWN).join(number.to_string());
-            parts.shown.push((std::mem::replace(outside, there.clone()), there));
+            let target = Path::new(BIND_ROOT).join(number.to_string());
+            parts.shown.push((std::mem::replace(outside, target.clone()), target));
         }
         let tag = self.runtime.block_on(prepare(&self.lab, &parts))?;
-        let starts = doors.iter().map(|(node, doors)| machine(&self.lab, &tag, node, doors, &parts).start());
+        let starts = socket_dirs.iter().map(|(node, dir)| machine(&self.lab, &tag, node, dir, &parts).start());
         for started in self.runtime.block_on(future::join_all(starts)) {
-            self.started.push(started.map_err(|error| refused("start a container", &error))?);
+            self.started.push(started.map_err(|error| docker_error("start a container", &error))?);
         }
         Ok(())
     }
@@ -89,19 +89,19 @@ impl Machines for Containers {
     }
 }
 
-fn refused(what: &str, why: &dyn std::fmt::Display) -> SandboxError {
+fn docker_error(what: &str, why: &dyn std::fmt::Display) -> SandboxError {
     SandboxError::Refused(format!("Docker failed to {what}: {why}"))
 }
 
 /// Imports the image if necessary, creates the network and returns the image's tag.
 async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
-    let docker = docker_client_instance().await.map_err(|error| refused("respond", &error))?;
-    let archive = image(parts).map_err(|error| refused("get an image", &error))?;
+    let docker = docker_client_instance().await.map_err(|error| docker_error("respond", &error))?;
+    let archive = image(parts).map_err(|error| docker_error("get an image", &error))?;
     let tag = format!("{:.12x}", Sha256::digest(&archive));
     if docker.inspect_image(&format!("{IMAGE}:{tag}")).await.is_err() {
         let options = CreateImageOptionsBuilder::default().from_src("-").repo(IMAGE).tag(&tag).build();
-        let made = docker.create_image(Some(options), Some(body_full(archive.into())), None);
-        made.try_collect::<Vec<_>>().await.map_err(|error| refused("import the node image", &error))?;
+        let import = docker.create_image(Some(options), Some(body_full(archive.into())), None);
+        import.try_collect::<Vec<_>>().await.map_err(|error| docker_error("import the node image", &error))?;
     }
     forget_networks(&docker).await;
     let network = NetworkCreateRequest {
@@ -130,15 +130,15 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
                 "{why}: is another lab running on this Docker Engine? Only one can run at a time; `docker network ls` shows its name"
             ));
         }
-        refused("create a network", &why)
+        docker_error("create a network", &why)
     })?;
     Ok(tag)
 }
 
 /// Removes the networks that killed labs left behind. Docker refuses to remove those in use.
 async fn forget_networks(docker: &Docker) {
-    let ours = HashMap::from([("label", vec![LABEL])]);
-    let options = ListNetworksOptionsBuilder::default().filters(&ours).build();
+    let filters = HashMap::from([("label", vec![LABEL])]);
+    let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
     for network in docker.list_networks(Some(options)).await.unwrap_or_default() {
         if let Some(name) = network.name {
             let _ = docker.remove_network(&name).await;
@@ -173,7 +173,7 @@ fn machine(
     lab: &str,
     tag: &str,
     node: &str,
-    doors: &Path,
+    socket_dir: &Path,
     parts: &Parts,
 ) -> testcontainers::ContainerRequest<GenericImage> {
     let path = |path: &Path| path.to_string_lossy().into_owned();
@@ -184,23 +184,23 @@ fn machine(
         .with_hostname(node)
         .with_network(lab)
         .with_env_var("SWARMLAB_STATE_DIR", STATE)
-        .with_mount(Mount::bind_mount(path(doors), DOORS))
-        .with_host_config_modifier(open_up);
+        .with_mount(Mount::bind_mount(path(socket_dir), DOORS))
+        .with_host_config_modifier(configure_host);
     for capability in CAPABILITIES {
         request = request.with_cap_add(capability);
     }
     for option in UNCONFINED {
         request = request.with_security_opt(option);
     }
-    for (here, there) in &parts.shown {
-        let mount = Mount::bind_mount(path(here), path(there));
+    for (source, target) in &parts.shown {
+        let mount = Mount::bind_mount(path(source), path(target));
         request = request.with_mount(mount.with_access_mode(testcontainers::core::AccessMode::ReadOnly));
     }
     request
 }
 
 /// Sets the options that `testcontainers` has no methods for.
-fn open_up(config: &mut HostConfig) {
+fn configure_host(config: &mut HostConfig) {
     // Leave nothing behind, however the container exits.
     config.auto_remove = Some(true);
     config.tmpfs = Some(HashMap::from([(STATE.to_owned(), STATE_OPTIONS.to_owned())]));

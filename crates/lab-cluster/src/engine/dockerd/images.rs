@@ -158,11 +158,11 @@ fn build() -> io::Result<Vec<u8>> {
 fn layer() -> io::Result<Vec<u8>> {
     let mut tar = tar::Builder::new(Vec::new());
     // Docker rejects a layer that contains a path twice.
-    let mut made = BTreeSet::new();
+    let mut added_paths = BTreeSet::new();
     for dir in ["usr", "etc", "tmp", "var", "var/tmp", "root", "home", "proc", "sys", "dev", "run", "mnt", ".swarmlab"]
     {
         folder(&mut tar, dir, if dir.ends_with("tmp") { 0o1777 } else { 0o755 })?;
-        made.insert(PathBuf::from(dir));
+        added_paths.insert(PathBuf::from(dir));
     }
     for (name, text) in [
         ("etc/passwd", "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n"),
@@ -182,16 +182,16 @@ fn layer() -> io::Result<Vec<u8>> {
     for name in lab_programs::APPLETS {
         link(&mut tar, applets.join(name), Path::new(builtin::EXE))?;
     }
-    let own = Path::new(builtin::EXE);
+    let exe_path = Path::new(builtin::EXE);
     let wanted = userland::collect(PROGRAMS, Path::new("/proc/self/exe"))?;
     let mut files: Vec<(PathBuf, PathBuf)> = wanted.into_iter().collect();
-    files.push((own.to_path_buf(), PathBuf::from("/proc/self/exe")));
+    files.push((exe_path.to_path_buf(), PathBuf::from("/proc/self/exe")));
     for (inside, outside) in files {
         let inside = inside.strip_prefix("/").unwrap_or(&inside).to_path_buf();
         let mut parents: Vec<&Path> = inside.ancestors().skip(1).filter(|p| !p.as_os_str().is_empty()).collect();
         parents.reverse();
         for parent in parents {
-            if made.insert(parent.to_path_buf()) {
+            if added_paths.insert(parent.to_path_buf()) {
                 folder(&mut tar, parent, 0o755)?;
             }
         }

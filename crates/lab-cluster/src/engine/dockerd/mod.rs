@@ -94,11 +94,11 @@ fn missing(what: &str, remedy: &str) -> Finding {
 
 /// Finds an installed program, ignoring swarmlab itself if it is installed as `docker`.
 fn program(name: &str) -> Option<PathBuf> {
-    let ours = fs::canonicalize("/proc/self/exe").ok();
+    let current_exe = fs::canonicalize("/proc/self/exe").ok();
     FOLDERS
         .iter()
         .map(|folder| Path::new(folder).join(name))
-        .find(|path| path.is_file() && fs::canonicalize(path).ok() != ours)
+        .find(|path| path.is_file() && fs::canonicalize(path).ok() != current_exe)
 }
 
 /// The contents of `daemon.json`. Docker Engine has no setting for the election timeout.

@@ -77,7 +77,7 @@ impl Engine for Remote {
             ));
         }
         let swarm = find()?;
-        let (elsewhere, loaded_images) = wait(prepare_swarm(&swarm, spec))?;
+        let (external, loaded_images) = wait(prepare_swarm(&swarm, spec))?;
         let only = ClusterSpec { managers: 1, workers: 0, plain: 0, settings: Default::default(), ..spec.clone() };
         let sandbox = Bare.boot(&only, progress)?;
         let outside = sandbox.socket("manager1")?;
@@ -85,7 +85,7 @@ impl Engine for Remote {
         let run = format!("{}-{:08x}", spec.name, tag());
         let proxy = Proxy::open(swarm, run, loaded_images, &[&outside, &inside])
             .map_err(|error| EngineError::Spec(format!("open a socket for the lab's commands: {error}")))?;
-        Ok(Box::new(RemoteCluster { proxy, sandbox, elsewhere }))
+        Ok(Box::new(RemoteCluster { proxy, sandbox, external }))
     }
 }
 
@@ -138,11 +138,11 @@ struct RemoteCluster {
     proxy: Proxy,
     /// The local sandbox that runs the lab's commands.
     sandbox: Box<dyn Cluster>,
-    elsewhere: ExternalSwarm,
+    external: ExternalSwarm,
 }
 
 impl RemoteCluster {
-    fn no_power(&self) -> EngineError {
+    fn power_unsupported(&self) -> EngineError {
         EngineError::Spec("can't kill, pause or start the nodes of an external swarm".into())
     }
 }
@@ -157,7 +157,7 @@ impl Cluster for RemoteCluster {
     }
 
     fn external_swarm(&self) -> Option<ExternalSwarm> {
-        Some(self.elsewhere)
+        Some(self.external)
     }
 
     fn socket(&self, node: &str) -> Result<PathBuf, EngineError> {
@@ -173,21 +173,21 @@ impl Cluster for RemoteCluster {
     }
 
     fn kill_node(&self, _: &str) -> Result<(), EngineError> {
-        Err(self.no_power())
+        Err(self.power_unsupported())
     }
 
     fn pause_node(&self, _: &str) -> Result<(), EngineError> {
-        Err(self.no_power())
+        Err(self.power_unsupported())
     }
 
     fn start_node(&self, _: &str) -> Result<(), EngineError> {
-        Err(self.no_power())
+        Err(self.power_unsupported())
     }
 
     fn shutdown(&self) -> Result<(), EngineError> {
         // Stop the commands first, so that nothing is created during the cleanup.
-        let ended = self.sandbox.shutdown();
+        let sandbox_result = self.sandbox.shutdown();
         self.proxy.close().map_err(|error| EngineError::Spec(error.to_string()))?;
-        ended
+        sandbox_result
     }
 }

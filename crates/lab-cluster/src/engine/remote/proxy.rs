@@ -124,7 +124,7 @@ async fn serve(listener: UnixListener, state: Arc<State>) {
         tokio::spawn(async move {
             let service = hyper::service::service_fn(move |request| {
                 let state = state.clone();
-                async move { Ok::<_, std::convert::Infallible>(state.answer(request).await) }
+                async move { Ok::<_, std::convert::Infallible>(state.respond(request).await) }
             });
             let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
             drop(permit);
@@ -150,9 +150,9 @@ fn unknown(kind: Kind, name: &str) -> Refusal {
 }
 
 impl State {
-    async fn answer(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
-        let answer = self.route(request).await;
-        answer.unwrap_or_else(|(status, message)| text(status, &json!({ "message": message })))
+    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
+        let response = self.route(request).await;
+        response.unwrap_or_else(|(status, message)| text(status, &json!({ "message": message })))
     }
 
     async fn route(self: Arc<Self>, request: Request<Incoming>) -> Result<Response<Body>, Refusal> {
@@ -168,8 +168,8 @@ impl State {
         };
         match call {
             ApiCall::Info => {
-                let answer = self.swarm.send(&method, &format!("{version}{path}{query}"), Bytes::new()).await;
-                Ok(answer.map_err(bad_gateway)?.map(BodyExt::boxed))
+                let response = self.swarm.send(&method, &format!("{version}{path}{query}"), Bytes::new()).await;
+                Ok(response.map_err(bad_gateway)?.map(BodyExt::boxed))
             }
             ApiCall::List(kind) => self.list(kind, &format!("{version}{path}{query}")).await,
             ApiCall::Create(kind) => {
@@ -179,14 +179,14 @@ impl State {
                     let _creating = self.creating.lock().await;
                     self.swarm.ask(&method, &format!("{version}{path}{query}"), spec).await
                 });
-                let (status, answer) = creating.await.map_err(bad_gateway)?.map_err(bad_gateway)?;
-                Ok(text(status, &answer))
+                let (status, response) = creating.await.map_err(bad_gateway)?.map_err(bad_gateway)?;
+                Ok(text(status, &response))
             }
             ApiCall::Object(kind, name, rest) => {
-                let asked = if method == Method::GET { query.as_str() } else { "" };
-                let (mut object, own) =
-                    self.find(kind, &format!("{version}/{}/{name}{asked}", kind.path()), name).await?;
-                if !own && method != Method::GET {
+                let forwarded_query = if method == Method::GET { query.as_str() } else { "" };
+                let (mut object, owned) =
+                    self.find(kind, &format!("{version}/{}/{name}{forwarded_query}", kind.path()), name).await?;
+                if !owned && method != Method::GET {
                     return Err(unknown(kind, name));
                 }
                 if method == Method::GET && rest.is_empty() {
@@ -204,16 +204,19 @@ impl State {
 
     /// Lists this run's objects of one kind, and the predefined networks.
     async fn list(&self, kind: Kind, path: &str) -> Result<Response<Body>, Refusal> {
-        let answer = self.swarm.send(&Method::GET, path, Bytes::new()).await.map_err(bad_gateway)?;
-        let status = answer.status();
-        let mut all = read_json(answer.into_body()).await.map_err(bad_gateway)?;
+        let response = self.swarm.send(&Method::GET, path, Bytes::new()).await.map_err(bad_gateway)?;
+        let status = response.status();
+        let mut all = read_json(response.into_body()).await.map_err(bad_gateway)?;
         if let Value::Array(all) = &mut all {
-            let services =
-                if kind == Kind::Task { self.own(Kind::Service).await.map_err(bad_gateway)? } else { Vec::new() };
-            let of_own = |task: &Value| services.iter().any(|service| service["ID"] == task["ServiceID"]);
-            all.retain(|one| match kind {
-                Kind::Task => of_own(one),
-                _ => self.is_own(kind, one) || kind.is_predefined(one),
+            let services = if kind == Kind::Task {
+                self.list_owned(Kind::Service).await.map_err(bad_gateway)?
+            } else {
+                Vec::new()
+            };
+            let is_owned_task = |task: &Value| services.iter().any(|service| service["ID"] == task["ServiceID"]);
+            all.retain(|object| match kind {
+                Kind::Task => is_owned_task(object),
+                _ => self.is_owned(kind, object) || kind.is_predefined(object),
             });
         }
         rules::strip_run_label(&mut all);
@@ -224,36 +227,37 @@ impl State {
     /// errors.
     async fn find(&self, kind: Kind, path: &str, name: &str) -> Result<(Value, bool), Refusal> {
         let (status, object) = self.swarm.ask(&Method::GET, path, Bytes::new()).await.map_err(bad_gateway)?;
-        let own = match kind {
+        let owned = match kind {
             Kind::Task if status.is_success() => {
-                let services = self.own(Kind::Service).await.map_err(bad_gateway)?;
+                let services = self.list_owned(Kind::Service).await.map_err(bad_gateway)?;
                 services.iter().any(|service| service["ID"] == object["ServiceID"])
             }
-            _ => self.is_own(kind, &object),
+            _ => self.is_owned(kind, &object),
         };
-        match own || kind.is_predefined(&object) {
-            true => Ok((object, own)),
+        match owned || kind.is_predefined(&object) {
+            true => Ok((object, owned)),
             false => Err(unknown(kind, name)),
         }
     }
 
-    fn is_own(&self, kind: Kind, object: &Value) -> bool {
+    fn is_owned(&self, kind: Kind, object: &Value) -> bool {
         kind.run(object) == Some(&self.run)
     }
 
     /// Validates a spec and adds the run's label. The spec may only refer to networks that this run created.
     async fn with_run_label(&self, kind: Kind, body: Incoming) -> Result<Bytes, Refusal> {
-        let wrong = |why: String| (StatusCode::BAD_REQUEST, why);
-        let body = Limited::new(body, MAX_SPEC_BYTES).collect().await.map_err(|error| wrong(error.to_string()))?;
-        let body = serde_json::from_slice(&body.to_bytes()).map_err(|error| wrong(error.to_string()))?;
+        let bad_request = |why: String| (StatusCode::BAD_REQUEST, why);
+        let body =
+            Limited::new(body, MAX_SPEC_BYTES).collect().await.map_err(|error| bad_request(error.to_string()))?;
+        let body = serde_json::from_slice(&body.to_bytes()).map_err(|error| bad_request(error.to_string()))?;
         let (spec, networks) =
             rules::with_run_label(kind, body, &self.run).map_err(|why| (StatusCode::FORBIDDEN, why.to_string()))?;
         for network in networks {
-            if ["..", "/", "%", "?", "#", " "].iter().any(|odd| network.contains(odd)) {
+            if ["..", "/", "%", "?", "#", " "].iter().any(|pattern| network.contains(pattern)) {
                 return Err(unknown(Kind::Network, &network));
             }
-            let (_, own) = self.find(Kind::Network, &format!("/networks/{network}"), &network).await?;
-            if !own {
+            let (_, owned) = self.find(Kind::Network, &format!("/networks/{network}"), &network).await?;
+            if !owned {
                 let message =
                     format!("on an external swarm, a lab can only use networks that it created, not {network}");
                 return Err((StatusCode::FORBIDDEN, message));
@@ -262,17 +266,21 @@ impl State {
         Ok(Bytes::from(spec.to_string()))
     }
 
-    async fn own(&self, kind: Kind) -> Result<Vec<Value>, RemoteError> {
+    async fn list_owned(&self, kind: Kind) -> Result<Vec<Value>, RemoteError> {
         let all = list(&self.swarm, kind).await?;
-        Ok(all.into_iter().filter(|one| self.is_own(kind, one)).collect())
+        Ok(all.into_iter().filter(|object| self.is_owned(kind, object)).collect())
     }
 
     async fn remove_all(&self) -> Result<(), RemoteError> {
         let deadline = Instant::now() + CLEANUP_TIMEOUT;
         for kind in CREATABLE {
             loop {
-                let left: Vec<String> =
-                    self.own(kind).await?.iter().map(|one| format!("/{}/{}", kind.path(), kind.id(one))).collect();
+                let left: Vec<String> = self
+                    .list_owned(kind)
+                    .await?
+                    .iter()
+                    .map(|object| format!("/{}/{}", kind.path(), kind.id(object)))
+                    .collect();
                 if left.is_empty() || self.remove(&left, deadline).await? {
                     break;
                 }
@@ -289,9 +297,9 @@ impl State {
     async fn remove(&self, paths: &[String], deadline: Instant) -> Result<bool, RemoteError> {
         let mut used = None;
         for path in paths {
-            let (status, answer) = self.swarm.ask(&Method::DELETE, path, Bytes::new()).await?;
+            let (status, response) = self.swarm.ask(&Method::DELETE, path, Bytes::new()).await?;
             if !status.is_success() && status != StatusCode::NOT_FOUND {
-                let message = answer["message"].as_str().unwrap_or("refused").to_owned();
+                let message = response["message"].as_str().unwrap_or("refused").to_owned();
                 used = Some(RemoteError::InUse { path: path.clone(), message });
             }
         }

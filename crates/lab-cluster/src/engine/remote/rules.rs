@@ -48,7 +48,7 @@ pub enum ApiCall<'a> {
 }
 
 impl Kind {
-    fn of(word: &str) -> Option<Self> {
+    fn from_segment(word: &str) -> Option<Self> {
         [Self::Service, Self::Network, Self::Secret, Self::Config, Self::Task]
             .into_iter()
             .find(|kind| kind.path() == word)
@@ -96,7 +96,7 @@ impl Kind {
 /// Classifies a request, or returns `None` if it is forbidden. `path` must not include the API version or query.
 pub fn classify<'a>(method: &str, path: &'a str) -> Option<ApiCall<'a>> {
     // Names never contain these, and the server might normalize them into a different path.
-    if ["..", "//", "%"].iter().any(|odd| path.contains(odd)) {
+    if ["..", "//", "%"].iter().any(|pattern| path.contains(pattern)) {
         return None;
     }
     let mut parts = path.trim_start_matches('/').splitn(3, '/');
@@ -109,7 +109,7 @@ pub fn classify<'a>(method: &str, path: &'a str) -> Option<ApiCall<'a>> {
         ("distribution", Some(_)) if reads => return Some(ApiCall::Info),
         _ => {}
     }
-    let kind = Kind::of(first)?;
+    let kind = Kind::from_segment(first)?;
     match (method, second, rest) {
         ("GET", None, _) => Some(ApiCall::List(kind)),
         ("POST", Some("create"), "") if kind != Kind::Task => Some(ApiCall::Create(kind)),
@@ -154,9 +154,9 @@ pub enum Forbidden {
 
 /// Returns the reason to reject a spec that asks for a node's files, privileges or too many replicas. Also collects the
 /// networks that it refers to.
-fn objection(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
+fn find_violation(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
     let entries = match value {
-        Value::Array(all) => return all.iter().find_map(|one| objection(one, networks)),
+        Value::Array(all) => return all.iter().find_map(|item| find_violation(item, networks)),
         Value::Object(all) => all,
         _ => return None,
     };
@@ -193,7 +193,7 @@ fn objection(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
             let targets = entries.filter(|(key, _)| folded(key) == "target").filter_map(|(_, target)| target.as_str());
             networks.extend(targets.map(str::to_owned));
         }
-        if let Some(why) = objection(value, networks) {
+        if let Some(why) = find_violation(value, networks) {
             return Some(why);
         }
     }
@@ -225,7 +225,7 @@ pub fn with_run_label(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<
     let mut spec = Value::Object(spec);
     // Only services need checking, because secrets and configs just hold data.
     if kind == Kind::Service
-        && let Some(why) = objection(&spec, &mut networks)
+        && let Some(why) = find_violation(&spec, &mut networks)
     {
         return Err(why);
     }
