@@ -53,7 +53,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             let dest = dest.clone().or_else(|| content.folder().is_none().then(|| PathBuf::from("swarmlab-book")));
             let built = build(&content, dest.as_deref(), true)?;
             if let Some(machine) = online {
-                online::bring(&built, machine).map_err(CliError::io("cannot copy the machine image into the book"))?;
+                online::add_machine(&built, machine)
+                    .map_err(CliError::io("cannot copy the machine image into the book"))?;
                 say!("Built the book in {}. Upload that directory to any static web host.", built.display());
                 return Ok(ExitCode::SUCCESS);
             }

@@ -52,7 +52,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     }
     if args.of.step.is_none()
         && homework.is_none()
-        && let Some(done) = active.just_done(&*cluster, &step)?
+        && let Some(done) = active.take_unannounced_step(&*cluster, &step)?
     {
         if done.is_observable() {
             print_done(&active, &done);
@@ -66,7 +66,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let judged = active.judge(&*cluster, &step, policy, &mut |event| live.event(&event));
     live.end();
     let status = judged.status();
-    let forgotten = if status == Status::Pass { Vec::new() } else { active.forgotten(&*cluster, &step) };
+    let down_nodes = if status == Status::Pass { Vec::new() } else { active.unexpected_down_nodes(&*cluster, &step) };
     if step.checks.is_empty() {
         say!("    This step is only a demonstration, so there is nothing to check.");
     }
@@ -80,8 +80,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
                 None => step::print_next(&active),
             }
         }
-        (Status::Fail, Some(what)) => {
-            say!("\nNot yet, but the swarm is still converging: {what}. Run `swarmlab check` again in a moment.");
+        (Status::Fail, Some(activity)) => {
+            say!("\nNot yet, but the swarm is still converging: {activity}. Run `swarmlab check` again in a moment.");
         }
         (Status::Fail, None) => {
             if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
@@ -99,12 +99,12 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
                 say!("If you've already moved on, run `swarmlab check {}` to check the next step.", step.number + 1);
             }
         }
-        (Status::Error, _) if !forgotten.is_empty() => say!("\nThe checks can't run right now."),
+        (Status::Error, _) if !down_nodes.is_empty() => say!("\nThe checks can't run right now."),
         (Status::Error, _) => {
             say!("\nThe checks couldn't run, which isn't your fault. Run `swarmlab doctor` to diagnose this machine.");
         }
     }
-    for down in &forgotten {
+    for down in &down_nodes {
         say!("{}.", describe_down_node(down));
     }
     Ok(report::exit_code(status))
@@ -112,7 +112,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 
 /// Prints what to do after solving an exercise of an assignment.
 fn print_next_exercise(active: &ActiveLab, homework: &Homework, step: &Step) {
-    let position = homework.exercises().iter().position(|one| one.lab.id == active.lab.id && one.step == step.id);
+    let position =
+        homework.exercises().iter().position(|exercise| exercise.lab.id == active.lab.id && exercise.step == step.id);
     match homework.exercises().get(position.map_or(0, |at| at + 1)) {
         Some(next) => say!("\nAll visible checks pass. Run `swarmlab start {}` for the next exercise.", next.id),
         None => {

@@ -128,29 +128,32 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         return leave();
     }
     let content = Content::find(args.labs.path())?;
-    let home = |named: &Option<PathBuf>| folder::assignment(named.as_deref(), &[Path::new(".")]);
+    let assignment_dir = |named: &Option<PathBuf>| folder::assignment(named.as_deref(), &[Path::new(".")]);
     match &args.action {
         Action::New { name, chapters, due, time_zone } => {
             print_next_steps(name, &assignment::create(&content, name, chapters, due.as_deref(), time_zone.as_deref())?)
         }
         Action::Verify { folder, variants, jobs } => {
-            return verify(&home(folder)?, &content, usize::from(*variants), Jobs::of(*jobs));
+            return verify(&assignment_dir(folder)?, &content, usize::from(*variants), Jobs::of(*jobs));
         }
         Action::Handout { folder, student, out } => {
-            let home = home(folder)?;
-            let out = out.clone().unwrap_or_else(|| home.join("handout"));
-            print_handouts(assignment::write_handouts(&home, &content, student.as_deref(), &out)?, &out);
+            let assignment_dir = assignment_dir(folder)?;
+            let out = out.clone().unwrap_or_else(|| assignment_dir.join("handout"));
+            print_handouts(assignment::write_handouts(&assignment_dir, &content, student.as_deref(), &out)?, &out);
         }
         Action::Ci { folder, system, out } => {
-            let home = home(folder)?;
-            Class::read(&home, &content)?;
+            let assignment_dir = assignment_dir(folder)?;
+            Class::read(&assignment_dir, &content)?;
             let name = system.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
-            say!("{}", ci::make(*system, &home, &out.clone().unwrap_or_else(|| home.join(name)))?);
+            say!(
+                "{}",
+                ci::generate(*system, &assignment_dir, &out.clone().unwrap_or_else(|| assignment_dir.join(name)))?
+            );
         }
         Action::Open(args) => open::run(args, &content)?,
         Action::Leave => {}
         Action::Students { folder } => {
-            let class = Class::read(&home(folder)?, &content)?;
+            let class = Class::read(&assignment_dir(folder)?, &content)?;
             class.roster.students.iter().for_each(|student| say!("{}", student.id));
         }
         Action::Schema { of: Schema::Grades } => say!("{}", classroom::report::SCHEMA.trim_end()),
@@ -165,57 +168,59 @@ fn leave() -> Result<ExitCode, CliError> {
     let title = &student.title;
     match class::forget(&student, TIMEOUT) {
         Ok(()) => say!("You left the class `{title}`, and your data was removed from it."),
-        Err(why) => {
-            say!("You left the class `{title}`, so nothing more is sent. The request to remove your data failed: {why}")
+        Err(error) => {
+            say!(
+                "You left the class `{title}`, so nothing more is sent. The request to remove your data failed: {error}"
+            )
         }
     }
     Ok(ExitCode::SUCCESS)
 }
 
-fn verify(home: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result<ExitCode, CliError> {
-    let class = Class::read(home, content)?;
-    let differ = !class.assignment.choices.is_empty();
+fn verify(assignment_dir: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result<ExitCode, CliError> {
+    let class = Class::read(assignment_dir, content)?;
+    let has_variants = !class.assignment.choices.is_empty();
     let ids = class.roster.students.iter().map(|student| student.id.clone());
     let generated = (1..).map(|number| format!("student-{number}"));
-    let ids: Vec<String> = ids.chain(generated).take(if differ { variants } else { 1 }).collect();
+    let ids: Vec<String> = ids.chain(generated).take(if has_variants { variants } else { 1 }).collect();
     let engine = engine::by_name("embedded")?;
     interrupt::watch();
     eprintln!("Verifying {}, {} at a time.", count(class.any.exercises.len(), "exercise"), jobs.base);
-    let (proved, leaks) = proof::prove(&class, &ids, jobs, &*engine, content, |one| {
+    let (proved, leaks) = proof::prove(&class, &ids, jobs, &*engine, content, |result| {
         eprintln!(
             "  {}{}",
-            one.exercise,
-            if differ { format!(", variant for {}", one.variant) } else { String::new() }
+            result.exercise,
+            if has_variants { format!(", variant for {}", result.variant) } else { String::new() }
         );
     })?;
-    let mut wrong = leaks.len();
-    for one in &proved {
-        let whose = if differ { format!(" (variant for {})", one.variant) } else { String::new() };
-        say!("\n{}{whose}", one.exercise);
-        match &one.proofs {
+    let mut problems = leaks.len();
+    for result in &proved {
+        let suffix = if has_variants { format!(" (variant for {})", result.variant) } else { String::new() };
+        say!("\n{}{suffix}", result.exercise);
+        match &result.proofs {
             Ok(proofs) => {
                 say!("{}", report::proofs(proofs).trim_end());
-                wrong += proofs.iter().filter(|proof| proof.wrong.is_some()).count();
+                problems += proofs.iter().filter(|proof| proof.wrong.is_some()).count();
             }
-            Err(why) => {
-                let unsupported = matches!(why, StartError::Unsupported(_));
-                say!("  WRONG: {}{why}", if unsupported { "it can't be verified on this machine: " } else { "" });
-                wrong += 1;
+            Err(error) => {
+                let unsupported = matches!(error, StartError::Unsupported(_));
+                say!("  WRONG: {}{error}", if unsupported { "it can't be verified on this machine: " } else { "" });
+                problems += 1;
             }
         }
-        for answer in &one.answers {
+        for answer in &result.answers {
             say!("{}", lab_teach::grader::examples::lines(answer));
-            wrong += usize::from(answer.objection.is_some());
+            problems += usize::from(answer.objection.is_some());
         }
     }
     for leak in &leaks {
         say!("\nWRONG: the handout leaks information: {leak}");
     }
-    match wrong {
+    match problems {
         0 => say!("\nEvery exercise can be solved, and its checks fail before the solution and pass after it."),
         n => say!("\n{} found", count(n, "problem")),
     }
-    Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if problems == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 fn print_next_steps(name: &str, class: &Class) {

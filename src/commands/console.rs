@@ -40,14 +40,14 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: Args) -> Result<(), CliError> {
     let (name, managers) = swarm(&args)?;
-    let wanted = args.port.map_or_else(String::new, |port| format!("port {port}: "));
-    let refused = |error| CliError::usage(format!("cannot listen on this machine: {wanted}{error}"));
-    let listener = listener::bind_local(args.port, PORT).map_err(refused)?;
-    let port = listener.local_addr().map_err(refused)?.port();
+    let port_prefix = args.port.map_or_else(String::new, |port| format!("port {port}: "));
+    let bind_error = |error| CliError::usage(format!("cannot listen on this machine: {port_prefix}{error}"));
+    let listener = listener::bind_local(args.port, PORT).map_err(bind_error)?;
+    let port = listener.local_addr().map_err(bind_error)?.port();
     let key = lab_learner::access_key::load_or_create()?;
     say!("The console for {name} is running at:\n\n  http://127.0.0.1:{port}/{key}/\n");
-    let may = if args.allow_changes { "view and change the swarm" } else { "view the swarm" };
-    say!("Anyone who has this address can {may}, so keep it private. Press Ctrl-C to stop the console.");
+    let permission = if args.allow_changes { "view and change the swarm" } else { "view the swarm" };
+    say!("Anyone who has this address can {permission}, so keep it private. Press Ctrl-C to stop the console.");
     let _ = std::io::stdout().flush();
     let console = Console { managers, name, key, changes: args.allow_changes, local: true };
     console.serve(&listener).map_err(CliError::usage)
@@ -55,30 +55,32 @@ fn execute(args: Args) -> Result<(), CliError> {
 
 /// Returns the display name of the swarm and clients for its managers.
 fn swarm(args: &Args) -> Result<(String, Vec<Docker>), CliError> {
-    let yours = "your swarm".to_owned();
+    let default_name = "your swarm".to_owned();
     if !args.host.is_empty() {
         return Ok((
-            yours,
+            default_name,
             args.host.iter().map(|host| remote_manager(std::slice::from_ref(host))).collect::<Result<_, _>>()?,
         ));
     }
     let is_set = |name: &str| std::env::var_os(name).is_some_and(|value| !value.is_empty());
     if args.cluster.is_none() && (is_set("DOCKER_HOST") || is_set("DOCKER_CONTEXT")) {
-        return Ok((yours, vec![remote_manager(&[])?]));
+        return Ok((default_name, vec![remote_manager(&[])?]));
     }
     let only = || match engine::list().unwrap_or_default().as_slice() {
-        [one] => Some(one.name.clone()),
+        [only_cluster] => Some(only_cluster.name.clone()),
         _ => None,
     };
     let (name, cluster) = match (&args.cluster, ActiveLab::open(None)) {
         (None, Ok(active)) => (active.lab.title.clone(), active.cluster()?),
         (named, _) => match named.clone().or_else(only) {
             Some(name) => (name.clone(), engine::attach(&name)?),
-            None if endpoint(&[])?.to_string() != DEFAULT_HOST => return Ok((yours, vec![remote_manager(&[])?])),
+            None if endpoint(&[])?.to_string() != DEFAULT_HOST => {
+                return Ok((default_name, vec![remote_manager(&[])?]));
+            }
             None => {
-                let none = "no swarm to show, because no lab is open; name a cluster from `swarmlab cluster ls`, or \
+                let message = "no swarm to show, because no lab is open; name a cluster from `swarmlab cluster ls`, or \
                      pass a manager with --host";
-                return Err(CliError::usage(none));
+                return Err(CliError::usage(message));
             }
         },
     };

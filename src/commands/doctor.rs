@@ -30,10 +30,10 @@ pub enum Format {
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
     let findings = check();
-    let good = findings.iter().all(|finding| finding.severity != Severity::Missing);
+    let ok = findings.iter().all(|finding| finding.severity != Severity::Missing);
     match args.format {
         Format::Json => {
-            let report = serde_json::json!({ "format_version": 1, "ok": good, "findings": findings });
+            let report = serde_json::json!({ "format_version": 1, "ok": ok, "findings": findings });
             println!("{report:#}");
         }
         Format::Pretty => {
@@ -49,10 +49,10 @@ pub fn run(args: Args) -> ExitCode {
                     println!("{:1$}remedy: {2}", "", indent(), finding.remedy);
                 }
             }
-            println!("{}", if good { "This machine can run labs." } else { "This machine can't run labs yet." });
+            println!("{}", if ok { "This machine can run labs." } else { "This machine can't run labs yet." });
         }
     }
-    if good { ExitCode::SUCCESS } else { ExitCode::from(1) }
+    if ok { ExitCode::SUCCESS } else { ExitCode::from(1) }
 }
 
 /// Returns the column at which a finding's text starts. In a narrow terminal, the text goes on its own line.
@@ -61,12 +61,12 @@ fn indent() -> usize {
 }
 
 /// Wraps a finding's text to the terminal width. Text for a pipe or file is left unchanged.
-fn wrap_finding(what: &str) -> String {
+fn wrap_finding(text: &str) -> String {
     if !std::io::stdout().is_terminal() {
-        return what.to_owned();
+        return text.to_owned();
     }
     let indent = indent();
     let next = format!("\n{:indent$}", "");
-    let lines = wrap(what, columns().saturating_sub(indent)).join(&next);
+    let lines = wrap(text, columns().saturating_sub(indent)).join(&next);
     if columns() < MIN_TABLE_COLUMNS { format!("{next}{lines}") } else { lines }
 }

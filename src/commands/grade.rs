@@ -105,17 +105,17 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         )));
     }
     let content = Content::find(args.labs.path())?;
-    let home = folder::assignment(args.assignment.as_deref(), &[Path::new("."), &args.folder])?;
-    let class = Class::read(&home, &content)?;
+    let assignment_dir = folder::assignment(args.assignment.as_deref(), &[Path::new("."), &args.folder])?;
+    let class = Class::read(&assignment_dir, &content)?;
     if class.assignment.handed_out {
         return Err(CliError::usage(format!(
             "{}: this is a student handout, which lacks the checks needed for grading; pass the original \
              assignment folder with --assignment",
-            home.display()
+            assignment_dir.display()
         )));
     }
     if let Some(id) = &args.exercise
-        && !class.assignment.exercises().any(|own| own == id)
+        && !class.assignment.exercises().any(|other| other == id)
     {
         let known: Vec<&str> = class.assignment.exercises().collect();
         return Err(CliError::usage(format!("no exercise `{id}` in this assignment{}", suggestion(id, &known))));
@@ -129,7 +129,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
              exhaust this machine; run this with sudo, or add --trusted if you trust the students",
         ));
     }
-    let out = args.out.clone().unwrap_or_else(|| home.join("grades"));
+    let out = args.out.clone().unwrap_or_else(|| assignment_dir.join("grades"));
     let is_single = folder::is_single_submission(&args.folder, args.format.is_single() && args.student.is_none());
     if args.format.is_single() && !is_single && args.student.is_none() {
         let text = "contains several submissions, but this format describes only one; pass a single submission or add \
@@ -146,19 +146,19 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         jobs: Jobs::of(args.jobs),
     };
     let Graded { grades, left_out } = grader::grade(&class, &options, &*engine, &content)?;
-    let one = single(&grades, is_single, args)?;
-    let written = |error: std::io::Error| {
+    let single_grade = single(&grades, is_single, args)?;
+    let write_error = |error: std::io::Error| {
         CliError::usage(format!("{}: {error}; choose another folder with --out", out.display()))
     };
-    let whole = left_out == 0 && !is_single;
-    if whole {
-        reports::class(&class.assignment, &grades, &out).map_err(written)?;
+    let is_complete = left_out == 0 && !is_single;
+    if is_complete {
+        reports::class(&class.assignment, &grades, &out).map_err(write_error)?;
     }
-    if whole || one.is_some() {
-        let only = one.map(|grade| grade.student.id.as_str()).filter(|_| !whole);
-        reports::students(&class.assignment, &grades, only, &out).map_err(written)?;
+    if is_complete || single_grade.is_some() {
+        let only = single_grade.map(|grade| grade.student.id.as_str()).filter(|_| !is_complete);
+        reports::students(&class.assignment, &grades, only, &out).map_err(write_error)?;
     }
-    match (args.format, one) {
+    match (args.format, single_grade) {
         (Format::Pretty, Some(grade)) => {
             let edition = class.assignment.edition_of(&grade.student.id).unwrap_or_else(|_| class.any.clone());
             say!("{}", student::markdown(&class.assignment, &edition, grade).trim_end());
@@ -182,9 +182,9 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         }
         (_, None) => {}
     }
-    let troubled = |grade: &&Grade| grade.standing == Standing::Trouble;
-    let troubled = grades.grades.iter().filter(troubled).count();
-    Ok(if troubled > 0 && left_out == 0 && args.format != Format::Exercism {
+    let ungraded = |grade: &&Grade| grade.standing == Standing::Trouble;
+    let ungraded = grades.grades.iter().filter(ungraded).count();
+    Ok(if ungraded > 0 && left_out == 0 && args.format != Format::Exercism {
         ExitCode::from(2)
     } else {
         ExitCode::SUCCESS
@@ -217,16 +217,16 @@ fn infrastructure_error(grade: &Grade) -> String {
 
 /// Reads the repository details from the environment variables that Classroom 50's runner sets.
 fn repository() -> Repository {
-    let of = |name: &str| std::env::var(name).unwrap_or_default();
+    let var = |name: &str| std::env::var(name).unwrap_or_default();
     Repository {
-        classroom: of("CLASSROOM"),
-        assignment: of("ASSIGNMENT"),
-        assignment_type: of("ASSIGNMENT_TYPE"),
-        owner: of("OWNER"),
-        submission: of("SUBMISSION_TAG"),
-        commit: of("COMMIT_URL"),
-        release: of("RELEASE_URL"),
-        review: of("REVIEW_URL"),
+        classroom: var("CLASSROOM"),
+        assignment: var("ASSIGNMENT"),
+        assignment_type: var("ASSIGNMENT_TYPE"),
+        owner: var("OWNER"),
+        submission: var("SUBMISSION_TAG"),
+        commit: var("COMMIT_URL"),
+        release: var("RELEASE_URL"),
+        review: var("REVIEW_URL"),
         datetime: jiff::Timestamp::now().to_string(),
     }
 }
@@ -238,15 +238,15 @@ fn summary(grades: &ClassGrades, out: &Path) {
     points.sort_unstable();
     let handed_in = all.iter().filter(|grade| !grade.submission.is_empty()).count();
     say!("\n{}: {handed_in} of {} submitted, {} graded", paint.bold(&grades.assignment.title), all.len(), points.len());
-    if let (Some(least), Some(middle), Some(most)) = (points.first(), points.get(points.len() / 2), points.last()) {
-        say!("  points      {least} to {most} of {}, median {middle}", grades.assignment.most);
+    if let (Some(min), Some(median), Some(max)) = (points.first(), points.get(points.len() / 2), points.last()) {
+        say!("  points      {min} to {max} of {}, median {median}", grades.assignment.most);
     }
-    for (at, about) in grades.assignment.exercises.iter().enumerate() {
+    for (index, about) in grades.assignment.exercises.iter().enumerate() {
         let of = |wanted: Status| {
-            let own = all.iter().filter_map(|grade| grade.exercises.get(at));
-            own.filter(|exercise| exercise.answered && exercise.status == wanted).count()
+            let results = all.iter().filter_map(|grade| grade.exercises.get(index));
+            results.filter(|exercise| exercise.answered && exercise.status == wanted).count()
         };
-        let head = if at == 0 { "exercises" } else { "" };
+        let head = if index == 0 { "exercises" } else { "" };
         say!("  {head:10}  {:>3} solved, {:>3} unsolved   {}", of(Status::Pass), of(Status::Fail), about.title);
     }
     let ids = |found: Vec<&Grade>| {
@@ -254,15 +254,15 @@ fn summary(grades: &ClassGrades, out: &Path) {
         format!("{}{}", first.join(", "), if found.len() > 6 { ", ..." } else { "" })
     };
     let late = all.iter().filter(|grade| grade.late.is_some()).collect::<Vec<_>>();
-    let fits = all.iter().filter(|grade| !grade.fits.is_empty()).collect::<Vec<_>>();
-    for (what, found) in [
+    let mismatched = all.iter().filter(|grade| !grade.fits.is_empty()).collect::<Vec<_>>();
+    for (label, found) in [
         ("not graded", of(Standing::Trouble).collect::<Vec<_>>()),
         ("unreadable", of(Standing::Unreadable).collect()),
         ("late", late),
-        ("mismatched", fits),
+        ("mismatched", mismatched),
     ] {
         if !found.is_empty() {
-            say!("  {what:10}  {:>3}  {}", found.len(), ids(found));
+            say!("  {label:10}  {:>3}  {}", found.len(), ids(found));
         }
     }
     if !grades.alike.is_empty() {
@@ -281,16 +281,16 @@ fn summary(grades: &ClassGrades, out: &Path) {
 fn exercise(grades: &ClassGrades, id: Option<&str>) {
     let width = grades.grades.iter().map(|grade| grade.student.id.chars().count()).max().unwrap_or(0);
     for grade in &grades.grades {
-        let own = grade.exercises.iter().find(|exercise| id == Some(exercise.id.as_str()) && exercise.answered);
-        let Some(own) = own else { continue };
-        let points = own.points.map_or_else(|| "-".to_owned(), |points| points.to_string());
-        let failed = own.checks.iter().find(|check| check.report.status == Status::Fail);
-        let why = own.trouble.clone().or(failed.map(|check| format!("failed: {}", check.report.words)));
+        let result = grade.exercises.iter().find(|exercise| id == Some(exercise.id.as_str()) && exercise.answered);
+        let Some(result) = result else { continue };
+        let points = result.points.map_or_else(|| "-".to_owned(), |points| points.to_string());
+        let failed = result.checks.iter().find(|check| check.report.status == Status::Fail);
+        let why = result.trouble.clone().or(failed.map(|check| format!("failed: {}", check.report.words)));
         let line = format!(
             "{} {:width$}  {points:>5} of {}  {}",
-            Badge::of(own).sign,
+            Badge::of(result).sign,
             grade.student.id,
-            own.most,
+            result.most,
             why.unwrap_or_default()
         );
         say!("{}", line.trim_end());

@@ -36,9 +36,9 @@ fn execute(args: &Args) -> Result<(), CliError> {
             say!("Your hand is up, and your teacher can see it. Run `swarmlab hand down` to lower it.")
         }
         (Direction::Down, Ok(())) => say!("Your hand is down."),
-        (way, Err(why)) => {
-            let way = if way == Direction::Up { "up" } else { "down" };
-            say!("Your hand is {way}, but your teacher can't see that yet: {why}\nThe lab will keep retrying.");
+        (direction, Err(error)) => {
+            let direction = if direction == Direction::Up { "up" } else { "down" };
+            say!("Your hand is {direction}, but your teacher can't see that yet: {error}\nThe lab will keep retrying.");
         }
     }
     Ok(())

@@ -23,7 +23,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     }
     let cluster = active.cluster()?;
     say!("{}", heading(&step));
-    for down in active.forgotten(&*cluster, &step) {
+    for down in active.unexpected_down_nodes(&*cluster, &step) {
         say!("\n{}.", describe_down_node(&down));
     }
     if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
@@ -35,9 +35,9 @@ fn execute(args: &Args) -> Result<(), CliError> {
         say!("\n{}", super::step::no_swarm_message(&step));
         return Ok(());
     }
-    let wrong = step.checks.iter().find_map(|check| active.observe_once(&*cluster, check).hint);
-    match wrong {
-        Some(wrong) => say!("\n{wrong}"),
+    let failure = step.checks.iter().find_map(|check| active.observe_once(&*cluster, check).hint);
+    match failure {
+        Some(failure) => say!("\n{failure}"),
         None => say!("\nAll checks pass right now. Run `swarmlab check {}`.", step.number),
     }
     if step.hints.is_empty() {
@@ -50,8 +50,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
         return Ok(());
     }
     let shown = active.next_hint(&step)?;
-    for (at, hint) in step.hints.iter().take(shown).enumerate() {
-        say!("\n{}", wrap_to_terminal(&format!("Hint {} of {}: {hint}", at + 1, step.hints.len())));
+    for (index, hint) in step.hints.iter().take(shown).enumerate() {
+        say!("\n{}", wrap_to_terminal(&format!("Hint {} of {}: {hint}", index + 1, step.hints.len())));
     }
     let costs = homework.as_ref().map_or(0, |homework| homework.class.assignment.hint_costs);
     if shown < step.hints.len() {

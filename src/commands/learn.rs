@@ -49,14 +49,14 @@ fn execute(args: Args) -> Result<(), CliError> {
         labs: args.labs.path(),
     })?;
     let text = active.content.source(&active.lab.id)?.chapter;
-    let at = active.current().or(active.lab.steps.last()).map_or(0, |step| step.number - 1);
+    let step_index = active.current().or(active.lab.steps.last()).map_or(0, |step| step.number - 1);
     let id = active.lab.id.clone();
-    let drawn = std::io::stdin().is_terminal()
+    let supports_tui = std::io::stdin().is_terminal()
         && std::io::stdout().is_terminal()
         && std::env::var_os("TERM").is_some_and(|term| !term.is_empty() && term != "dumb");
-    match drawn && !args.plain {
-        true => workbook::run(active, &text, at)?,
-        false => plain::run(active, &text, at)?,
+    match supports_tui && !args.plain {
+        true => workbook::run(active, &text, step_index)?,
+        false => plain::run(active, &text, step_index)?,
     }
     say!("{id} is still running. Run `swarmlab learn` to return to it, or `swarmlab stop` to shut it down.");
     Ok(())

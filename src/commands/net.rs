@@ -37,8 +37,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         None => known,
     };
     let mut worst = 0;
-    for (at, node) in nodes.iter().enumerate() {
-        if at > 0 && args.what.format == Format::Table {
+    for (index, node) in nodes.iter().enumerate() {
+        if index > 0 && args.what.format == Format::Table {
             say!("");
         }
         worst = worst.max(cluster.run(node, &args.what.argv())?);

@@ -41,9 +41,10 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     } else {
         say!("{}: all recordings are up to date", path.display());
     }
-    let other = report.steps.iter().flat_map(|s| &s.checks).any(|c| c.kind != "recording" && c.status == Status::Fail);
+    let other_check_failed =
+        report.steps.iter().flat_map(|s| &s.checks).any(|c| c.kind != "recording" && c.status == Status::Fail);
     let status = match report.status {
-        Status::Fail if !other => Status::Pass,
+        Status::Fail if !other_check_failed => Status::Pass,
         status => status,
     };
     Ok(report::exit_code(status))

@@ -21,7 +21,7 @@ fn describe(command: &mut Command, name: &str, page: &mut String) -> std::fmt::R
     let lines: Vec<&str> = help.trim_end().lines().map(str::trim_end).collect();
     let level = if name.split(' ').count() > 2 { "###" } else { "##" };
     write!(page, "\n{level} {name}\n\n```text\n{}\n```\n", lines.join("\n"))?;
-    for subcommand in command.get_subcommands_mut().filter(|one| !one.is_hide_set() && one.get_name() != "help") {
+    for subcommand in command.get_subcommands_mut().filter(|child| !child.is_hide_set() && child.get_name() != "help") {
         describe(subcommand, &format!("{name} {}", subcommand.get_name()), page)?;
     }
     Ok(())

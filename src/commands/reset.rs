@@ -17,7 +17,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), CliError> {
-    let _lock = restore::alone()?;
+    let _lock = restore::lock_lab()?;
     let mut active = ActiveLab::open(args.labs.path())?;
     let named = args.step.clone().or_else(|| active.last().map(|step| step.id.clone()));
     let step = active.select_step(named.as_deref())?;

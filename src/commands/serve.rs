@@ -57,17 +57,17 @@ fn execute(args: &Args) -> Result<(), CliError> {
     };
     let key = access_key::load_or_create()?;
     runtime.block_on(async {
-        let wanted = args.port.map_or_else(String::new, |port| format!("port {port}: "));
-        let refused = |error| CliError::usage(format!("cannot listen on this machine: {wanted}{error}"));
-        let listener = lab_web::listen(args.port).map_err(refused)?;
-        let port = listener.local_addr().map_err(refused)?.port();
+        let port_prefix = args.port.map_or_else(String::new, |port| format!("port {port}: "));
+        let bind_error = |error| CliError::usage(format!("cannot listen on this machine: {port_prefix}{error}"));
+        let listener = lab_web::listen(args.port).map_err(bind_error)?;
+        let port = listener.local_addr().map_err(bind_error)?.port();
         say!("The book and its labs are available at:\n\n  http://127.0.0.1:{port}/{key}/{page}\n");
         say!("Anyone who has this address can use your labs, so keep it private. Press Ctrl-C to stop the server.");
         let _ = std::io::stdout().flush();
-        let mut end = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
+        let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
         tokio::select! {
             () = lab_web::serve((listener, port), files, Source { content, named }, key) => {}
-            () = end.recv() => {}
+            () = shutdown.recv() => {}
         }
         Ok::<_, CliError>(())
     })?;

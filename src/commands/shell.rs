@@ -54,7 +54,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
                 say!("Run `swarmlab shell {}` to reconnect once it's running again.", args.node);
                 KILLED
             }
-            ended => ended?,
+            result => result?,
         },
         false => {
             let argv = if is_homework { journal::recorded(&args.command) } else { args.command.clone() };

@@ -18,7 +18,7 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
-    let _lock = restore::alone()?;
+    let _lock = restore::lock_lab()?;
     let mut active = ActiveLab::open(args.labs.path())?;
     let step = active.select_step(args.step.as_deref())?;
     let report = solve(&mut active, &step, args.consent)?;

@@ -63,17 +63,17 @@ pub fn print_next(active: &ActiveLab) {
     if let Some(step) = active.current().filter(|step| step.number >= last) {
         return print(active, step);
     }
-    let of = |state: StepState| active.lab.steps.iter().filter(move |s| active.state(&s.id) == state);
-    let skipped = of(StepState::Skipped).count();
+    let steps_in = |state: StepState| active.lab.steps.iter().filter(move |s| active.state(&s.id) == state);
+    let skipped = steps_in(StepState::Skipped).count();
     let note = if skipped > 0 { format!(", and `solve` did {skipped}") } else { String::new() };
     let (earned, possible) = active.points();
     say!(
         "\nThat was the last step of {}. You did {} of its {} steps{note}. You earned {earned} of {possible} points.",
         active.lab.id,
-        of(StepState::Done).count(),
+        steps_in(StepState::Done).count(),
         active.lab.steps.len()
     );
-    let open: Vec<usize> = of(StepState::Open).map(|step| step.number).collect();
+    let open: Vec<usize> = steps_in(StepState::Open).map(|step| step.number).collect();
     if let Some(first) = open.first() {
         say!(
             "Steps not done yet: {}. Run `swarmlab check {first}` to go back to the first of them.",

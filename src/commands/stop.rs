@@ -20,9 +20,9 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), CliError> {
-    let _lock = restore::alone()?;
+    let _lock = restore::lock_lab()?;
     let (progress_file, message) = close(args.discard)?;
     say!("{message}");
-    lab_learner::class::goodbye(&progress_file);
+    lab_learner::class::notify_closed(&progress_file);
     Ok(())
 }

@@ -58,26 +58,26 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let engine = engine::by_name(&args.of.engine)?;
     lab_cluster::interrupt::watch();
     let only_answers = args.answers || !args.step.is_empty() || args.only.is_some();
-    let mut wrong = 0;
+    let mut total_problems = 0;
     for (source, lab) in labs {
         let lab = Arc::new(lab);
-        let mut here = 0;
+        let mut problems = 0;
         if only_answers {
             say!("{}: {}", lab.id, lab.title);
         } else {
-            here += prove_checks(&content, &lab, &*engine)?;
+            problems += prove_checks(&content, &lab, &*engine)?;
         }
         if !args.checks {
-            here += grade_answers(args, &content, &source, &lab, &*engine)?;
+            problems += grade_answers(args, &content, &source, &lab, &*engine)?;
         }
-        match here {
+        match problems {
             0 if only_answers => say!("every answer gets the expected verdict\n"),
             0 => say!("every check fails before its step and passes after it\n"),
             n => say!("{} found\n", report::count(n, "problem")),
         }
-        wrong += here;
+        total_problems += problems;
     }
-    Ok(if wrong == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
+    Ok(if total_problems == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
 /// Prints the table of checks, and returns the number of problems in it.
@@ -121,11 +121,11 @@ fn grade_answers(
     let mut replayer = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
     let replays = (0..args.repeat).flat_map(|_| &trials);
     replayer.prepare_snapshots(replays.map(|trial| (trial.exercise, trial.fixtures)), Jobs::of(args.jobs));
-    let (mut done, all) = (0, trials.len() * usize::from(args.repeat));
+    let (mut done, total) = (0, trials.len() * usize::from(args.repeat));
     let outcomes = examples::run(&replayer, &trials, args.repeat.into(), Jobs::of(args.jobs), |outcome| {
         done += 1;
         let note = if outcome.objection.is_some() { ": WRONG" } else { "" };
-        eprintln!("{}: {done} of {all}: {}: {}{note}", lab.id, outcome.exercise, outcome.example.name);
+        eprintln!("{}: {done} of {total}: {}: {}{note}", lab.id, outcome.exercise, outcome.example.name);
     });
     for outcome in &outcomes {
         say!("{}", examples::lines(outcome));

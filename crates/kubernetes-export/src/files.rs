@@ -17,10 +17,10 @@ pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
     let first = std::path::absolute(first).map_err(|error| ExportError::Unreadable(first.into(), error))?;
     let folder = first.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned();
     let variable = |name: &str| std::env::var(name).ok();
-    let around =
+    let load_context =
         Surroundings { variable: &variable, folder: &folder, raw: false, warn: &|text| eprintln!("swarmlab: {text}") };
     let open = |path: &str| text(Path::new(path)).map_err(|error| error.to_string());
-    let file = read(&texts, &around, &open)
+    let file = read(&texts, &load_context, &open)
         .map_err(|(LoadError::Said(text) | LoadError::Forbidden(text))| ExportError::Compose(text))?;
     file.notes.iter().for_each(|note| eprintln!("{}", note.trim_end()));
     manifests(&file, &|path| bytes(Path::new(path)))

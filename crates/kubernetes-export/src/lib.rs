@@ -45,9 +45,11 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError
         export.service(name, service)?;
     }
     for (name, definition) in &file.secrets {
-        let own = kubernetes_name(name);
+        let object_name = kubernetes_name(name);
         let from = definition["file"].as_str().map_or("...", |path| path);
-        export.notes.insert(format!("secret {name}: kubectl create secret generic {own} --from-file={own}={from}"));
+        export.notes.insert(format!(
+            "secret {name}: kubectl create secret generic {object_name} --from-file={object_name}={from}"
+        ));
     }
     if file.networks.len() > 1 || file.networks.values().any(|network| network["internal"] == true) {
         export.notes.insert(
@@ -73,25 +75,25 @@ fn kubernetes_name(name: &str) -> String {
     name.trim_matches('-').to_owned()
 }
 
-fn list<'v>(of: &'v Value, key: &str) -> impl Iterator<Item = &'v Value> + use<'v> {
-    of[key].as_array().into_iter().flatten()
+fn list<'v>(parent: &'v Value, key: &str) -> impl Iterator<Item = &'v Value> + use<'v> {
+    parent[key].as_array().into_iter().flatten()
 }
 
-fn time(of: &Value, key: &str) -> Result<Option<Duration>, ExportError> {
-    let Some(text) = of[key].as_str() else { return Ok(None) };
+fn time(parent: &Value, key: &str) -> Result<Option<Duration>, ExportError> {
+    let Some(text) = parent[key].as_str() else { return Ok(None) };
     let nanos = docker_api::time::parse_duration(text)?;
     Ok(Some(Duration::from_nanos(u64::try_from(nanos).unwrap_or(0))))
 }
 
 /// Rounds a duration up to whole seconds, the smallest unit that Kubernetes accepts.
-fn seconds(of: &Value, key: &str) -> Result<Value, ExportError> {
-    let rounded = time(of, key)?.filter(|time| !time.is_zero()).map(|time| time.as_secs_f64().ceil() as u64);
+fn seconds(parent: &Value, key: &str) -> Result<Value, ExportError> {
+    let rounded = time(parent, key)?.filter(|time| !time.is_zero()).map(|time| time.as_secs_f64().ceil() as u64);
     Ok(rounded.map_or(Value::Null, |seconds| seconds.max(1).into()))
 }
 
 impl Export {
-    fn note(&mut self, service: &str, what: &str) {
-        self.notes.insert(format!("service {service}: {what}"));
+    fn note(&mut self, service: &str, message: &str) {
+        self.notes.insert(format!("service {service}: {message}"));
     }
 
     fn config(
@@ -100,12 +102,12 @@ impl Export {
         definition: &Value,
         open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError>,
     ) -> Result<(), ExportError> {
-        let own = kubernetes_name(name);
+        let object_name = kubernetes_name(name);
         let Some(path) = definition["file"].as_str() else {
-            self.notes.insert(format!("config {name}: it is external; create the ConfigMap {own}"));
+            self.notes.insert(format!("config {name}: it is external; create the ConfigMap {object_name}"));
             return Ok(());
         };
-        let mut object = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": own } });
+        let mut object = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": object_name } });
         match String::from_utf8(open(path)?) {
             Ok(text) => object["data"] = json!({ name: text }),
             Err(bytes) => object["binaryData"] = json!({ name: base64(bytes.as_bytes()) }),
@@ -115,25 +117,25 @@ impl Export {
     }
 
     fn volume(&mut self, name: &str, definition: &Value) {
-        let own = kubernetes_name(name);
+        let object_name = kubernetes_name(name);
         if definition["external"] == true {
-            self.notes.insert(format!("volume {name}: it is external; create the PersistentVolumeClaim {own}"));
+            self.notes.insert(format!("volume {name}: it is external; create the PersistentVolumeClaim {object_name}"));
             return;
         }
         self.notes.insert(format!("volume {name}: set the storage size; 1Gi is a guess"));
         self.objects.push(json!({
-            "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": own },
+            "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": object_name },
             "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
         }));
     }
 
     fn service(&mut self, name: &str, service: &Value) -> Result<(), ExportError> {
-        let own = kubernetes_name(name);
-        let (deploy, label) = (&service["deploy"], json!({ "app": own }));
+        let object_name = kubernetes_name(name);
+        let (deploy, label) = (&service["deploy"], json!({ "app": object_name }));
         let mode = deploy["mode"].as_str().unwrap_or("replicated");
-        let pod = self.pod(name, &own, service)?;
+        let pod = self.pod(name, &object_name, service)?;
         let template = json!({ "metadata": { "labels": label }, "spec": pod });
-        let mut metadata = json!({ "name": own });
+        let mut metadata = json!({ "name": object_name });
         set(&mut metadata, "annotations", deploy["labels"].clone());
         if mode.ends_with("-job") {
             let mut spec = json!({});
@@ -161,7 +163,7 @@ impl Export {
         spec["template"] = template;
         let kind = if global { "DaemonSet" } else { "Deployment" };
         self.objects.push(json!({ "apiVersion": "apps/v1", "kind": kind, "metadata": metadata, "spec": spec }));
-        self.objects.push(endpoint(&own, service));
+        self.objects.push(endpoint(&object_name, service));
         Ok(())
     }
 
@@ -175,17 +177,17 @@ impl Export {
         if time(config, "delay")?.is_some_and(|delay| !delay.is_zero()) {
             self.note(name, "a rolling update has no delay between replicas; minReadySeconds comes close");
         }
-        let at_once = match config["parallelism"].as_u64().unwrap_or(1) {
+        let batch_size = match config["parallelism"].as_u64().unwrap_or(1) {
             0 => json!("100%"),
             count => count.into(),
         };
         let (surge, unavailable) =
-            if config["order"] == "start-first" { (at_once, 0.into()) } else { (0.into(), at_once) };
+            if config["order"] == "start-first" { (batch_size, 0.into()) } else { (0.into(), batch_size) };
         Ok(json!({ "type": "RollingUpdate", "rollingUpdate": { "maxSurge": surge, "maxUnavailable": unavailable } }))
     }
 
-    fn pod(&mut self, name: &str, own: &str, service: &Value) -> Result<Value, ExportError> {
-        let mut container = json!({ "name": own, "image": service["image"] });
+    fn pod(&mut self, name: &str, object_name: &str, service: &Value) -> Result<Value, ExportError> {
+        let mut container = json!({ "name": object_name, "image": service["image"] });
         // Compose's `entrypoint` and `command` are `command` and `args` in Kubernetes.
         set(&mut container, "command", service["entrypoint"].clone());
         set(&mut container, "args", service["command"].clone());
@@ -202,19 +204,19 @@ impl Export {
         set(&mut container, "env", env.into());
         let ports = list(service, "ports").map(|port| {
             let protocol = port["protocol"].as_str().unwrap_or("tcp").to_uppercase();
-            let mut one = json!({ "containerPort": port["target"], "protocol": protocol });
+            let mut container_port = json!({ "containerPort": port["target"], "protocol": protocol });
             if port["mode"] == "host" {
-                set(&mut one, "hostPort", port["published"].clone());
+                set(&mut container_port, "hostPort", port["published"].clone());
             }
-            one
+            container_port
         });
         set(&mut container, "ports", ports.collect());
         set(&mut container, "resources", resources(&service["deploy"]["resources"]));
         if let Some(probe) = probe(&service["healthcheck"])? {
-            let mut alive = probe.clone();
-            set(&mut alive, "initialDelaySeconds", seconds(&service["healthcheck"], "start_period")?);
+            let mut liveness = probe.clone();
+            set(&mut liveness, "initialDelaySeconds", seconds(&service["healthcheck"], "start_period")?);
             container["readinessProbe"] = probe;
-            container["livenessProbe"] = alive;
+            container["livenessProbe"] = liveness;
         }
         set(&mut container, "securityContext", self.security(name, service));
         let (mounts, volumes) = self.mounts(name, service);
@@ -225,8 +227,8 @@ impl Export {
         let grace = time(service, "stop_grace_period")?
             .map_or(DEFAULT_GRACE_SECONDS, |grace| grace.as_secs_f64().ceil() as u64);
         pod["terminationGracePeriodSeconds"] = grace.into();
-        self.placement(name, own, &service["deploy"]["placement"], &mut pod);
-        for (field, what) in [
+        self.placement(name, object_name, &service["deploy"]["placement"], &mut pod);
+        for (field, message) in [
             ("stop_signal", "set its stop signal in the image"),
             ("logging", "logging is configured for the whole cluster"),
             ("extra_hosts", "use hostAliases for its extra hosts"),
@@ -234,7 +236,7 @@ impl Export {
             ("sysctls", "sysctls need securityContext.sysctls, and the node must allow them"),
         ] {
             if !service[field].is_null() {
-                self.note(name, what);
+                self.note(name, message);
             }
         }
         Ok(pod)
@@ -278,11 +280,11 @@ impl Export {
             if volume_source["persistentVolumeClaim"].is_object() && replicas > 1 {
                 self.note(name, "its replicas share one volume here; use a StatefulSet to give each its own");
             }
-            let mut one = json!({ "name": volume, "mountPath": mount["target"] });
+            let mut volume_mount = json!({ "name": volume, "mountPath": mount["target"] });
             if mount["read_only"] == true {
-                one["readOnly"] = true.into();
+                volume_mount["readOnly"] = true.into();
             }
-            mounts.push(one);
+            mounts.push(volume_mount);
             volumes.push(with_name(&volume, volume_source));
         }
         for (kind, folder) in [("configs", "/"), ("secrets", "/run/secrets/")] {
@@ -290,14 +292,14 @@ impl Export {
                 let source = reference["source"].as_str().unwrap_or_default();
                 let target = reference["target"].as_str().filter(|target| !target.is_empty()).unwrap_or(source);
                 let target = if target.starts_with('/') { target.to_owned() } else { format!("{folder}{target}") };
-                let (own, volume) =
+                let (object_name, volume) =
                     (kubernetes_name(source), format!("{}-{}", kind.trim_end_matches('s'), kubernetes_name(source)));
                 let volume_source = match kind {
-                    "configs" => json!({ "configMap": { "name": own } }),
-                    _ => json!({ "secret": { "secretName": own } }),
+                    "configs" => json!({ "configMap": { "name": object_name } }),
+                    _ => json!({ "secret": { "secretName": object_name } }),
                 };
                 // Mount only the file, because a directory would hide the other files there.
-                let file = if kind == "configs" { source.to_owned() } else { own };
+                let file = if kind == "configs" { source.to_owned() } else { object_name };
                 mounts.push(json!({ "name": volume, "mountPath": target, "subPath": file, "readOnly": true }));
                 volumes.push(with_name(&volume, volume_source));
             }
@@ -305,7 +307,7 @@ impl Export {
         (mounts, volumes)
     }
 
-    fn placement(&mut self, name: &str, own: &str, placement: &Value, pod: &mut Value) {
+    fn placement(&mut self, name: &str, object_name: &str, placement: &Value, pod: &mut Value) {
         let mut rules = Vec::new();
         for constraint in strings(placement, "constraints") {
             let split = constraint.split_once("==").map(|(key, value)| (key, "In", value));
@@ -337,10 +339,10 @@ impl Export {
             let terms = json!({ "nodeSelectorTerms": [{ "matchExpressions": rules }] });
             pod["affinity"] = json!({ "nodeAffinity": { "requiredDuringSchedulingIgnoredDuringExecution": terms } });
         }
-        let spread = list(placement, "preferences").filter_map(|one| {
-            let label = one["spread"].as_str()?.trim_start_matches("node.labels.").to_owned();
+        let spread = list(placement, "preferences").filter_map(|preference| {
+            let label = preference["spread"].as_str()?.trim_start_matches("node.labels.").to_owned();
             Some(json!({ "maxSkew": 1, "topologyKey": label, "whenUnsatisfiable": "ScheduleAnyway",
-                "labelSelector": { "matchLabels": { "app": own } } }))
+                "labelSelector": { "matchLabels": { "app": object_name } } }))
         });
         set(pod, "topologySpreadConstraints", spread.collect());
         if !placement["max_replicas_per_node"].is_null() {
@@ -356,7 +358,7 @@ fn with_name(name: &str, volume_source: Value) -> Value {
 }
 
 /// Returns the Service for a workload. Without published ports it is headless, so its name resolves to all replicas.
-fn endpoint(own: &str, service: &Value) -> Value {
+fn endpoint(object_name: &str, service: &Value) -> Value {
     let ports = list(service, "ports").filter(|port| port["mode"] != "host" && !port["published"].is_null());
     let ports: Vec<Value> = ports
         .map(|port| {
@@ -365,7 +367,7 @@ fn endpoint(own: &str, service: &Value) -> Value {
                 "port": port["published"], "targetPort": port["target"] })
         })
         .collect();
-    let mut spec = json!({ "selector": { "app": own } });
+    let mut spec = json!({ "selector": { "app": object_name } });
     match ports.is_empty() {
         true => spec["clusterIP"] = "None".into(),
         false => {
@@ -373,7 +375,7 @@ fn endpoint(own: &str, service: &Value) -> Value {
             spec["ports"] = ports.into();
         }
     }
-    json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": own }, "spec": spec })
+    json!({ "apiVersion": "v1", "kind": "Service", "metadata": { "name": object_name }, "spec": spec })
 }
 
 fn resources(resources: &Value) -> Value {

@@ -7,11 +7,11 @@ use crate::*;
 
 /// Converts a file and returns the notes and the objects, keyed by `KIND/NAME`.
 fn export(compose: &str) -> (Vec<String>, Map<String, Value>) {
-    let around = Surroundings { variable: &|_| None, folder: "/lab", raw: false, warn: &|_| {} };
-    let file = read(&[compose.to_owned()], &around, &|_| Err("no file".into())).unwrap();
+    let load_context = Surroundings { variable: &|_| None, folder: "/lab", raw: false, warn: &|_| {} };
+    let file = read(&[compose.to_owned()], &load_context, &|_| Err("no file".into())).unwrap();
     let text = manifests(&file, &|path| Ok(format!("content of {path}").into_bytes())).unwrap();
     let (notes, objects) = text.split_once("---\n").unwrap_or((&text, ""));
-    let objects = objects.split("---\n").filter(|one| !one.is_empty()).map(|yaml| {
+    let objects = objects.split("---\n").filter(|document| !document.is_empty()).map(|yaml| {
         let object: Value = serde_saphyr::from_str(yaml).unwrap();
         let name = object["metadata"]["name"].as_str().unwrap();
         (format!("{}/{name}", object["kind"].as_str().unwrap()), object)
@@ -57,8 +57,9 @@ fn secrets_are_named_and_never_shown() {
     assert_eq!(all["ConfigMap/menu"]["data"]["menu"], "content of /lab/menu");
     assert!(!all.contains_key("Secret/db-key"));
     let pod = &all["Deployment/a"]["spec"]["template"]["spec"];
-    let places: Vec<&Value> = list(&pod["containers"][0], "volumeMounts").map(|mount| &mount["mountPath"]).collect();
-    assert_eq!(places, ["/menu.txt", "/run/secrets/db_key"]);
+    let mount_paths: Vec<&Value> =
+        list(&pod["containers"][0], "volumeMounts").map(|mount| &mount["mountPath"]).collect();
+    assert_eq!(mount_paths, ["/menu.txt", "/run/secrets/db_key"]);
 }
 
 #[test]

@@ -16,7 +16,7 @@ const KEY_LENGTH: usize = 25;
 /// Returns the access key that is part of every page's URL. It's persistent, so that an open page can reconnect after a
 /// restart.
 pub fn load_or_create() -> Result<String, CliError> {
-    let path = ProgressFile::page_key()?;
+    let path = ProgressFile::access_key_path()?;
     let saved = fs::read_to_string(&path).unwrap_or_default();
     if saved.len() == KEY_LENGTH && saved.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Ok(saved);

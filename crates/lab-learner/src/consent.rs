@@ -19,31 +19,31 @@ pub struct Consent {
 pub const AGREED: &str = "SWARMLAB_AGREED";
 
 impl Consent {
-    /// Asks for confirmation before the objects in `own` are lost. Without a terminal, fails unless `--yes` was passed.
-    pub fn confirm_loss(self, own: &[String]) -> Result<(), CliError> {
-        if self.yes || own.is_empty() || std::env::var_os(AGREED).is_some() {
+    /// Asks for confirmation before `objects` are lost. Without a terminal, fails unless `--yes` was passed.
+    pub fn confirm_loss(self, objects: &[String]) -> Result<(), CliError> {
+        if self.yes || objects.is_empty() || std::env::var_os(AGREED).is_some() {
             return Ok(());
         }
-        let shown = own.iter().take(MAX_LISTED).map(|one| format!("\n  {one}")).collect::<String>();
-        let more = own.len().saturating_sub(MAX_LISTED);
+        let shown = objects.iter().take(MAX_LISTED).map(|object| format!("\n  {object}")).collect::<String>();
+        let more = objects.len().saturating_sub(MAX_LISTED);
         let more = if more > 0 { format!("\n  and {more} more") } else { String::new() };
-        let what =
+        let message =
             format!("This needs a fresh cluster. You would lose what you created outside the steps:{shown}{more}");
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
-            return Err(CliError::NeedsConsent(what));
+            return Err(CliError::NeedsConsent(message));
         }
-        Self::ask(&what)
+        Self::ask(&message)
     }
 
     /// Asks for confirmation of a destructive action that the command line requested explicitly. Without a terminal,
     /// succeeds.
-    pub fn confirm(self, what: &str) -> Result<(), CliError> {
+    pub fn confirm(self, message: &str) -> Result<(), CliError> {
         let can_ask = std::io::stdin().is_terminal() && std::io::stderr().is_terminal();
-        if self.yes || !can_ask || std::env::var_os(AGREED).is_some() { Ok(()) } else { Self::ask(what) }
+        if self.yes || !can_ask || std::env::var_os(AGREED).is_some() { Ok(()) } else { Self::ask(message) }
     }
 
-    fn ask(what: &str) -> Result<(), CliError> {
-        eprint!("{what}\nContinue? [y/N] ");
+    fn ask(message: &str) -> Result<(), CliError> {
+        eprint!("{message}\nContinue? [y/N] ");
         let mut answer = String::new();
         let read = std::io::stdin().read_line(&mut answer).is_ok_and(|bytes| bytes > 0);
         let agrees = read && answer.trim().to_lowercase().starts_with('y');

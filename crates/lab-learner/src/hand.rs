@@ -23,13 +23,14 @@ pub fn set(up: bool) -> Result<Result<(), ClassError>, CliError> {
 }
 
 fn send(up: bool) -> Result<Result<(), ClassError>, CliError> {
-    let none = "you haven't joined a class; ask your teacher for the address and run `swarmlab start --class ADDRESS`";
+    let not_joined =
+        "you haven't joined a class; ask your teacher for the address and run `swarmlab start --class ADDRESS`";
     let changed = ProgressFile::edit(|progress_file| {
         progress_file.student_mut().map(if up { Student::raise } else { Student::lower })?;
         progress_file.student(now()).cloned()
     })?;
-    let student = changed.ok_or_else(|| CliError::usage(none))?;
+    let student = changed.ok_or_else(|| CliError::usage(not_joined))?;
     let active = ActiveLab::open(None)?;
-    let word = ClientMessage::Here(student.state(&active.progress_file, &active.lab));
-    Ok(Client::new(&student.class).and_then(|client| report(&client, &word, TIMEOUT)))
+    let message = ClientMessage::Here(student.state(&active.progress_file, &active.lab));
+    Ok(Client::new(&student.class).and_then(|client| report(&client, &message, TIMEOUT)))
 }

@@ -52,20 +52,21 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     let class = request.join.find()?;
     let Target { content, lab, at, exercise } = resolve_target(request, class.as_ref())?;
     // Serialize concurrent starts, so that the second one sees the first one's lab as open.
-    let _lock = restore::alone()?;
-    let before = ProgressFile::load()?;
+    let _lock = restore::lock_lab()?;
+    let previous = ProgressFile::load()?;
     // The open lab may be about to close, with commands that the lab daemon hasn't collected yet.
     record_or_warn(Recorder::collect);
-    let is_done = |step: &&Step| before.step(&lab.id, &step.id).state == StepState::Done;
+    let is_done = |step: &&Step| previous.step(&lab.id, &step.id).state == StepState::Done;
     let points: u32 = lab.steps.iter().filter(is_done).map(|step| step.points).sum();
     if request.fresh && points > 0 {
         let points = count(points as usize, "point");
         request.consent.confirm(&format!("`--fresh` discards your progress in {}, including {points}.", lab.id))?;
     }
     let mut leaves_other_lab = false;
-    if let Ok(open) = before.open() {
-        let runs = || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == format!("lab-{}", open.chapter)));
-        leaves_other_lab = open.chapter != lab.id && runs();
+    if let Ok(open) = previous.open() {
+        let is_running =
+            || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == format!("lab-{}", open.chapter)));
+        leaves_other_lab = open.chapter != lab.id && is_running();
         // The exercises of one assignment can come from several labs.
         let same_assignment = exercise.is_some() && open.labs == Open::of(&content, &lab, &open.engine).labs;
         if leaves_other_lab && !same_assignment {
@@ -75,7 +76,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
             )));
         }
     }
-    match (&class, before.student(now())) {
+    match (&class, previous.student(now())) {
         (Some(class), _) => class.enter(&lab)?,
         (None, Some(student)) => {
             say!("{}, you are in the class `{}`. Run `swarmlab class leave` to leave it.", student.name, student.title);
@@ -88,25 +89,25 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         Err(error) => return Err(error.into()),
     };
     // An interrupted rebuild starts over, because ids and tokens are only valid within one run.
-    let unfinished = before.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
+    let unfinished = previous.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
     let wants_old_disks = running.is_none() && !request.fresh && request.at.is_none() && !unfinished;
-    if wants_old_disks && before.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab))? {
+    if wants_old_disks && previous.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab))? {
         eprintln!(
             "The disks of {} are gone, and with them the files, volumes and services that you created. \
              Your progress is kept, and the lab is rebuilt on new nodes.",
             lab.id
         );
     }
-    let keeps = running.as_ref().filter(|_| !request.fresh && at.is_none() && !unfinished);
-    let engine_name = keeps.map_or_else(|| request.engine.to_owned(), |cluster| cluster.engine().to_owned());
+    let reused = running.as_ref().filter(|_| !request.fresh && at.is_none() && !unfinished);
+    let engine_name = reused.map_or_else(|| request.engine.to_owned(), |cluster| cluster.engine().to_owned());
     engine::by_name(&engine_name)?;
     if at.is_some() && !request.fresh && !unfinished {
-        request.consent.confirm_loss(&user_objects::of_lab(&lab, &before))?;
+        request.consent.confirm_loss(&user_objects::of_lab(&lab, &previous))?;
     }
     if leaves_other_lab {
         close(false)?;
     }
-    if keeps.is_none()
+    if reused.is_none()
         && let Some(cluster) = &running
     {
         cluster.shutdown()?;
@@ -124,7 +125,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     if let (Some(exercise), Some(folder), true) = (&exercise, active.content.folder(), at.is_some()) {
         Notes::edit(folder, |notes| notes.begin(exercise))?;
     }
-    if keeps.is_some() {
+    if reused.is_some() {
         say!("The cluster of {id} is still running; nothing in it was changed.");
     } else {
         let resume = !request.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&active.lab))?;
@@ -136,8 +137,8 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         let steps: Vec<Step> = match &at {
             Some(step) => active.lab.prerequisites(&step.id).into_iter().cloned().collect(),
             None => {
-                let through = |step: &Step| matches!(active.state(&step.id), StepState::Done | StepState::Skipped);
-                restore::done_before(&active.lab, &through).into_iter().cloned().collect()
+                let is_completed = |step: &Step| matches!(active.state(&step.id), StepState::Done | StepState::Skipped);
+                restore::steps_to_replay(&active.lab, &is_completed).into_iter().cloned().collect()
             }
         };
         restore::build(&mut active, request.listen, &steps, at.as_ref())?;
@@ -161,30 +162,30 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
     let mut content = Content::find(request.labs)?;
     let in_assignment = matches!(content, Content::Assignment(_));
     // A student who joins a class without naming a chapter gets the class's chapter.
-    let of_class = class.filter(|_| request.chapter.is_none() && !in_assignment).map(|class| &class.welcome);
-    if let Some(welcome) = of_class.filter(|welcome| welcome.chapter.is_none()) {
+    let class_welcome = class.filter(|_| request.chapter.is_none() && !in_assignment).map(|class| &class.welcome);
+    if let Some(welcome) = class_welcome.filter(|welcome| welcome.chapter.is_none()) {
         let title = &welcome.title;
         return Err(CliError::usage(format!(
             "this class is working on the assignment `{title}`; run this command in your handout folder"
         )));
     }
-    let chapter = request.chapter.or(of_class.and_then(|welcome| welcome.chapter.as_deref()));
+    let chapter = request.chapter.or(class_welcome.and_then(|welcome| welcome.chapter.as_deref()));
     let last = progress_file.last().filter(|_| chapter.is_none() && !in_assignment);
     if let Some(labs) = last.and_then(|last| last.labs.as_deref()).filter(|_| request.labs.is_none()) {
         content = Content::find(Some(labs))?;
     }
     let Some(homework) = Homework::of(&content)? else {
-        let none = "you haven't opened a lab yet; run `swarmlab start 1` for the first chapter, or `swarmlab list` to \
+        let no_chapter = "you haven't opened a lab yet; run `swarmlab start 1` for the first chapter, or `swarmlab list` to \
          see all chapters";
-        let chapter = chapter.or(last.map(|last| last.chapter.as_str())).ok_or_else(|| CliError::usage(none))?;
+        let chapter = chapter.or(last.map(|last| last.chapter.as_str())).ok_or_else(|| CliError::usage(no_chapter))?;
         let (_, lab) = content.lab(chapter)?;
         let at = request.at.map(|step| find_step(&lab, step).cloned()).transpose()?;
         return Ok(Target { content, lab, at, exercise: None });
     };
-    let now = Notes::read(&homework.folder)?.now;
-    let exercise = match (request.chapter, &now) {
+    let current = Notes::read(&homework.folder)?.now;
+    let exercise = match (request.chapter, &current) {
         (Some(name), _) => homework.named(name)?,
-        (None, Some(now)) => homework.named(now)?,
+        (None, Some(current)) => homework.named(current)?,
         (None, None) => {
             homework.exercises().first().ok_or_else(|| CliError::usage("this assignment has no exercises"))?
         }
@@ -192,15 +193,16 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
     let (_, lab) = content.lab(&exercise.lab.id)?;
     let step = find_step(&lab, &exercise.step)?.clone();
     // Resume the exercise only if the cluster that it was started on still exists.
-    let own = progress_file.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
-    let there = || engine::attach(&cluster_name(&lab)).is_ok() || engine::halted(&cluster_name(&lab)).unwrap_or(false);
-    let resumes = now.as_deref() == Some(&exercise.id) && own && !request.fresh && there();
+    let same_origin = progress_file.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
+    let cluster_exists =
+        || engine::attach(&cluster_name(&lab)).is_ok() || engine::halted(&cluster_name(&lab)).unwrap_or(false);
+    let resumes = current.as_deref() == Some(&exercise.id) && same_origin && !request.fresh && cluster_exists();
     let exercise = Some(exercise.id.clone());
     Ok(Target { content, lab, at: (!resumes).then_some(step), exercise })
 }
 
 /// Closes the open lab, and returns the new progress and a message for the learner. The caller must hold
-/// [`restore::alone`].
+/// [`restore::lock_lab`].
 pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
     record_or_warn(Recorder::collect);
     let progress_file = ProgressFile::load()?;
@@ -217,8 +219,8 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
             // Record the learner's own objects now. A later rebuild asks before discarding them, and a stopped lab
             // can't list them.
             if let Ok(active) = ActiveLab::open(None) {
-                let own = user_objects::of_lab(&active.lab, &active.progress_file);
-                ProgressFile::edit(|progress_file| progress_file.record_user_objects(&chapter, own))?;
+                let objects = user_objects::of_lab(&active.lab, &active.progress_file);
+                ProgressFile::edit(|progress_file| progress_file.record_user_objects(&chapter, objects))?;
             }
             cluster.halt()?;
             format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")

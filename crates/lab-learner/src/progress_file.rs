@@ -24,10 +24,10 @@ pub mod student;
 
 /// The current version of the file format.
 const FORMAT_VERSION: u32 = 1;
-/// The lock file used by [`ProgressFile::alone`].
+/// The lock file used by [`ProgressFile::lock_lab`].
 const LAB_LOCK: &str = "open.lock";
 const FILE: &str = "progress.json";
-/// Whether this process has ever taken [`ProgressFile::alone`]'s lock.
+/// Whether this process has ever taken [`ProgressFile::lock_lab`]'s lock.
 static HAS_LOCKED: AtomicBool = AtomicBool::new(false);
 
 impl From<ProgressError> for lab_runner::error::CliError {
@@ -151,13 +151,13 @@ fn lock(folder: &Path, name: &str) -> Result<Flock<fs::File>, ProgressError> {
 }
 
 impl ProgressFile {
-    /// Reads the progress file, or returns an empty session if it doesn't exist.
+    /// Reads the progress file, or returns empty progress if it doesn't exist.
     pub fn load() -> Result<Self, ProgressError> {
         Self::read(&folder()?.join(FILE))
     }
 
     /// Returns the file's modification time, or `None` if it doesn't exist.
-    pub fn written() -> Option<std::time::SystemTime> {
+    pub fn modified() -> Option<std::time::SystemTime> {
         fs::metadata(folder().ok()?.join(FILE)).ok()?.modified().ok()
     }
 
@@ -196,7 +196,7 @@ impl ProgressFile {
     /// Applies `change` to the file's current contents, under a lock because other processes write it too.
     pub fn edit<T>(change: impl FnOnce(&mut Self) -> T) -> Result<T, ProgressError> {
         let folder = folder()?;
-        let _alone = lock(&folder, "progress.lock")?;
+        let _lock = lock(&folder, "progress.lock")?;
         let path = folder.join(FILE);
         let mut progress_file = Self::read(&path)?;
         let before = progress_file.clone();
@@ -208,13 +208,13 @@ impl ProgressFile {
     }
 
     /// Takes the lock that serializes opening, closing and preparing a lab. Blocks until it is available.
-    pub fn alone() -> Result<Flock<fs::File>, ProgressError> {
-        let alone = lock(&folder()?, LAB_LOCK)?;
+    pub fn lock_lab() -> Result<Flock<fs::File>, ProgressError> {
+        let guard = lock(&folder()?, LAB_LOCK)?;
         HAS_LOCKED.store(true, Ordering::SeqCst);
-        Ok(alone)
+        Ok(guard)
     }
 
-    /// Returns whether another process holds the lock of [`ProgressFile::alone`]. Always false once this process has taken
+    /// Returns whether another process holds the lock of [`ProgressFile::lock_lab`]. Always false once this process has taken
     /// that lock.
     pub fn is_busy() -> bool {
         let file = folder().ok().and_then(|folder| fs::File::open(folder.join(LAB_LOCK)).ok());
@@ -246,7 +246,7 @@ impl ProgressFile {
     }
 
     /// Returns the path of the access key for the pages of `swarmlab serve`.
-    pub fn page_key() -> Result<PathBuf, ProgressError> {
+    pub fn access_key_path() -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("page.key"))
     }
 
@@ -268,19 +268,19 @@ impl ProgressFile {
     }
 
     /// Sets whether the open lab still has completed steps to replay.
-    pub fn unfinished(&mut self, unfinished: bool) {
+    pub fn set_unfinished(&mut self, unfinished: bool) {
         if let Some(open) = &mut self.open {
             open.unfinished = unfinished;
         }
     }
 
     /// Records the objects that the learner created outside the steps, because a stopped lab can't be queried.
-    pub fn record_user_objects(&mut self, chapter: &str, own: Vec<String>) {
-        self.left.insert(chapter.to_owned(), own);
+    pub fn record_user_objects(&mut self, chapter: &str, objects: Vec<String>) {
+        self.left.insert(chapter.to_owned(), objects);
     }
 
     /// Returns the objects recorded by [`ProgressFile::record_user_objects`].
-    pub fn left(&self, chapter: &str) -> Vec<String> {
+    pub fn user_objects(&self, chapter: &str) -> Vec<String> {
         self.left.get(chapter).cloned().unwrap_or_default()
     }
 

@@ -16,19 +16,19 @@ use lab_runner::say;
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Solves `step`, printing its commands and checks, and marks it as skipped if that works. The caller must hold
-/// [`restore::alone`].
+/// [`restore::lock_lab`].
 pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<StepReport, CliError> {
     if active.homework(step)?.is_some() {
         return Err(CliError::usage(
             "`swarmlab solve` isn't available for the exercises of an assignment; try `swarmlab hint`",
         ));
     }
-    restore::wake(active, step)?;
+    restore::start_down_nodes(active, step)?;
     if let Some(missing) = missing_after_convergence(active, step)? {
         say!("{} isn't set up. It requires:\n  {}", heading(step), missing.words);
         say!("The lab has to be reset to just before this step.");
         restore::rebuild_before(active, step, consent)?;
-    } else if let Some(before) = active.not_done_before(step) {
+    } else if let Some(before) = active.open_prerequisite(step) {
         say!("{} depends on {}, which isn't done yet.", heading(step), heading(before));
         say!("The lab has to be rebuilt up to just before this step.");
         restore::rebuild_before(active, step, consent)?;
@@ -52,7 +52,7 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
 /// may have finished only seconds ago, and waiting for it is faster than rebuilding the lab.
 fn missing_after_convergence(active: &ActiveLab, step: &Step) -> Result<Option<CheckReport>, CliError> {
     let cluster = active.cluster()?;
-    if active.missing(&*cluster, step).is_none() {
+    if active.failing_precondition(&*cluster, step).is_none() {
         return Ok(None);
     }
     let busy = active.in_progress(&*cluster, step).inspect(|what| say!("Waiting for the swarm: {what}."));

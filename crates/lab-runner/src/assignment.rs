@@ -26,13 +26,17 @@ impl Class {
     /// Reads an assignment's folder.
     pub fn read(folder: &Path, content: &Content) -> Result<Self, CliError> {
         let files = folder::read(folder)?;
-        let wrong = |found: Vec<Diagnostic>| {
+        let to_error = |diagnostics: Vec<Diagnostic>| {
             CliError::usage(
-                found.iter().map(|one| format!("{}/{one}", folder.display())).collect::<Vec<_>>().join("\n"),
+                diagnostics
+                    .iter()
+                    .map(|diagnostic| format!("{}/{diagnostic}", folder.display()))
+                    .collect::<Vec<_>>()
+                    .join("\n"),
             )
         };
-        let assignment = Assignment::read(&files, &book(content)?).map_err(wrong)?;
-        let any = assignment.edition_of("").map_err(wrong)?;
+        let assignment = Assignment::read(&files, &book(content)?).map_err(to_error)?;
+        let any = assignment.edition_of("").map_err(to_error)?;
         let (roster, notes) = match files.get("roster.csv") {
             Some(bytes) => Roster::read("roster.csv", bytes),
             None => Default::default(),

@@ -60,19 +60,19 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
     let lab = source.parse(false)?;
     let (chapter_path, lab_path) = (&source.chapter_path, &source.lab_path);
     let nodes = lab.cluster.nodes();
-    let mut wrong = Vec::new();
+    let mut diagnostics = Vec::new();
     for step in &lab.steps {
         let shown = step.commands.iter().map(|command| (chapter_path, command));
         let hidden = step.solution.iter().chain(&step.reset).map(|command| (lab_path, command));
         for (file, command) in shown.chain(hidden).filter(|(_, command)| command.node == lab::LAB_NODE) {
-            let mut say = |found: String, expected: String| {
-                wrong.push(Diagnostic::new(file, command.source_line, found, expected));
+            let mut report = |found: String, expected: String| {
+                diagnostics.push(Diagnostic::new(file, command.source_line, found, expected));
             };
             match lab_cluster::host_command::parse(&command.line) {
-                Err(expected) => say(format!("`lab$ {}`", command.line), expected.to_string()),
+                Err(expected) => report(format!("`lab$ {}`", command.line), expected.to_string()),
                 Ok(action) => {
                     for node in action.nodes().into_iter().filter(|node| !nodes.iter().any(|n| n == node)) {
-                        say(
+                        report(
                             format!("the node `{node}` of `lab$ {}`", command.line),
                             format!("one of {}", nodes.join(", ")),
                         );
@@ -90,22 +90,27 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
         if let lab::CheckKind::Http { url, .. } = &check.kind
             && let Some(why) = lab_cluster::host_http::port(url).err().map(|error| error.to_string())
         {
-            wrong.push(Diagnostic::new(lab_path, check.line, format!("`url = \"{url}\"` on your own machine"), why));
+            diagnostics.push(Diagnostic::new(
+                lab_path,
+                check.line,
+                format!("`url = \"{url}\"` on your own machine"),
+                why,
+            ));
         }
     }
-    if wrong.is_empty() { Ok(lab) } else { Err(wrong) }
+    if diagnostics.is_empty() { Ok(lab) } else { Err(diagnostics) }
 }
 
 impl Content {
-    /// Returns the content in `named` (`--labs DIR`), or else the current handout or enclosing checkout, or else the
+    /// Returns the content in `labs_dir` (`--labs DIR`), or else the current handout or enclosing checkout, or else the
     /// embedded content.
-    pub fn find(named: Option<&Path>) -> Result<Self, ContentError> {
-        let handed_out = |folder: &Path| {
+    pub fn find(labs_dir: Option<&Path>) -> Result<Self, ContentError> {
+        let is_handout = |folder: &Path| {
             let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
             text.lines().any(|line| line == ASSIGNMENT.1)
         };
-        if let Some(folder) = named {
-            if handed_out(folder) {
+        if let Some(folder) = labs_dir {
+            if is_handout(folder) {
                 return Ok(Self::Assignment(folder.to_owned()));
             }
             return match folder.join("labs").is_dir() {
@@ -113,11 +118,11 @@ impl Content {
                 false => Err(ContentError::NoLabs(folder.to_owned())),
             };
         }
-        let here = std::env::current_dir().unwrap_or_default();
-        if handed_out(&here) {
-            return Ok(Self::Assignment(here));
+        let cwd = std::env::current_dir().unwrap_or_default();
+        if is_handout(&cwd) {
+            return Ok(Self::Assignment(cwd));
         }
-        let checkout = here.ancestors().find(|f| f.join("labs").is_dir() && f.join("book/src/SUMMARY.md").is_file());
+        let checkout = cwd.ancestors().find(|f| f.join("labs").is_dir() && f.join("book/src/SUMMARY.md").is_file());
         match checkout {
             Some(folder) => Ok(Self::Folder(folder.to_owned())),
             None if embedded::is_empty() => Err(ContentError::Inside),
@@ -141,9 +146,9 @@ impl Content {
                 embedded::index().iter().filter_map(|(path, ..)| lab(path)).collect()
             }
             Self::Assignment(folder) => {
-                let own = fs::read_dir(folder.join("exercises")).into_iter().flatten().flatten();
-                let own = own.filter(|entry| entry.path().join("lab.toml").is_file());
-                own.filter_map(|entry| entry.file_name().into_string().ok()).chain(Self::Embedded.ids()?).collect()
+                let entries = fs::read_dir(folder.join("exercises")).into_iter().flatten().flatten();
+                let entries = entries.filter(|entry| entry.path().join("lab.toml").is_file());
+                entries.filter_map(|entry| entry.file_name().into_string().ok()).chain(Self::Embedded.ids()?).collect()
             }
             Self::Folder(folder) => {
                 let labs = folder.join("labs");
@@ -169,21 +174,21 @@ impl Content {
             if !self.is_exercise(id) {
                 return Self::Embedded.source(id);
             }
-            let own = folder.join("exercises").join(id);
+            let exercise_dir = folder.join("exercises").join(id);
             let read = |name: &str| {
-                let path = own.join(name);
+                let path = exercise_dir.join(name);
                 fs::read_to_string(&path).map_err(|why| ContentError::Io { path, why })
             };
             return Ok(Source {
                 id: id.to_owned(),
                 chapter: read("chapter.md")?,
-                chapter_path: short(&own.join("chapter.md")),
+                chapter_path: display_path(&exercise_dir.join("chapter.md")),
                 lab: read("lab.toml")?,
-                lab_path: short(&own.join("lab.toml")),
+                lab_path: display_path(&exercise_dir.join("lab.toml")),
             });
         }
         let (chapter_name, lab_name) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
-        let path = |name: &str| self.folder().map_or_else(|| name.to_owned(), |f| short(&f.join(name)));
+        let path = |name: &str| self.folder().map_or_else(|| name.to_owned(), |f| display_path(&f.join(name)));
         Ok(Source {
             id: id.to_owned(),
             chapter: self.text(&chapter_name)?,
@@ -246,58 +251,58 @@ impl Content {
     /// Parses every lab.
     pub fn all(&self) -> Result<Vec<(Source, Lab)>, ContentError> {
         let mut labs = Vec::new();
-        let mut wrong = Vec::new();
+        let mut diagnostics = Vec::new();
         for id in self.ids()? {
             let source = self.source(&id)?;
             match self.parse(&source) {
                 Ok(lab) => labs.push((source, lab)),
-                Err(ContentError::Malformed(more)) => wrong.extend(more),
+                Err(ContentError::Malformed(more)) => diagnostics.extend(more),
                 Err(other) => return Err(other),
             }
         }
-        if wrong.is_empty() { Ok(labs) } else { Err(ContentError::Malformed(wrong)) }
+        if diagnostics.is_empty() { Ok(labs) } else { Err(ContentError::Malformed(diagnostics)) }
     }
 
     /// Returns the directory with a lab's fixtures, or `None` if it has none. Embedded fixtures are extracted to
-    /// `into`, which must exist for as long as they are used.
-    pub fn fixtures(&self, id: &str, into: &Path) -> Result<Option<PathBuf>, ContentError> {
+    /// `dest`, which must exist for as long as they are used.
+    pub fn fixtures(&self, id: &str, dest: &Path) -> Result<Option<PathBuf>, ContentError> {
         match self {
             Self::Folder(folder) => {
                 let fixtures = folder.join("labs").join(id).join("fixtures");
-                let whole = fixtures.canonicalize().unwrap_or(fixtures);
-                Ok(whole.is_dir().then_some(whole))
+                let canonical = fixtures.canonicalize().unwrap_or(fixtures);
+                Ok(canonical.is_dir().then_some(canonical))
             }
             Self::Assignment(folder) if folder.join("exercises").join(id).is_dir() => {
                 let fixtures = folder.join("exercises").join(id).join("fixtures");
-                Ok(fixtures.canonicalize().ok().filter(|whole| whole.is_dir()))
+                Ok(fixtures.canonicalize().ok().filter(|canonical| canonical.is_dir()))
             }
             Self::Embedded | Self::Assignment(_) => {
                 let prefix = format!("labs/{id}/fixtures/");
-                let written = write_files(&prefix, into)?;
-                Ok((written > 0).then(|| into.to_owned()))
+                let written = write_files(&prefix, dest)?;
+                Ok((written > 0).then(|| dest.to_owned()))
             }
         }
     }
 
-    /// Returns a directory with the whole tree, as mdBook requires. Embedded content is extracted to `into`.
-    pub fn tree(&self, into: &Path) -> Result<PathBuf, ContentError> {
+    /// Returns a directory with the whole tree, as mdBook requires. Embedded content is extracted to `dest`.
+    pub fn tree(&self, dest: &Path) -> Result<PathBuf, ContentError> {
         match self {
             Self::Folder(folder) => Ok(folder.clone()),
             Self::Embedded | Self::Assignment(_) => {
-                write_files("", into)?;
-                Ok(into.to_owned())
+                write_files("", dest)?;
+                Ok(dest.to_owned())
             }
         }
     }
 }
 
 /// Extracts the embedded files under `prefix`, and returns how many there were.
-fn write_files(prefix: &str, into: &Path) -> Result<usize, ContentError> {
+fn write_files(prefix: &str, dest: &Path) -> Result<usize, ContentError> {
     let mut written = 0;
     for (path, from, to) in embedded::index() {
         let bytes = &embedded::bytes()[*from..*to];
         let Some(rest) = path.strip_prefix(prefix) else { continue };
-        let to = into.join(rest);
+        let to = dest.join(rest);
         let io = |why| ContentError::Io { path: to.clone(), why };
         if let Some(folder) = to.parent() {
             fs::create_dir_all(folder).map_err(io)?;
@@ -309,7 +314,7 @@ fn write_files(prefix: &str, into: &Path) -> Result<usize, ContentError> {
 }
 
 /// Returns the path relative to the current directory, if it's inside it.
-fn short(path: &Path) -> String {
-    let here = std::env::current_dir().unwrap_or_default();
-    path.strip_prefix(&here).unwrap_or(path).display().to_string()
+fn display_path(path: &Path) -> String {
+    let cwd = std::env::current_dir().unwrap_or_default();
+    path.strip_prefix(&cwd).unwrap_or(path).display().to_string()
 }

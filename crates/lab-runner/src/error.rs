@@ -44,13 +44,13 @@ impl CliError {
     }
 
     /// Creates an error from the problems in a file, one per line.
-    pub fn diagnostics(found: &[lab::Diagnostic]) -> Self {
-        Self::Usage(found.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))
+    pub fn diagnostics(diagnostics: &[lab::Diagnostic]) -> Self {
+        Self::Usage(diagnostics.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))
     }
 
-    /// Returns a function that wraps an I/O error, prefixing it with `what`.
-    pub fn io<E: Display>(what: &'static str) -> impl Fn(E) -> Self {
-        move |error| Self::Usage(format!("{what}: {error}"))
+    /// Returns a function that wraps an I/O error, prefixing it with `context`.
+    pub fn io<E: Display>(context: &'static str) -> impl Fn(E) -> Self {
+        move |error| Self::Usage(format!("{context}: {error}"))
     }
 
     /// Prints the error to standard error and returns the exit code.

@@ -20,9 +20,9 @@ const TIMES: &str = "submitted.csv";
 /// Gradescope's metadata file, in the parent folder of a submission.
 const GRADESCOPE: &str = "submission_metadata.json";
 
-/// Returns the assignment folder: `named` if given, or else the nearest one that contains a folder in `around`.
-pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, CliError> {
-    if let Some(folder) = named {
+/// Returns the assignment folder: `explicit` if given, or else the nearest one that contains a folder in `search_from`.
+pub fn assignment(explicit: Option<&Path>, search_from: &[&Path]) -> Result<PathBuf, CliError> {
+    if let Some(folder) = explicit {
         return match folder.join(ASSIGNMENT).is_file() {
             true => Ok(folder.to_owned()),
             false => Err(CliError::usage(format!(
@@ -31,9 +31,9 @@ pub fn assignment(named: Option<&Path>, around: &[&Path]) -> Result<PathBuf, Cli
             ))),
         };
     }
-    let whole = around.iter().filter_map(|folder| folder.canonicalize().ok()).collect::<Vec<_>>();
-    let found = whole.iter().flat_map(|folder| folder.ancestors()).find(|folder| folder.join(ASSIGNMENT).is_file());
-    found.map(Path::to_owned).ok_or_else(|| {
+    let canonical = search_from.iter().filter_map(|folder| folder.canonicalize().ok()).collect::<Vec<_>>();
+    let item = canonical.iter().flat_map(|folder| folder.ancestors()).find(|folder| folder.join(ASSIGNMENT).is_file());
+    item.map(Path::to_owned).ok_or_else(|| {
         CliError::usage(format!(
             "no `{ASSIGNMENT}` in this folder or its parents; pass the assignment folder, or create one with \
              `swarmlab class new`"
@@ -50,9 +50,9 @@ pub fn read(folder: &Path) -> Result<Files, CliError> {
             all.push((name.to_owned(), entry(&folder.join(name))));
         }
     }
-    let mut own = Vec::new();
-    walk(&folder.join("exercises"), "", 0, &mut own);
-    all.extend(own.into_iter().map(|(path, entry)| (format!("exercises/{path}"), entry)));
+    let mut exercise_files = Vec::new();
+    walk(&folder.join("exercises"), "", 0, &mut exercise_files);
+    all.extend(exercise_files.into_iter().map(|(path, entry)| (format!("exercises/{path}"), entry)));
     for (path, entry) in all {
         let Entry::File(content) = entry else {
             let path = folder.join(path);
@@ -62,7 +62,7 @@ pub fn read(folder: &Path) -> Result<Files, CliError> {
             )));
         };
         let within = folder.display().to_string();
-        files.add(&within, &path, content).map_err(|found| CliError::usage(found.to_string()))?;
+        files.add(&within, &path, content).map_err(|item| CliError::usage(item.to_string()))?;
     }
     Ok(files)
 }
@@ -70,23 +70,23 @@ pub fn read(folder: &Path) -> Result<Files, CliError> {
 /// Lists the submissions in `folder`. If `one` is set, `folder` itself is the only submission.
 pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Result<Vec<UnreadSubmission>, CliError> {
     let unreadable = |error: std::io::Error| CliError::usage(format!("{}: {error}", folder.display()));
-    let own = |path: PathBuf, submitted| {
+    let unread = |path: PathBuf, submitted| {
         let name = path.file_name().map(|name| name.to_string_lossy().into_owned()).unwrap_or_default();
         UnreadSubmission { name, path, submitted }
     };
-    let whole = folder.canonicalize().map_err(unreadable)?;
+    let canonical = folder.canonicalize().map_err(unreadable)?;
     if one {
-        let (by, submitted) = gradescope_metadata(&whole);
-        let mut one = own(whole, submitted);
+        let (submitter, submitted) = gradescope_metadata(&canonical);
+        let mut one = unread(canonical, submitted);
         // A checkout is named after its repository, so use the folder name only if the student isn't known otherwise.
-        one.name = student.map(str::to_owned).or(by).unwrap_or(one.name);
+        one.name = student.map(str::to_owned).or(submitter).unwrap_or(one.name);
         return Ok(vec![one]);
     }
-    let times = times(&whole.join(TIMES))?;
+    let times = times(&canonical.join(TIMES))?;
     let mut all = Vec::new();
-    for entry in fs::read_dir(&whole).map_err(unreadable)? {
+    for entry in fs::read_dir(&canonical).map_err(unreadable)? {
         let path = entry.map_err(unreadable)?.path();
-        let mut one = own(path, None);
+        let mut one = unread(path, None);
         if !one.name.starts_with('.') && one.name != TIMES {
             one.submitted = times.get(&one.name).copied();
             all.push(one);
@@ -128,8 +128,8 @@ impl UnreadSubmission {
 /// Reads a file, up to one byte more than the size limit.
 fn entry(path: &Path) -> Entry {
     match fs::symlink_metadata(path) {
-        Ok(data) if data.is_symlink() => return Entry::Link,
-        Ok(data) if data.is_file() => {}
+        Ok(metadata) if metadata.is_symlink() => return Entry::Link,
+        Ok(metadata) if metadata.is_file() => {}
         _ => return Entry::NoFile,
     }
     let mut bytes = Vec::new();
@@ -141,18 +141,18 @@ fn entry(path: &Path) -> Entry {
 }
 
 fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, Entry)>) {
-    let mut here: Vec<_> = fs::read_dir(folder).into_iter().flatten().flatten().collect();
-    here.sort_by_key(fs::DirEntry::file_name);
-    for one in here {
-        let name = one.file_name().to_string_lossy().into_owned();
+    let mut children: Vec<_> = fs::read_dir(folder).into_iter().flatten().flatten().collect();
+    children.sort_by_key(fs::DirEntry::file_name);
+    for child in children {
+        let name = child.file_name().to_string_lossy().into_owned();
         if all.len() >= limits::ENTRIES || name == ".git" {
             continue;
         }
         let path = format!("{prefix}{name}");
-        if one.file_type().is_ok_and(|kind| kind.is_dir()) && depth < limits::DEPTH {
-            walk(&one.path(), &format!("{path}/"), depth + 1, all);
+        if child.file_type().is_ok_and(|kind| kind.is_dir()) && depth < limits::DEPTH {
+            walk(&child.path(), &format!("{path}/"), depth + 1, all);
         } else {
-            all.push((path, entry(&one.path())));
+            all.push((path, entry(&child.path())));
         }
     }
 }
@@ -160,7 +160,7 @@ fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, Entry)
 fn times(path: &Path) -> Result<BTreeMap<String, Timestamp>, CliError> {
     let Entry::File(bytes) = entry(path) else { return Ok(BTreeMap::new()) };
     let file = path.display().to_string();
-    let text = classroom::decode(&file, &bytes).map_err(|found| CliError::usage(found.to_string()))?;
+    let text = classroom::decode(&file, &bytes).map_err(|item| CliError::usage(item.to_string()))?;
     let (rows, _) = csv::read(&file, &text);
     let mut times = BTreeMap::new();
     for row in rows {
@@ -191,7 +191,7 @@ fn gradescope_metadata(submission: &Path) -> (Option<String>, Option<Timestamp>)
     struct User {
         email: Option<String>,
     }
-    let metadata = submission.parent().map(|above| entry(&above.join(GRADESCOPE)));
+    let metadata = submission.parent().map(|parent| entry(&parent.join(GRADESCOPE)));
     let Some(Entry::File(bytes)) = metadata else { return (None, None) };
     let Ok(metadata) = serde_json::from_slice::<Metadata>(&bytes) else { return (None, None) };
     (
@@ -226,7 +226,7 @@ pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, CliErr
                 "{path}: is a symbolic link or can't be read; replace it with a regular file or remove it"
             )));
         };
-        files.add(&folder.display().to_string(), &path, content).map_err(|found| CliError::usage(found.to_string()))?;
+        files.add(&folder.display().to_string(), &path, content).map_err(|item| CliError::usage(item.to_string()))?;
     }
     Ok(files)
 }

@@ -14,10 +14,12 @@ const PORT_ATTEMPTS: u16 = 10;
 
 /// Listens on the loopback address, on `port` if given, or else on the first free port from `default_port` up.
 pub fn bind_local(port: Option<u16>, default_port: u16) -> io::Result<std::net::TcpListener> {
-    let at = |port| std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+    let bind = |port| std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     match port {
-        Some(port) => at(port),
-        None => (default_port..default_port + PORT_ATTEMPTS).find_map(|port| at(port).ok()).map_or_else(|| at(0), Ok),
+        Some(port) => bind(port),
+        None => {
+            (default_port..default_port + PORT_ATTEMPTS).find_map(|port| bind(port).ok()).map_or_else(|| bind(0), Ok)
+        }
     }
 }
 

@@ -167,10 +167,10 @@ impl<'a> Replayer<'a> {
 
     /// Replays an answer until the result is reliable, and also returns how long that took.
     pub fn replay(&self, answer: &Answer<'_>) -> (Replay, ReplayTiming) {
-        let (began, mut took) = (Instant::now(), ReplayTiming::default());
-        let replay = self.replay_until_reliable(answer, &mut took.start);
-        took.all = began.elapsed();
-        (replay, took)
+        let (began, mut timing) = (Instant::now(), ReplayTiming::default());
+        let replay = self.replay_until_reliable(answer, &mut timing.start);
+        timing.all = began.elapsed();
+        (replay, timing)
     }
 
     /// Replays an answer up to [`ATTEMPTS`] times, adding the time spent on reaching the starting state to `start`.
@@ -179,16 +179,16 @@ impl<'a> Replayer<'a> {
         let blank = Replay { exercise: answer.exercise.id.clone(), commands: vec![], checks: vec![], trouble: None };
         let mut last = blank.clone();
         for _ in 0..ATTEMPTS {
-            let began = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, took| {
-                *start += took;
+            let attempt = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, timing| {
+                *start += timing;
                 copy_submitted_files(cluster, answer)?;
-                let (commands, ran) = executor.answer(&step, answer.commands);
+                let (commands, all_started) = executor.answer(&step, answer.commands);
                 let judged = executor.judge(&step, wait_policy(&step), &mut |_| {});
                 let passes = judged.checks.iter().all(|check| check.status == Status::Pass);
-                let reliable = passes || (ran && !judged.slow);
+                let reliable = passes || (all_started && !judged.slow);
                 Ok((commands, judged.checks, reliable))
             });
-            match began {
+            match attempt {
                 Ok((commands, checks, reliable)) => {
                     let reliable = reliable && checks.iter().all(|check| check.status != Status::Error);
                     last = Replay { commands, checks, ..blank.clone() };
@@ -260,10 +260,10 @@ impl<'a> Replayer<'a> {
 
     /// Returns the specification of a uniquely named cluster for this exercise.
     fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, StartError> {
-        let trouble = StartError::Fixtures;
-        let shown = self.fixtures(&exercise.lab.id, fixtures).map_err(trouble)?;
+        let to_error = StartError::Fixtures;
+        let fixtures_dir = self.fixtures(&exercise.lab.id, fixtures).map_err(to_error)?;
         let name = format!("grade-{}-{}", std::process::id(), self.clusters.fetch_add(1, Ordering::SeqCst));
-        Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, shown) })
+        Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, fixtures_dir) })
     }
 
     /// Waits for a boot slot and boots a cluster. Also returns when the boot started.
@@ -274,23 +274,23 @@ impl<'a> Replayer<'a> {
     }
 
     /// Returns the directory to mount at `/lab`, writing it on first use.
-    fn fixtures(&self, lab: &str, own: Option<&Files>) -> io::Result<Option<PathBuf>> {
-        let parts: Vec<&[u8]> = own.into_iter().flat_map(Files::iter).flat_map(|(p, c)| [p.as_bytes(), c]).collect();
+    fn fixtures(&self, lab: &str, custom: Option<&Files>) -> io::Result<Option<PathBuf>> {
+        let parts: Vec<&[u8]> = custom.into_iter().flat_map(Files::iter).flat_map(|(p, c)| [p.as_bytes(), c]).collect();
         let key = format!("{lab}-{}", digest::key(&parts));
-        let mut all = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(found) = all.get(&key) {
-            return Ok(found.clone());
+        let mut cache = self.fixtures.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(cached) = cache.get(&key) {
+            return Ok(cached.clone());
         }
         let folder = self.scratch.path().join(&key);
-        let made = match own {
+        let dir = match custom {
             Some(files) => {
                 write(files, &folder)?;
                 (!files.is_empty()).then_some(folder)
             }
             None => self.content.fixtures(lab, &folder).map_err(|error| io::Error::other(error.to_string()))?,
         };
-        all.insert(key, made.clone());
-        Ok(made)
+        cache.insert(key, dir.clone());
+        Ok(dir)
     }
 }
 

@@ -36,9 +36,9 @@ pub struct Jobs {
 
 impl Jobs {
     /// Returns exactly the requested number of jobs, or else limits based on this machine's CPUs and memory.
-    pub fn of(asked: Option<u16>) -> Self {
-        if let Some(asked) = asked {
-            return Self { base: asked.into(), max: asked.into() };
+    pub fn of(requested: Option<u16>) -> Self {
+        if let Some(requested) = requested {
+            return Self { base: requested.into(), max: requested.into() };
         }
         let base = (cpu_count() as u64 * JOBS_PER_CPU).min(clusters_fitting_in_memory()).clamp(1, MAX_BASE_JOBS);
         Self { base: usize::try_from(base).unwrap_or(1), max: MAX_JOBS }
@@ -83,22 +83,22 @@ impl CpuTimes {
 /// A blocking counting semaphore.
 pub struct Semaphore {
     free: Mutex<usize>,
-    left: Condvar,
+    released: Condvar,
 }
 
 /// A semaphore permit, which is released on drop.
 pub struct Permit<'g>(&'g Semaphore);
 
 impl Semaphore {
-    /// Creates a semaphore with `width` permits.
-    pub fn new(width: usize) -> Self {
-        Self { free: Mutex::new(width.max(1)), left: Condvar::new() }
+    /// Creates a semaphore with the given number of permits.
+    pub fn new(permits: usize) -> Self {
+        Self { free: Mutex::new(permits.max(1)), released: Condvar::new() }
     }
 
     /// Blocks until a permit is available.
     pub fn acquire(&self) -> Permit<'_> {
         let free = self.free.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut free = self.left.wait_while(free, |free| *free == 0).unwrap_or_else(PoisonError::into_inner);
+        let mut free = self.released.wait_while(free, |free| *free == 0).unwrap_or_else(PoisonError::into_inner);
         *free -= 1;
         Permit(self)
     }
@@ -107,7 +107,7 @@ impl Semaphore {
 impl Drop for Permit<'_> {
     fn drop(&mut self) {
         *self.0.free.lock().unwrap_or_else(PoisonError::into_inner) += 1;
-        self.0.left.notify_one();
+        self.0.released.notify_one();
     }
 }
 
@@ -132,36 +132,40 @@ fn run_with_idle_test<T: Sync, R: Send>(
     work: impl Fn(&T) -> R + Sync,
     mut done: impl FnMut(&T, R),
 ) {
-    let (next, more) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    let (ended, all) = mpsc::channel();
-    let one = |ended: &mpsc::Sender<_>| {
+    let (next, extra) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let (sender, receiver) = mpsc::channel();
+    let run_next = |sender: &mpsc::Sender<_>| {
         let item = items.get(next.fetch_add(1, Ordering::SeqCst))?;
-        ended.send((item, work(item))).ok()
+        sender.send((item, work(item))).ok()
     };
     std::thread::scope(|scope| {
         for _ in 0..jobs.base.min(items.len()) {
-            let (ended, one) = (ended.clone(), &one);
-            scope.spawn(move || while one(&ended).is_some() {});
+            let (sender, run_next) = (sender.clone(), &run_next);
+            scope.spawn(move || while run_next(&sender).is_some() {});
         }
         // This sender is dropped once every item has started, so that the channel closes with the last thread.
-        let mut spare = (jobs.max > jobs.base).then_some(ended);
-        let mut seen = Instant::now();
+        let mut spare_sender = (jobs.max > jobs.base).then_some(sender);
+        let mut last_poll = Instant::now();
         loop {
             if next.load(Ordering::SeqCst) >= items.len() {
-                spare = None;
+                spare_sender = None;
             }
-            if let Some(ended) = spare.as_ref().filter(|_| seen.elapsed() >= POLL_INTERVAL) {
-                if idle() && jobs.base + more.load(Ordering::SeqCst) < jobs.max {
-                    more.fetch_add(1, Ordering::SeqCst);
-                    let (ended, one, more) = (ended.clone(), &one, &more);
+            if let Some(sender) = spare_sender.as_ref().filter(|_| last_poll.elapsed() >= POLL_INTERVAL) {
+                if idle() && jobs.base + extra.load(Ordering::SeqCst) < jobs.max {
+                    extra.fetch_add(1, Ordering::SeqCst);
+                    let (sender, run_next, extra) = (sender.clone(), &run_next, &extra);
                     scope.spawn(move || {
-                        one(&ended);
-                        more.fetch_sub(1, Ordering::SeqCst);
+                        run_next(&sender);
+                        extra.fetch_sub(1, Ordering::SeqCst);
                     });
                 }
-                seen = Instant::now();
+                last_poll = Instant::now();
             }
-            match if spare.is_some() { all.recv_timeout(POLL_INTERVAL) } else { all.recv().map_err(Into::into) } {
+            match if spare_sender.is_some() {
+                receiver.recv_timeout(POLL_INTERVAL)
+            } else {
+                receiver.recv().map_err(Into::into)
+            } {
                 Ok((item, result)) => done(item, result),
                 Err(mpsc::RecvTimeoutError::Timeout) => {}
                 Err(mpsc::RecvTimeoutError::Disconnected) => break,
@@ -177,14 +181,14 @@ mod tests {
 
     #[test]
     fn each_item_runs_once_and_the_semaphore_limits_concurrency() {
-        let (semaphore, inside, most) = (Semaphore::new(2), AtomicUsize::new(0), AtomicUsize::new(0));
+        let (semaphore, active, peak) = (Semaphore::new(2), AtomicUsize::new(0), AtomicUsize::new(0));
         let items: Vec<usize> = (0..100).collect();
         let mut seen = Vec::new();
         let work = |item: &usize| {
             let _permit = semaphore.acquire();
-            most.fetch_max(inside.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+            peak.fetch_max(active.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
             std::thread::yield_now();
-            inside.fetch_sub(1, Ordering::SeqCst);
+            active.fetch_sub(1, Ordering::SeqCst);
             item * 2
         };
         run_parallel(Jobs { base: 8, max: 8 }, &items, work, |item, twice| {
@@ -193,7 +197,7 @@ mod tests {
         });
         seen.sort_unstable();
         assert_eq!(seen, items);
-        assert!(most.load(Ordering::SeqCst) <= 2);
+        assert!(peak.load(Ordering::SeqCst) <= 2);
     }
 
     #[test]

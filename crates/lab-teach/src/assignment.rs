@@ -29,12 +29,12 @@ pub fn create(
             "{name} already exists and isn't empty; choose another name or remove it"
         )));
     }
-    let mut wanted = Vec::new();
+    let mut lab_ids = Vec::new();
     for chapter in chapters {
-        wanted.push(content.lab(chapter.trim())?.1.id);
+        lab_ids.push(content.lab(chapter.trim())?.1.id);
     }
     let book = lab_runner::assignment::book(content)?;
-    let sources: Vec<_> = wanted.iter().filter_map(|id| book.iter().find(|source| source.id == *id)).collect();
+    let sources: Vec<_> = lab_ids.iter().filter_map(|id| book.iter().find(|source| source.id == *id)).collect();
     let mut random = [0u8; 32];
     File::open("/dev/urandom")
         .and_then(|mut file| file.read_exact(&mut random))
@@ -63,8 +63,13 @@ fn local_time_zone() -> String {
 
 /// Writes handouts to `out`, as directories and `.zip` files: one for `student`, or one for each variant. Returns how many
 /// were written. Fails if a handout would leak an answer.
-pub fn write_handouts(home: &Path, content: &Content, student: Option<&str>, out: &Path) -> Result<usize, CliError> {
-    let class = Class::read(home, content)?;
+pub fn write_handouts(
+    assignment_dir: &Path,
+    content: &Content,
+    student: Option<&str>,
+    out: &Path,
+) -> Result<usize, CliError> {
+    let class = Class::read(assignment_dir, content)?;
     let assignment = &class.assignment;
     let students: Vec<Option<&Student>> = match student {
         Some(id) => {
@@ -82,14 +87,14 @@ pub fn write_handouts(home: &Path, content: &Content, student: Option<&str>, out
         }
         None => class.roster.students.iter().map(Some).collect(),
     };
-    for one in &students {
-        let id = one.map(|student| student.id.as_str());
+    for recipient in &students {
+        let id = recipient.map(|student| student.id.as_str());
         let edition = assignment.edition_of(id.unwrap_or_default()).map_err(|found| CliError::diagnostics(&found))?;
         let (files, leaks) = assignment.handout(&edition, id);
         if !leaks.is_empty() {
             return Err(CliError::diagnostics(&leaks));
         }
-        let name = one.map_or_else(|| assignment.id.clone(), Student::file_name);
+        let name = recipient.map_or_else(|| assignment.id.clone(), Student::file_name);
         grader::write_files(&files, &out.join(&name))?;
         let zip = out.join(format!("{name}.zip"));
         versioned_file::replace(&zip, &archive::pack(&assignment.id, &files))

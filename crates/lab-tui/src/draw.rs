@@ -79,14 +79,14 @@ fn too_small(window: Rect, buffer: &mut Buffer) {
 }
 
 /// Draws a line with a left-aligned and a right-aligned part, truncating the left part if needed.
-pub fn ends(area: Rect, left: Line<'static>, right: Line<'static>, buffer: &mut Buffer, cut_off: &str) {
+pub fn draw_justified(area: Rect, left: Line<'static>, right: Line<'static>, buffer: &mut Buffer, ellipsis: &str) {
     let width = usize::from(area.width);
     let right_width = right.width().min(width);
     let room = width.saturating_sub(right_width + usize::from(right_width > 0));
     let mut used = 0;
     let mut spans = Vec::new();
     for span in left.spans {
-        let text = cut(&span.content, room.saturating_sub(used), cut_off);
+        let text = cut(&span.content, room.saturating_sub(used), ellipsis);
         used += columns(&text);
         spans.push(Span::styled(text, span.style));
         if used >= room {
@@ -107,7 +107,7 @@ fn title(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
         left.push(Span::styled(format!("  {}", model.step().section), theme::FAINT));
     }
     let above = if model.top > 0 { format!("{} more ", symbols.above) } else { String::new() };
-    ends(area, Line::from(left), Line::styled(above, theme::FAINT), buffer, symbols.cut);
+    draw_justified(area, Line::from(left), Line::styled(above, theme::FAINT), buffer, symbols.cut);
     if model.focus == Focus::Book {
         buffer.set_style(area, theme::ACTIVE.remove_modifier(Modifier::DIM));
     }
@@ -121,7 +121,7 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
     let (first, rest) = (Rect { height: 1, ..area }, Rect { y: area.y + 1, height: area.height - 1, ..area });
     if rest.is_empty() {
         // A small window has room for only a summary line above the shell.
-        ends(first, panel::short(model, symbols), panel::marks(model, symbols), buffer, symbols.cut);
+        draw_justified(first, panel::short(model, symbols), panel::marks(model, symbols), buffer, symbols.cut);
         return;
     }
     let below = model.top + model.page.seen < model.page.lines;
@@ -152,10 +152,10 @@ fn tabs(model: &Model, area: Rect, view: &View<'_>, buffer: &mut Buffer) {
         return;
     }
     let symbols = view.symbols;
-    let style = |at: usize| match (at == model.tab, model.focus) {
+    let style = |index: usize| match (index == model.tab, model.focus) {
         (true, Focus::Book) => theme::TITLE,
         (true, _) => theme::ACTIVE.patch(theme::STRONG),
-        _ if model.tabs[at].ended.is_some() => theme::FAINT,
+        _ if model.tabs[index].ended.is_some() => theme::FAINT,
         _ => Style::new(),
     };
     let (from, to) = tabs_in_view(model, area);
@@ -163,22 +163,22 @@ fn tabs(model: &Model, area: Rect, view: &View<'_>, buffer: &mut Buffer) {
     if from > 0 {
         spans.push(Span::styled(symbols.cut, theme::FAINT));
     }
-    spans.extend((from..to).map(|at| Span::styled(tab_name(model, at), style(at))));
+    spans.extend((from..to).map(|index| Span::styled(tab_name(model, index), style(index))));
     if to < model.tabs.len() {
         spans.push(Span::styled(symbols.cut, theme::FAINT));
     }
     let back = view.shell.map_or(0, Emulator::back);
     let right = if back > 0 { format!("{} {} back ", symbols.above, count(back, "line")) } else { String::new() };
-    ends(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, symbols.cut);
+    draw_justified(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, symbols.cut);
 }
 
-fn tab_name(model: &Model, at: usize) -> String {
-    model.tabs.get(at).map_or_else(String::new, |tab| format!(" {} ", tab.name()))
+fn tab_name(model: &Model, index: usize) -> String {
+    model.tabs.get(index).map_or_else(String::new, |tab| format!(" {} ", tab.name()))
 }
 
 /// Returns the range of tabs around the active one that fit, always leaving room for the scroll indicator.
 fn tabs_in_view(model: &Model, area: Rect) -> (usize, usize) {
-    let width = |from: usize, to: usize| (from..to).map(|at| columns(&tab_name(model, at))).sum::<usize>() + 2;
+    let width = |from: usize, to: usize| (from..to).map(|index| columns(&tab_name(model, index))).sum::<usize>() + 2;
     let room = usize::from(area.width).saturating_sub(SCROLL_INDICATOR_WIDTH);
     let (mut from, mut to) = (0, model.tabs.len());
     while width(from, to) > room && to - from > 1 {
@@ -191,8 +191,8 @@ fn tabs_in_view(model: &Model, area: Rect) -> (usize, usize) {
 pub fn tab_at(model: &Model, area: Rect, column: u16) -> Option<usize> {
     let (from, to) = tabs_in_view(model, area);
     let mut end = usize::from(area.x) + usize::from(from > 0);
-    (from..to).find(|at| {
-        end += columns(&tab_name(model, *at));
+    (from..to).find(|index| {
+        end += columns(&tab_name(model, *index));
         usize::from(column) < end
     })
 }
@@ -217,19 +217,19 @@ fn footer(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
             &[("n p", "next, previous"), ("?", "keys"), ("Esc", "to the shell"), ("h", "hint"), ("Up Down", "scroll")]
         }
     };
-    let lead = (model.focus == Focus::Shell && ended.is_none()).then_some(("Ctrl-G", "then"));
-    let command = command.filter(|_| lead.is_some() || model.focus == Focus::Book);
-    let keys = lead.into_iter().chain(command).chain(fixed.iter().copied());
+    let prefix = (model.focus == Focus::Shell && ended.is_none()).then_some(("Ctrl-G", "then"));
+    let command = command.filter(|_| prefix.is_some() || model.focus == Focus::Book);
+    let keys = prefix.into_iter().chain(command).chain(fixed.iter().copied());
     let mut room = usize::from(area.width).saturating_sub(columns(&right) + 1);
     let mut spans = Vec::new();
-    for (at, (key, does)) in keys.enumerate() {
-        let takes = columns(key) + columns(does) + 3;
-        if takes > room && at > 0 {
+    for (index, (key, description)) in keys.enumerate() {
+        let needed = columns(key) + columns(description) + 3;
+        if needed > room && index > 0 {
             break;
         }
         spans.push(Span::styled(format!(" {key}"), theme::STRONG));
-        spans.push(Span::styled(format!(" {does} "), theme::PLAIN));
-        room = room.saturating_sub(takes);
+        spans.push(Span::styled(format!(" {description} "), theme::PLAIN));
+        room = room.saturating_sub(needed);
     }
-    ends(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, symbols.cut);
+    draw_justified(area, Line::from(spans), Line::styled(right, theme::FAINT), buffer, symbols.cut);
 }

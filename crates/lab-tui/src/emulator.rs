@@ -38,7 +38,7 @@ pub fn is_guarded() -> bool {
 pub struct Emulator {
     term: Term<Responder>,
     parser: Processor<NoSyncUpdates>,
-    answers: Sender<Vec<u8>>,
+    responses: Sender<Vec<u8>>,
 }
 
 /// Forwards the terminal's responses to a program's queries.
@@ -93,30 +93,30 @@ impl Dimensions for Size {
 }
 
 impl Emulator {
-    /// Creates an emulator of `size` (rows, columns). Responses to programs' queries are sent to `answers`.
-    pub fn new(size: (u16, u16), answers: Sender<Vec<u8>>) -> Self {
+    /// Creates an emulator of `size` (rows, columns). Responses to programs' queries are sent to `responses`.
+    pub fn new(size: (u16, u16), responses: Sender<Vec<u8>>) -> Self {
         let config = Config { scrolling_history: SCROLLBACK_LINES, ..Config::default() };
-        let term = Term::new(config, &Size::of(size), Responder(answers.clone()));
-        Self { term, parser: Processor::new(), answers }
+        let term = Term::new(config, &Size::of(size), Responder(responses.clone()));
+        Self { term, parser: Processor::new(), responses }
     }
 
     /// Processes a program's output.
     pub fn print(&mut self, bytes: &[u8]) {
-        self.guard(|own| own.parser.advance(&mut own.term, bytes));
+        self.guard(|this| this.parser.advance(&mut this.term, bytes));
     }
 
     /// Resizes the screen to `size` (rows, columns) and reflows wrapped lines.
     pub fn resize(&mut self, size: (u16, u16)) {
-        self.guard(|own| own.term.resize(Size::of(size)));
+        self.guard(|this| this.term.resize(Size::of(size)));
     }
 
     fn guard(&mut self, work: impl FnOnce(&mut Self)) {
         let size = self.size();
         GUARDED.set(true);
-        let done = catch_unwind(AssertUnwindSafe(|| work(self)));
+        let result = catch_unwind(AssertUnwindSafe(|| work(self)));
         GUARDED.set(false);
-        if done.is_err() {
-            *self = Self::new(size, self.answers.clone());
+        if result.is_err() {
+            *self = Self::new(size, self.responses.clone());
         } else if self.back() > self.term.history_size() {
             // The view points past the end of the scrollback, which `alacritty_terminal` doesn't correct.
             self.scroll_to_end();
@@ -147,8 +147,8 @@ impl Emulator {
 
     /// Scrolls by `lines`. Positive values scroll back.
     pub fn scroll(&mut self, lines: i32) {
-        let most = i32::try_from(SCROLLBACK_LINES).unwrap_or(i32::MAX);
-        self.term.scroll_display(Scroll::Delta(lines.clamp(-most, most)));
+        let max = i32::try_from(SCROLLBACK_LINES).unwrap_or(i32::MAX);
+        self.term.scroll_display(Scroll::Delta(lines.clamp(-max, max)));
     }
 
     /// Scrolls to the latest output.
@@ -199,8 +199,8 @@ impl Emulator {
             if cell.flags.intersects(Flags::WIDE_CHAR_SPACER | Flags::LEADING_WIDE_CHAR_SPACER) {
                 continue;
             }
-            let chosen = content.selection.is_some_and(|selection| selection.contains(cell.point));
-            let style = if chosen { style(cell.cell).add_modifier(Modifier::REVERSED) } else { style(cell.cell) };
+            let is_selected = content.selection.is_some_and(|selection| selection.contains(cell.point));
+            let style = if is_selected { style(cell.cell).add_modifier(Modifier::REVERSED) } else { style(cell.cell) };
             let mut text = String::from(if cell.c.is_control() { ' ' } else { cell.c });
             text.extend(cell.zerowidth().into_iter().flatten());
             if cell.flags.contains(Flags::WIDE_CHAR) && at.x + 1 >= area.right() {
@@ -261,8 +261,8 @@ mod tests {
     use super::*;
 
     fn emulator(size: (u16, u16)) -> (Emulator, std::sync::mpsc::Receiver<Vec<u8>>) {
-        let (answers, answered) = channel();
-        (Emulator::new(size, answers), answered)
+        let (responses, answered) = channel();
+        (Emulator::new(size, responses), answered)
     }
 
     fn drawn(emulator: &Emulator, width: u16, height: u16) -> Vec<String> {

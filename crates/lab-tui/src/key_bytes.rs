@@ -17,12 +17,12 @@ pub struct Modes {
 
 /// Encodes a key press. Returns nothing for keys that xterm doesn't encode.
 pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
-    let held = event.modifiers;
+    let modifiers = event.modifiers;
     // xterm's modifier parameter is 1 plus 1 for Shift, 2 for Alt and 4 for Ctrl.
     let number = 1
-        + u8::from(held.contains(KeyModifiers::SHIFT))
-        + 2 * u8::from(held.contains(KeyModifiers::ALT))
-        + 4 * u8::from(held.contains(KeyModifiers::CONTROL));
+        + u8::from(modifiers.contains(KeyModifiers::SHIFT))
+        + 2 * u8::from(modifiers.contains(KeyModifiers::ALT))
+        + 4 * u8::from(modifiers.contains(KeyModifiers::CONTROL));
     let letter = |last: char| match number {
         1 if modes.application_cursor => format!("\x1bO{last}"),
         1 => format!("\x1b[{last}"),
@@ -30,13 +30,13 @@ pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
     };
     let tilde = |code: u8| if number == 1 { format!("\x1b[{code}~") } else { format!("\x1b[{code};{number}~") };
     let text = match event.code {
-        KeyCode::Char(c) => return with_alt(character(c, held), held),
-        KeyCode::Enter => return with_alt(vec![b'\r'], held),
-        KeyCode::Tab => return with_alt(vec![b'\t'], held),
-        KeyCode::Esc => return with_alt(vec![0x1b], held),
+        KeyCode::Char(c) => return with_alt(character(c, modifiers), modifiers),
+        KeyCode::Enter => return with_alt(vec![b'\r'], modifiers),
+        KeyCode::Tab => return with_alt(vec![b'\t'], modifiers),
+        KeyCode::Esc => return with_alt(vec![0x1b], modifiers),
         KeyCode::Backspace => {
-            let byte = if held.contains(KeyModifiers::CONTROL) { 0x08 } else { 0x7f };
-            return with_alt(vec![byte], held);
+            let byte = if modifiers.contains(KeyModifiers::CONTROL) { 0x08 } else { 0x7f };
+            return with_alt(vec![byte], modifiers);
         }
         KeyCode::BackTab => "\x1b[Z".to_owned(),
         KeyCode::Up => letter('A'),
@@ -59,8 +59,8 @@ pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
     text.into_bytes()
 }
 
-fn character(c: char, held: KeyModifiers) -> Vec<u8> {
-    if held.contains(KeyModifiers::CONTROL) {
+fn character(c: char, modifiers: KeyModifiers) -> Vec<u8> {
+    if modifiers.contains(KeyModifiers::CONTROL) {
         let byte = match c.to_ascii_lowercase() {
             c @ 'a'..='z' => Some(c as u8 & 0x1f),
             ' ' | '@' | '2' => Some(0),
@@ -79,8 +79,8 @@ fn character(c: char, held: KeyModifiers) -> Vec<u8> {
     c.to_string().into_bytes()
 }
 
-fn with_alt(mut bytes: Vec<u8>, held: KeyModifiers) -> Vec<u8> {
-    if held.contains(KeyModifiers::ALT) {
+fn with_alt(mut bytes: Vec<u8>, modifiers: KeyModifiers) -> Vec<u8> {
+    if modifiers.contains(KeyModifiers::ALT) {
         bytes.insert(0, 0x1b);
     }
     bytes
@@ -111,9 +111,9 @@ pub fn command(line: &str, modes: Modes) -> Vec<u8> {
 fn joined(line: &str) -> String {
     let parts: Vec<&str> = line.split("\\\n").collect();
     let last = parts.len() - 1;
-    let trimmed = parts.iter().enumerate().map(|(at, part)| {
-        let part = if at > 0 { part.trim_start() } else { part };
-        if at < last { part.trim_end() } else { part }
+    let trimmed = parts.iter().enumerate().map(|(index, part)| {
+        let part = if index > 0 { part.trim_start() } else { part };
+        if index < last { part.trim_end() } else { part }
     });
     trimmed.collect::<Vec<_>>().join(" ")
 }
@@ -148,14 +148,14 @@ pub fn mouse(event: &MouseEvent, (column, row): (u16, u16), modes: Modes) -> Vec
 mod tests {
     use super::*;
 
-    fn bytes(code: KeyCode, held: KeyModifiers) -> Vec<u8> {
-        key(&KeyEvent::new(code, held), Modes::default())
+    fn bytes(code: KeyCode, modifiers: KeyModifiers) -> Vec<u8> {
+        key(&KeyEvent::new(code, modifiers), Modes::default())
     }
 
     #[test]
     fn keys_are_what_xterm_sends() {
         let none = KeyModifiers::NONE;
-        for (code, held, expected) in [
+        for (code, modifiers, expected) in [
             (KeyCode::Char('a'), none, "a"),
             (KeyCode::Char('é'), none, "é"),
             (KeyCode::Char('c'), KeyModifiers::CONTROL, "\x03"),
@@ -172,7 +172,7 @@ mod tests {
             (KeyCode::F(5), none, "\x1b[15~"),
             (KeyCode::F(12), none, "\x1b[24~"),
         ] {
-            assert_eq!(String::from_utf8_lossy(&bytes(code, held)), expected, "{code:?} {held:?}");
+            assert_eq!(String::from_utf8_lossy(&bytes(code, modifiers)), expected, "{code:?} {modifiers:?}");
         }
         let modes = Modes { application_cursor: true, ..Modes::default() };
         assert_eq!(key(&KeyEvent::from(KeyCode::Up), modes), b"\x1bOA");

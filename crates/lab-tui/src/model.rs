@@ -11,7 +11,7 @@ use crate::keys::{self, Action};
 use crate::prose::StepLines;
 use lab_learner::progress_file::{StepProgress, StepState};
 use lab_learner::terminal::tab::{Ended, Kind, Tab, Work};
-use lab_learner::watcher::event::{WatchEvent, holds, not_set_up_message};
+use lab_learner::watcher::event::{WatchEvent, is_satisfied, not_set_up_message};
 
 /// The pane that has the keyboard focus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -207,7 +207,7 @@ impl Model {
         }
         match self.tabs.get(self.tab) {
             Some(Tab { kind: Kind::Work(..), ended: Some(_) }) if enter => self.close_work(),
-            Some(Tab { ended: Some(_), .. }) if enter => self.renew(),
+            Some(Tab { ended: Some(_), .. }) if enter => self.restart_shell(),
             Some(Tab { ended: Some(_), .. }) => Vec::new(),
             // `solve` and `reset` take no input, but can be interrupted.
             Some(Tab { kind: Kind::Work(..), .. }) if !keys::is_stop(key) => Vec::new(),
@@ -327,15 +327,15 @@ impl Model {
     /// Selects the step to watch. Watching pauses during `solve` and `reset`, so that their work isn't credited to the
     /// learner.
     fn watch_effect(&self) -> Effect {
-        let works = self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..)) && tab.ended.is_none());
-        Effect::Watch((!works).then_some(self.at))
+        let is_working = self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..)) && tab.ended.is_none());
+        Effect::Watch((!is_working).then_some(self.at))
     }
 
     /// Handles moving past a demo whose checks pass. It counts as done only if the shell history shows its commands.
     fn passed(&mut self) -> Option<Effect> {
-        let holds = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
+        let all_pass = self.checks.len() == self.step().checks.len() && self.checks.iter().all(is_satisfied);
         let open = |at: usize| self.lab.steps[at].kind == StepKind::Demo && self.state(at) == StepState::Open;
-        if !holds || !open(self.at) || (0..self.at).any(open) {
+        if !all_pass || !open(self.at) || (0..self.at).any(open) {
             return None;
         }
         if let Some(progress) = self.progress.get_mut(self.at) {
@@ -357,9 +357,9 @@ impl Model {
         match self.step().commands.len() {
             _ if self.typed.is_some() => Some("runs the command".to_owned()),
             0 => None,
-            all if self.command >= all => Some("continues".to_owned()),
+            total if self.command >= total => Some("continues".to_owned()),
             1 => Some("types the command".to_owned()),
-            all => Some(format!("types command {} of {all}", self.command + 1)),
+            total => Some(format!("types command {} of {total}", self.command + 1)),
         }
     }
 
@@ -390,13 +390,13 @@ impl Model {
     fn show(&mut self, tab: usize) -> Vec<Effect> {
         self.tab = tab;
         match self.tabs.get(tab) {
-            Some(Tab { ended: Some(_), kind: Kind::Node(_) | Kind::Host }) => self.renew(),
+            Some(Tab { ended: Some(_), kind: Kind::Node(_) | Kind::Host }) => self.restart_shell(),
             _ => vec![Effect::Open(tab)],
         }
     }
 
     /// Restarts the active shell.
-    fn renew(&mut self) -> Vec<Effect> {
+    fn restart_shell(&mut self) -> Vec<Effect> {
         if let Some(tab) = self.tabs.get_mut(self.tab) {
             tab.ended = None;
         }
@@ -416,12 +416,12 @@ impl Model {
 
     /// Closes the tab of a finished `solve` or `reset`, and switches to the step's shell.
     fn close_work(&mut self) -> Vec<Effect> {
-        let gone = self.tab;
-        self.tabs.remove(gone);
+        let closed = self.tab;
+        self.tabs.remove(closed);
         self.tab = 0;
         self.command = 0;
         let tab = self.tab_of_step();
-        let mut effects = vec![Effect::Close(gone)];
+        let mut effects = vec![Effect::Close(closed)];
         effects.extend(self.show(tab));
         effects
     }

@@ -32,23 +32,23 @@ fn help() -> Vec<Line<'static>> {
     let mut lines = vec![Line::from(vec![Span::styled("Ctrl-G", theme::STRONG), Span::raw(text)])];
     for (group, keys) in keys::HELP {
         lines.push(Line::styled(group, theme::TITLE));
-        for (key, does) in keys {
-            lines.push(Line::from(vec![Span::styled(format!("{key:>18}  "), theme::STRONG), Span::raw(*does)]));
+        for (key, description) in keys {
+            lines.push(Line::from(vec![Span::styled(format!("{key:>18}  "), theme::STRONG), Span::raw(*description)]));
         }
     }
     lines
 }
 
-fn steps(model: &Model, chosen: usize, width: usize, room: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
-    let mut line_of_chosen = 0;
+    let mut selected_line = 0;
     let mut section = "";
-    for (at, step) in model.lab.steps.iter().enumerate() {
+    for (index, step) in model.lab.steps.iter().enumerate() {
         if step.section != section {
             section = &step.section;
             lines.push(Line::styled(cut(section, width, symbols.cut), theme::STRONG));
         }
-        let sign = match model.state(at) {
+        let sign = match model.state(index) {
             StepState::Done => symbols.done,
             StepState::Skipped => symbols.skipped,
             StepState::Open | StepState::PassedBy => " ",
@@ -59,14 +59,14 @@ fn steps(model: &Model, chosen: usize, width: usize, room: usize, symbols: &Symb
             String::new()
         };
         let text = cut(&format!("{sign} {:>2}  {}{points}", step.number, step.title), width, symbols.cut);
-        if at == chosen {
-            line_of_chosen = lines.len();
+        if index == selected {
+            selected_line = lines.len();
         }
-        let style = if at == chosen { theme::ACTIVE } else { Style::new() };
+        let style = if index == selected { theme::ACTIVE } else { Style::new() };
         lines.push(Line::styled(format!("{text:width$}"), style));
     }
     // Centre the selected step, unless it is near either end of the list.
-    let first = line_of_chosen.saturating_sub(room / 2).min(lines.len().saturating_sub(room));
+    let first = selected_line.saturating_sub(room / 2).min(lines.len().saturating_sub(room));
     lines.into_iter().skip(first).take(room).collect()
 }
 

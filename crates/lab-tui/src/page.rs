@@ -12,7 +12,7 @@ pub struct Run {
     /// Its text.
     pub text: String,
     /// Its style.
-    pub look: TextStyle,
+    pub style: TextStyle,
 }
 
 /// The inline style of a span of text.
@@ -112,10 +112,10 @@ impl Reader {
         match event {
             Event::Text(text) => match &mut self.code {
                 Some(code) => code.push_str(&text),
-                None => self.push_text(&text, self.look()),
+                None => self.push_text(&text, self.style()),
             },
             Event::Code(text) => self.push_text(&text, TextStyle::Code),
-            Event::SoftBreak | Event::HardBreak => self.push_text(" ", self.look()),
+            Event::SoftBreak | Event::HardBreak => self.push_text(" ", self.style()),
             Event::Html(text) => self.html.push_str(&text),
             Event::Start(tag) => self.start(&tag, step),
             Event::End(tag) => self.end(tag),
@@ -206,7 +206,7 @@ impl Reader {
         }
     }
 
-    fn look(&self) -> TextStyle {
+    fn style(&self) -> TextStyle {
         match (self.strong, self.emphasis) {
             (0, 0) => TextStyle::Plain,
             (0, _) => TextStyle::Emphasis,
@@ -214,10 +214,10 @@ impl Reader {
         }
     }
 
-    fn push_text(&mut self, text: &str, look: TextStyle) {
+    fn push_text(&mut self, text: &str, style: TextStyle) {
         match self.runs.last_mut() {
-            Some(last) if last.look == look && look != TextStyle::Code => last.text.push_str(text),
-            _ => self.runs.push(Run { text: text.to_owned(), look }),
+            Some(last) if last.style == style && style != TextStyle::Code => last.text.push_str(text),
+            _ => self.runs.push(Run { text: text.to_owned(), style }),
         }
     }
 
@@ -246,7 +246,7 @@ impl Reader {
         let mut rest = html.as_str();
         while let Some((before, after)) = rest.split_once('<') {
             if self.folded && !before.trim().is_empty() {
-                self.put(Block::Text(vec![Run { text: plain(before), look: TextStyle::Plain }]));
+                self.put(Block::Text(vec![Run { text: plain(before), style: TextStyle::Plain }]));
             }
             rest = after;
             if after.starts_with("/details") {
@@ -285,9 +285,9 @@ fn inline(html: &str) -> Vec<Run> {
             Some((code, text)) if at > 0 => (code, text),
             _ => ("", part),
         };
-        for (text, look) in [(code, TextStyle::Code), (text, TextStyle::Plain)] {
+        for (text, style) in [(code, TextStyle::Code), (text, TextStyle::Plain)] {
             if !text.is_empty() {
-                runs.push(Run { text: plain(text), look });
+                runs.push(Run { text: plain(text), style });
             }
         }
     }
@@ -352,7 +352,7 @@ mod tests {
         let actual: Vec<_> = items.iter().map(|item| (item.folded, matches!(item.block, Block::Fold(_)))).collect();
         assert_eq!(actual, [(false, true), (true, false), (false, true), (true, false), (false, false)]);
         let Block::Fold(runs) = &items[0].block else { panic!("{items:?}") };
-        assert_eq!((text(runs).as_str(), runs[1].look), ("1. What does ps do?", TextStyle::Code));
+        assert_eq!((text(runs).as_str(), runs[1].style), ("1. What does ps do?", TextStyle::Code));
     }
 
     #[test]
@@ -365,7 +365,7 @@ mod tests {
     }
 
     #[test]
-    fn every_step_of_every_chapter_has_its_place() {
+    fn every_step_of_every_chapter_appears_in_order() {
         let checkout = lab_runner::content::Content::Folder(concat!(env!("CARGO_MANIFEST_DIR"), "/../..").into());
         for (source, lab) in checkout.all().unwrap_or_else(|error| panic!("{error}")) {
             let steps: Vec<usize> = chapter(&source.chapter, &lab)

@@ -10,7 +10,7 @@ use crate::prose;
 use crate::theme::{self, Symbols};
 use crate::wrap::{Pieces, wrap};
 use lab_learner::progress_file::StepState;
-use lab_learner::watcher::event::{holds, is_unseen};
+use lab_learner::watcher::event::{is_satisfied, is_unseen};
 
 /// The note for a completed step whose checks no longer pass.
 const MOVED_ON: &str = "You completed this step; the lab has changed since.";
@@ -45,8 +45,8 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
     let mut lines = Vec::new();
     let step = model.step();
     let indent = || vec![("  ".to_owned(), theme::PLAIN)];
-    for (at, check) in step.checks.iter().enumerate() {
-        let status = model.checks.get(at).map_or(Status::Fail, |report| report.status);
+    for (index, check) in step.checks.iter().enumerate() {
+        let status = model.checks.get(index).map_or(Status::Fail, |report| report.status);
         let status = if is_unseen(step, model.state(model.at)) { Status::Fail } else { status };
         let (sign, style) = sign(status, symbols);
         lines.extend(wrap(&inline(&check.words, symbols), width, &vec![(format!("{sign} "), style)], &indent()));
@@ -57,7 +57,7 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
     if let Some(busy) = &model.busy {
         lines.extend(wrap(&[(busy.clone(), theme::FAINT)], width, &indent(), &indent()));
     }
-    if model.state(model.at) == StepState::Done && !model.checks.iter().all(holds) && model.busy.is_none() {
+    if model.state(model.at) == StepState::Done && !model.checks.iter().all(is_satisfied) && model.busy.is_none() {
         lines.extend(wrap(&[(MOVED_ON.to_owned(), theme::FAINT)], width, &indent(), &indent()));
     }
     lines.extend(hint(model, width, symbols));
@@ -74,16 +74,16 @@ fn hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     let Some(hint) = &model.hint else { return Vec::new() };
     let step = model.step();
     let mut lines = vec![Line::default()];
-    let wrong = model.checks.iter().find(|check| !holds(check)).and_then(|check| check.hint.as_ref());
-    for line in wrong.iter().flat_map(|text| text.lines().skip(1)) {
+    let failure_hint = model.checks.iter().find(|check| !is_satisfied(check)).and_then(|check| check.hint.as_ref());
+    for line in failure_hint.iter().flat_map(|text| text.lines().skip(1)) {
         let next = vec![(" ".repeat(8), theme::PLAIN)];
         lines.extend(wrap(&[(line.trim().to_owned(), theme::PLAIN)], width, &Vec::new(), &next));
     }
-    if wrong.is_some() && hint.shown > 0 {
+    if failure_hint.is_some() && hint.shown > 0 {
         lines.push(Line::default());
     }
-    for (at, text) in step.hints.iter().enumerate().take(hint.shown) {
-        let lead = format!("**Hint {} of {}.** {text}", at + 1, step.hints.len());
+    for (index, text) in step.hints.iter().enumerate().take(hint.shown) {
+        let lead = format!("**Hint {} of {}.** {text}", index + 1, step.hints.len());
         lines.extend(prose::piece(&lead, width, symbols));
     }
     let more = match step.kind {

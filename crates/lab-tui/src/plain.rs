@@ -15,7 +15,7 @@ use lab_learner::progress_file::StepState;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
-use lab_learner::watcher::event::{WatchEvent, holds, not_set_up_message};
+use lab_learner::watcher::event::{WatchEvent, is_satisfied, not_set_up_message};
 use lab_runner::error::CliError;
 use lab_runner::steps::find_step;
 
@@ -36,7 +36,7 @@ struct Reader {
     checks: Vec<CheckReport>,
     busy: Option<String>,
     /// Whether `check` was entered before the first results arrived.
-    asked: bool,
+    check_requested: bool,
     watcher: Watcher,
 }
 
@@ -44,9 +44,10 @@ struct Reader {
 pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> {
     let (events, receiver) = channel();
     let sender = events.clone();
-    let watcher = Watcher::subscribe(active.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
+    let watcher =
+        Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))));
     let chapter = page::chapter(chapter, &active.lab);
-    let mut reader = Reader { active, chapter, at, checks: Vec::new(), busy: None, asked: false, watcher };
+    let mut reader = Reader { active, chapter, at, checks: Vec::new(), busy: None, check_requested: false, watcher };
     print_line(&format!("{}. Type one of: {COMMANDS}.", reader.active.lab.title));
     reader.print_step();
     reader.listen(&events, &receiver)
@@ -74,13 +75,13 @@ impl Reader {
         read_line(events.clone());
         while let Ok(event) = receiver.recv() {
             match event {
-                Event::Watch(news) => self.on_watch_event(news),
+                Event::Watch(watch_event) => self.on_watch_event(watch_event),
                 Event::Line(None) => return Ok(()),
                 Event::Line(Some(line)) => {
                     match self.execute(&line) {
                         Ok(true) => {}
                         Ok(false) => return Ok(()),
-                        Err(failure) => print_line(&failure.to_string()),
+                        Err(error) => print_line(&error.to_string()),
                     }
                     read_line(events.clone());
                 }
@@ -101,8 +102,8 @@ impl Reader {
             "" => {}
             "next" | "n" if self.at + 1 == self.active.lab.steps.len() => print_line("This is the last step."),
             "next" | "n" => {
-                let all = self.checks.len() == self.step().checks.len() && self.checks.iter().all(holds);
-                if all && self.step().kind == StepKind::Demo {
+                let all_pass = self.checks.len() == self.step().checks.len() && self.checks.iter().all(is_satisfied);
+                if all_pass && self.step().kind == StepKind::Demo {
                     let step = self.step().clone();
                     self.active.move_past(&step)?;
                 }
@@ -110,7 +111,7 @@ impl Reader {
             }
             "back" | "b" => self.go_to(self.at.saturating_sub(1)),
             "step" => self.go_to(find_step(&self.active.lab, rest)?.number - 1),
-            "check" if self.checks.is_empty() && !self.step().checks.is_empty() => self.asked = true,
+            "check" if self.checks.is_empty() && !self.step().checks.is_empty() => self.check_requested = true,
             "check" => self.print_checks(),
             "hint" => self.run("hint", &id),
             "solve" => self.work(Work::Solve, &id),
@@ -151,14 +152,14 @@ impl Reader {
     /// Prints the current step and the text that introduces it.
     fn print_step(&self) {
         let state = |_: &Step| StepState::Open;
-        let how = LayoutOptions {
+        let options = LayoutOptions {
             width: WIDTH,
             symbols: &ASCII.colourless(),
             fold: Some("type answers"),
             at: None,
             state: &state,
         };
-        let sheet = prose::lay_out(&self.chapter, &self.active.lab, &how);
+        let sheet = prose::lay_out(&self.chapter, &self.active.lab, &options);
         let lines = sheet.steps.get(self.at).copied().unwrap_or_default();
         print_line("");
         for line in sheet.lines.get(lines.from..lines.head).unwrap_or_default() {
@@ -178,7 +179,7 @@ impl Reader {
 
     fn print_checks(&self) {
         for check in &self.checks {
-            print_line(&format!("{}: {}", if holds(check) { "passed" } else { "not yet" }, check.words));
+            print_line(&format!("{}: {}", if is_satisfied(check) { "passed" } else { "not yet" }, check.words));
         }
         if let Some(busy) = &self.busy {
             print_line(&format!("in progress: {busy}"));
@@ -193,16 +194,16 @@ impl Reader {
         }
     }
 
-    fn on_watch_event(&mut self, news: WatchEvent) {
-        match news {
+    fn on_watch_event(&mut self, watch_event: WatchEvent) {
+        match watch_event {
             WatchEvent::Checks(at, checks, busy) if at == self.at => {
                 for (before, now) in self.checks.iter().zip(&checks) {
-                    if !holds(before) && holds(now) {
+                    if !is_satisfied(before) && is_satisfied(now) {
                         print_line(&format!("Passes now: {}", now.words));
                     }
                 }
                 (self.checks, self.busy) = (checks, busy);
-                if std::mem::take(&mut self.asked) {
+                if std::mem::take(&mut self.check_requested) {
                     self.print_checks();
                 }
             }

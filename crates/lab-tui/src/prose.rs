@@ -50,26 +50,26 @@ pub struct StepLines {
 }
 
 /// Lays out a chapter.
-pub fn lay_out(items: &[Item], lab: &Lab, how: &LayoutOptions<'_>) -> Sheet {
+pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet {
     let mut sheet = Sheet { lines: Vec::new(), steps: vec![StepLines::default(); lab.steps.len()] };
-    let width = how.width.min(MAX_WIDTH);
+    let width = options.width.min(MAX_WIDTH);
     let mut from = 0;
-    for item in items.iter().filter(|item| how.fold.is_none() || !item.folded) {
+    for item in items.iter().filter(|item| options.fold.is_none() || !item.folded) {
         if !item.close && !sheet.lines.is_empty() {
             sheet.lines.push(Line::default());
         }
         if let Block::Step(at) = item.block {
             let head = sheet.lines.len();
-            sheet.lines.extend(lab.steps.get(at).into_iter().flat_map(|step| self::step(step, at, width, how)));
+            sheet.lines.extend(lab.steps.get(at).into_iter().flat_map(|step| self::step(step, at, width, options)));
             let end = sheet.lines.len();
             if let Some(lines) = sheet.steps.get_mut(at) {
                 *lines = StepLines { from: from.min(head), head, end };
             }
             from = end + 1;
         } else {
-            sheet.lines.extend(block(item, width, how.symbols));
+            sheet.lines.extend(block(item, width, options.symbols));
         }
-        if let (Block::Fold(_), Some(fold), Some(line)) = (&item.block, how.fold, sheet.lines.last_mut()) {
+        if let (Block::Fold(_), Some(fold), Some(line)) = (&item.block, options.fold, sheet.lines.last_mut()) {
             line.spans.push(Span::styled(format!(": {fold}"), theme::FAINT));
         }
     }
@@ -90,11 +90,11 @@ pub fn piece(text: &str, width: usize, symbols: &Symbols) -> Vec<Line<'static>> 
 
 /// Converts Markdown spans to styled text, applying `style` on top of their own.
 pub fn pieces(runs: &[Run], style: Style, symbols: &Symbols) -> Pieces {
-    let text = |run: &Run| match run.look {
+    let text = |run: &Run| match run.style {
         TextStyle::Code => format!("{0}{1}{0}", symbols.code, run.text),
         _ => run.text.clone(),
     };
-    runs.iter().map(|run| (text(run), theme::of(run.look).patch(style))).collect()
+    runs.iter().map(|run| (text(run), theme::of(run.style).patch(style))).collect()
 }
 
 fn block(item: &Item, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
@@ -126,11 +126,11 @@ fn block(item: &Item, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
 
 /// Lays out a table. If it is too wide, the widest columns are narrowed and their cells wrap.
 fn table(rows: &[Vec<Vec<Run>>], width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
-    let long =
+    let cell_width =
         |cell: &Vec<Run>| pieces(cell, theme::PLAIN, symbols).iter().map(|(text, _)| columns(text)).sum::<usize>();
     let count = rows.iter().map(Vec::len).max().unwrap_or(0);
     let mut widths: Vec<usize> =
-        (0..count).map(|at| rows.iter().filter_map(|row| row.get(at)).map(long).max().unwrap_or(0)).collect();
+        (0..count).map(|at| rows.iter().filter_map(|row| row.get(at)).map(cell_width).max().unwrap_or(0)).collect();
     let room = width.saturating_sub(2 * count.saturating_sub(1)).max(count);
     while widths.iter().sum::<usize>() > room {
         if let Some(widest) = widths.iter_mut().max_by_key(|width| **width) {
@@ -163,22 +163,22 @@ fn table(rows: &[Vec<Vec<Run>>], width: usize, symbols: &Symbols) -> Vec<Line<'s
     lines
 }
 
-fn step(step: &Step, at: usize, width: usize, how: &LayoutOptions<'_>) -> Vec<Line<'static>> {
-    let here = how.at == Some(at);
-    let bar = match here {
-        true => Span::styled(format!("{} ", how.symbols.here), theme::STRONG),
-        false => Span::styled(format!("{} ", how.symbols.bar), theme::FAINT),
+fn step(step: &Step, at: usize, width: usize, options: &LayoutOptions<'_>) -> Vec<Line<'static>> {
+    let is_current = options.at == Some(at);
+    let bar = match is_current {
+        true => Span::styled(format!("{} ", options.symbols.here), theme::STRONG),
+        false => Span::styled(format!("{} ", options.symbols.bar), theme::FAINT),
     };
     let width = width.saturating_sub(2);
-    let mut lines = wrap(&head(step, how), width, &Vec::new(), &vec![("  ".to_owned(), theme::PLAIN)]);
+    let mut lines = wrap(&head(step, options), width, &Vec::new(), &vec![("  ".to_owned(), theme::PLAIN)]);
     match step.kind {
         StepKind::Demo => {
             for command in &step.commands {
                 lines.extend(self::command(command, width));
-                lines.extend(output(command, width, how.symbols));
+                lines.extend(output(command, width, options.symbols));
             }
         }
-        StepKind::Exercise => lines.extend(piece(&step.task, width, how.symbols)),
+        StepKind::Exercise => lines.extend(piece(&step.task, width, options.symbols)),
     }
     for line in &mut lines {
         line.spans.insert(0, bar.clone());
@@ -187,16 +187,16 @@ fn step(step: &Step, at: usize, width: usize, how: &LayoutOptions<'_>) -> Vec<Li
 }
 
 /// Formats a step's heading, such as `Exercise 14: Eight at once (2 points) ✓ done`.
-pub fn head(step: &Step, how: &LayoutOptions<'_>) -> Pieces {
+pub fn head(step: &Step, options: &LayoutOptions<'_>) -> Pieces {
     let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
     let mut head = vec![(format!("{kind} {}: {}", step.number, step.title), theme::STRONG)];
     if step.points > 0 {
         head.push((format!(" ({})", count(step.points as usize, "point")), theme::PLAIN));
     }
-    match (how.state)(step) {
+    match (options.state)(step) {
         StepState::Open | StepState::PassedBy => {}
-        StepState::Done => head.push((format!(" {} done", how.symbols.done), theme::GOOD)),
-        StepState::Skipped => head.push((format!(" {} skipped", how.symbols.skipped), theme::FAINT)),
+        StepState::Done => head.push((format!(" {} done", options.symbols.done), theme::GOOD)),
+        StepState::Skipped => head.push((format!(" {} skipped", options.symbols.skipped), theme::FAINT)),
     }
     head
 }
@@ -225,9 +225,9 @@ fn output(command: &Command, width: usize, symbols: &Symbols) -> Vec<Line<'stati
         Line::from(Span::styled(cut(&text, width, symbols.cut), theme::FAINT))
     };
     let mut lines: Vec<Line<'static>> = text.lines().take(shown).map(line).collect();
-    let left = text.lines().count().saturating_sub(shown);
-    if left > 0 {
-        lines.push(Line::from(Span::styled(format!("{} {}", symbols.cut, count(left, "more line")), theme::FAINT)));
+    let hidden = text.lines().count().saturating_sub(shown);
+    if hidden > 0 {
+        lines.push(Line::from(Span::styled(format!("{} {}", symbols.cut, count(hidden, "more line")), theme::FAINT)));
     }
     lines
 }
@@ -241,10 +241,11 @@ mod tests {
 
     fn sheet(width: usize) -> (Lab, Sheet) {
         let lab =
-            lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", LAB).unwrap_or_else(|wrong| panic!("{wrong:?}"));
+            lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", LAB).unwrap_or_else(|errors| panic!("{errors:?}"));
         let state = |_: &Step| StepState::Open;
-        let how = LayoutOptions { width, symbols: &theme::UNICODE, fold: Some("Ctrl-G a"), at: Some(0), state: &state };
-        let sheet = lay_out(&page::chapter(CHAPTER, &lab), &lab, &how);
+        let options =
+            LayoutOptions { width, symbols: &theme::UNICODE, fold: Some("Ctrl-G a"), at: Some(0), state: &state };
+        let sheet = lay_out(&page::chapter(CHAPTER, &lab), &lab, &options);
         (lab, sheet)
     }
 

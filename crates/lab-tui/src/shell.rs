@@ -13,34 +13,34 @@ pub struct Shell {
     emulator: Arc<Mutex<Emulator>>,
     terminal: Terminal,
     /// Whether there is output that hasn't been drawn yet.
-    news: Arc<AtomicBool>,
+    dirty: Arc<AtomicBool>,
 }
 
 impl Shell {
-    /// Starts a shell on a terminal of `size` (rows, columns). `news` is called when the screen first needs a redraw.
-    /// `ended` is called once, when the shell has exited or couldn't be started.
+    /// Starts a shell on a terminal of `size` (rows, columns). `on_output` is called when the screen first needs a redraw.
+    /// `on_exit` is called once, when the shell has exited or couldn't be started.
     pub fn start(
         open: impl FnOnce((u16, u16)) -> Result<Opened, OpenError> + Send + 'static,
         size: (u16, u16),
-        news: impl Fn() + Send + 'static,
-        ended: impl FnOnce(Ended) + Send + 'static,
+        on_output: impl Fn() + Send + 'static,
+        on_exit: impl FnOnce(Ended) + Send + 'static,
     ) -> Self {
         let (typed, keys) = channel();
         let emulator = Arc::new(Mutex::new(Emulator::new(size, typed.clone())));
-        let fresh = Arc::new(AtomicBool::new(false));
-        let (screen, notified) = (Arc::clone(&emulator), Arc::clone(&fresh));
+        let has_output = Arc::new(AtomicBool::new(false));
+        let (screen, notified) = (Arc::clone(&emulator), Arc::clone(&has_output));
         let print = move |bytes: &[u8]| {
             lock(&screen).print(bytes);
             if !notified.swap(true, Ordering::SeqCst) {
-                news();
+                on_output();
             }
         };
-        Self { emulator, terminal: Terminal::start(open, size, (typed, keys), print, ended), news: fresh }
+        Self { emulator, terminal: Terminal::start(open, size, (typed, keys), print, on_exit), dirty: has_output }
     }
 
     /// Locks the emulator and marks its output as seen.
     pub fn emulator(&self) -> MutexGuard<'_, Emulator> {
-        self.news.store(false, Ordering::SeqCst);
+        self.dirty.store(false, Ordering::SeqCst);
         lock(&self.emulator)
     }
 

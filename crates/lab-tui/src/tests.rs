@@ -35,7 +35,7 @@ fn model() -> Model {
     Model::new(Arc::new(lab), progress, 0)
 }
 
-fn presses(model: &mut Model, keys: &str) -> Vec<Effect> {
+fn press(model: &mut Model, keys: &str) -> Vec<Effect> {
     let mut effects = Vec::new();
     for word in keys.split(' ') {
         let key = match word {
@@ -59,26 +59,26 @@ fn report(model: &Model, check: usize, status: Status) -> CheckReport {
 }
 
 /// Reports `status` for all checks of the current step.
-fn sees(model: &mut Model, status: Status) {
+fn report_all(model: &mut Model, status: Status) {
     let checks = (0..model.step().checks.len()).map(|at| report(model, at, status)).collect();
     model.on_watch_event(WatchEvent::Checks(model.at, checks, None));
 }
 
 /// Renders the window as text.
-fn shows(model: &mut Model, (width, height): (u16, u16), symbols: &Symbols) -> String {
+fn render(model: &mut Model, (width, height): (u16, u16), symbols: &Symbols) -> String {
     let window = Rect::new(0, 0, width, height);
     let state = |_: &Step| StepState::Open;
     let step_width = areas::divide(window, model, 2).step.width;
     let step = panel::lines(model, usize::from(step_width).saturating_sub(2), symbols);
     let areas = areas::divide(window, model, step.len() as u16 + 1);
-    let setting = LayoutOptions {
+    let options = LayoutOptions {
         width: usize::from(areas.text.width).saturating_sub(2),
         symbols,
         fold: None,
         at: Some(model.at),
         state: &state,
     };
-    let sheet = prose::lay_out(&page::chapter(CHAPTER, &model.lab), &model.lab, &setting);
+    let sheet = prose::lay_out(&page::chapter(CHAPTER, &model.lab), &model.lab, &options);
     model.page = Page { lines: sheet.lines.len(), seen: areas.text.height.into(), steps: sheet.steps.clone() };
     let (answers, _answered) = std::sync::mpsc::channel();
     let mut shell = Emulator::new((areas.shell.height, areas.shell.width), answers);
@@ -97,77 +97,77 @@ fn ctrl_g_focuses_the_book() {
     let mut model = model();
     let typed = KeyEvent::from(KeyCode::Char('n'));
     assert_eq!(model.key(&typed), [Effect::Key(typed)]);
-    assert_eq!(presses(&mut model, "^G n"), [Effect::Watch(Some(1))]);
+    assert_eq!(press(&mut model, "^G n"), [Effect::Watch(Some(1))]);
     assert_eq!((model.at, model.focus), (1, Focus::Book));
     // Typing a command returns the focus to the shell.
     assert_eq!(
-        presses(&mut model, "d o"),
+        press(&mut model, "d o"),
         [Effect::Key(KeyCode::Char('d').into()), Effect::Key(KeyCode::Char('o').into())]
     );
     assert_eq!(model.focus, Focus::Shell);
     // Ctrl-G focuses the book even if it already has the focus.
-    presses(&mut model, "^G ^G");
+    press(&mut model, "^G ^G");
     assert_eq!(model.focus, Focus::Book);
-    assert_eq!(presses(&mut model, "g"), [Effect::Key(KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL))]);
+    assert_eq!(press(&mut model, "g"), [Effect::Key(KeyEvent::new(KeyCode::Char('g'), KeyModifiers::CONTROL))]);
 }
 
 #[test]
 fn a_command_is_typed_on_its_own_node() {
     let mut model = model();
-    assert_eq!(presses(&mut model, "^G n Enter"), [Effect::Watch(Some(1)), Effect::Open(1), Effect::Type(1, 0)]);
+    assert_eq!(press(&mut model, "^G n Enter"), [Effect::Watch(Some(1)), Effect::Open(1), Effect::Type(1, 0)]);
     assert_eq!((model.tabs[model.tab].name(), model.focus), ("worker1", Focus::Shell));
     // Pressing the same keys again runs the command instead of replacing it with the next one.
-    assert_eq!(presses(&mut model, "^G Enter"), [Effect::Open(1), Effect::Key(KeyCode::Enter.into())]);
+    assert_eq!(press(&mut model, "^G Enter"), [Effect::Open(1), Effect::Key(KeyCode::Enter.into())]);
     // An exercise has no command to type.
-    assert_eq!(presses(&mut model, "^G n Enter"), [Effect::Watch(Some(2))]);
+    assert_eq!(press(&mut model, "^G n Enter"), [Effect::Watch(Some(2))]);
     assert!(model.note.is_some());
 }
 
 #[test]
 fn leaving_a_passing_demo_marks_it_as_passed_by() {
     let mut model = model();
-    sees(&mut model, Status::Fail);
-    assert_eq!(presses(&mut model, "^G n p"), [Effect::Watch(Some(1)), Effect::Watch(Some(0))]);
-    sees(&mut model, Status::Pass);
-    assert_eq!(presses(&mut model, "n"), [Effect::Passed(0), Effect::Watch(Some(1))]);
+    report_all(&mut model, Status::Fail);
+    assert_eq!(press(&mut model, "^G n p"), [Effect::Watch(Some(1)), Effect::Watch(Some(0))]);
+    report_all(&mut model, Status::Pass);
+    assert_eq!(press(&mut model, "n"), [Effect::Passed(0), Effect::Watch(Some(1))]);
     assert_eq!(model.state(0), StepState::PassedBy, "the demo is read-only");
 }
 
 #[test]
 fn nothing_is_solved_or_undone_without_a_yes() {
     let mut model = model();
-    assert_eq!(presses(&mut model, "^G S w"), []);
-    assert_eq!(presses(&mut model, "R"), []);
+    assert_eq!(press(&mut model, "^G S w"), []);
+    assert_eq!(press(&mut model, "R"), []);
     assert_eq!(model.dialog, Some(Dialog::Ask(Work::Reset)));
     // The watcher pauses, so that the reset isn't credited to the learner.
-    assert_eq!(presses(&mut model, "y"), [Effect::Watch(None), Effect::Open(3)]);
+    assert_eq!(press(&mut model, "y"), [Effect::Watch(None), Effect::Open(3)]);
     assert_eq!(model.tabs[3].name(), "reset");
-    assert_eq!(presses(&mut model, "Enter ^G n"), [Effect::Watch(None)]);
+    assert_eq!(press(&mut model, "Enter ^G n"), [Effect::Watch(None)]);
     assert_eq!(model.ended(3, Some(0)), [Effect::Watch(Some(1))]);
-    assert_eq!(presses(&mut model, "Esc Enter"), [Effect::Close(3), Effect::Open(1)]);
+    assert_eq!(press(&mut model, "Esc Enter"), [Effect::Close(3), Effect::Open(1)]);
 }
 
 #[test]
-fn a_shell_that_has_ended_is_opened_again() {
+fn an_exited_shell_is_restarted() {
     let mut model = model();
     model.ended(0, None);
-    assert_eq!(presses(&mut model, "x Enter"), [Effect::Renew(0)]);
+    assert_eq!(press(&mut model, "x Enter"), [Effect::Renew(0)]);
     model.ended(1, None);
-    assert_eq!(presses(&mut model, "^G 2"), [Effect::Renew(1)]);
+    assert_eq!(press(&mut model, "^G 2"), [Effect::Renew(1)]);
 }
 
 #[test]
 fn completing_a_step_shows_a_note_without_scrolling() {
     let mut model = model();
-    presses(&mut model, "^G n n Esc");
-    sees(&mut model, Status::Fail);
+    press(&mut model, "^G n n Esc");
+    report_all(&mut model, Status::Fail);
     let before = (model.at, model.top);
-    sees(&mut model, Status::Pass);
+    report_all(&mut model, Status::Pass);
     model.on_watch_event(WatchEvent::Done(2));
     assert_eq!((model.at, model.top), before);
     assert!(model.note.as_ref().unwrap().0.starts_with("Well done!"), "{:?}", model.note);
     // Events for a step other than the current one are ignored.
-    presses(&mut model, "^G p");
+    press(&mut model, "^G p");
     model.on_watch_event(WatchEvent::Done(2));
     assert_eq!(model.note, None);
 }
@@ -175,10 +175,10 @@ fn completing_a_step_shows_a_note_without_scrolling() {
 #[test]
 fn a_wide_window_shows_text_and_shell_side_by_side() {
     let mut model = model();
-    sees(&mut model, Status::Pass);
-    assert!(!shows(&mut model, (140, 30), &UNICODE).contains('✓'), "a read-only demo isn't ticked before it is run");
+    report_all(&mut model, Status::Pass);
+    assert!(!render(&mut model, (140, 30), &UNICODE).contains('✓'), "a read-only demo isn't ticked before it is run");
     model.progress[0].state = StepState::Done;
-    let shown = shows(&mut model, (140, 30), &UNICODE);
+    let shown = render(&mut model, (140, 30), &UNICODE);
     for part in
         ["A sample", "Step 1 of 3", "✓ ", "manager1  worker1  lab", "manager1$ docker ps", "step 1 of 3, 0 of 2 points"]
     {
@@ -191,10 +191,10 @@ fn a_wide_window_shows_text_and_shell_side_by_side() {
 #[test]
 fn a_small_window_shows_one_side_at_a_time() {
     let mut model = model();
-    let shown = shows(&mut model, (80, 24), &UNICODE);
+    let shown = render(&mut model, (80, 24), &UNICODE);
     assert!(shown.contains("manager1$ docker ps") && !shown.contains("First we look"), "{shown}");
-    presses(&mut model, "^G");
-    let shown = shows(&mut model, (80, 24), &UNICODE);
+    press(&mut model, "^G");
+    let shown = render(&mut model, (80, 24), &UNICODE);
     assert!(!shown.contains("docker ps") && shown.contains("First we look"), "{shown}");
 }
 
@@ -205,9 +205,9 @@ fn every_dialog_renders_at_every_size() {
             for size in [(1, 1), (20, 5), (56, 14), (57, 40), (80, 24), (126, 14), (200, 60)] {
                 let mut model = model();
                 (model.dialog, model.focus) = (dialog, focus);
-                sees(&mut model, Status::Error);
+                report_all(&mut model, Status::Error);
                 model.hinted(0, 3);
-                let shown = shows(&mut model, size, &ASCII);
+                let shown = render(&mut model, size, &ASCII);
                 assert!(shown.is_ascii(), "{shown}");
                 let small = Areas::too_small(Rect::new(0, 0, size.0, size.1));
                 assert_eq!(shown.contains("This window"), small && size.0 > 11, "{shown}");

@@ -96,8 +96,8 @@ pub const GOOD: Style = Style::new().fg(Color::Green);
 pub const ALERT: Style = Style::new().fg(Color::Magenta);
 
 /// Returns the style for a span of a chapter's text.
-pub fn of(look: TextStyle) -> Style {
-    match look {
+pub fn of(style: TextStyle) -> Style {
+    match style {
         TextStyle::Plain => PLAIN,
         TextStyle::Strong => STRONG,
         TextStyle::Emphasis => PLAIN.add_modifier(Modifier::ITALIC),

@@ -19,7 +19,7 @@ use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::emulator;
 
-static TAKEN: AtomicBool = AtomicBool::new(false);
+static RAW_MODE: AtomicBool = AtomicBool::new(false);
 static HOOK: Once = Once::new();
 
 /// The learner's terminal, which is restored on drop.
@@ -43,7 +43,7 @@ impl Window {
                 std::process::exit(101);
             }));
         });
-        TAKEN.store(true, Ordering::SeqCst);
+        RAW_MODE.store(true, Ordering::SeqCst);
         Self::take().inspect_err(|_| restore())
     }
 
@@ -67,8 +67,8 @@ impl Window {
 
     /// Copies text to the system clipboard, if the terminal supports OSC 52.
     pub fn copy(&mut self, text: &str) -> io::Result<()> {
-        let coded = base64::engine::general_purpose::STANDARD.encode(text);
-        write!(self.0.backend_mut(), "\x1b]52;c;{coded}\x07")?;
+        let encoded = base64::engine::general_purpose::STANDARD.encode(text);
+        write!(self.0.backend_mut(), "\x1b]52;c;{encoded}\x07")?;
         Write::flush(self.0.backend_mut())
     }
 
@@ -118,7 +118,7 @@ impl Signals {
 
 /// Restores the terminal, at most once. Errors are ignored, because it may have been closed.
 pub fn restore() {
-    if TAKEN.swap(false, Ordering::SeqCst) {
+    if RAW_MODE.swap(false, Ordering::SeqCst) {
         let _ = disable_raw_mode();
         let _ = execute!(
             stdout(),

@@ -69,7 +69,7 @@ struct Workbook {
     tools: PathBuf,
     areas: Areas,
     /// A command that is about to be typed.
-    waiting: Option<PendingCommand>,
+    pending: Option<PendingCommand>,
     /// The most recently selected text.
     copied: Option<String>,
 }
@@ -86,7 +86,8 @@ struct LayoutKey {
 pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> {
     let (events, receiver) = channel();
     let sender = events.clone();
-    let watcher = Watcher::subscribe(active.clone(), Some(at), move |news| drop(sender.send(Event::Watch(news))));
+    let watcher =
+        Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))));
     let progress = active.lab.steps.iter().map(|step| active.progress_file.step(&active.lab.id, &step.id)).collect();
     let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let model = Model::new(Arc::clone(&active.lab), progress, at);
@@ -104,7 +105,7 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
         colours,
         tools: ProgressFile::tools_dir()?,
         areas: Areas::default(),
-        waiting: None,
+        pending: None,
         copied: None,
         active,
         model,
@@ -117,9 +118,9 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
     }
     workbook.listen(signals);
     workbook.act(&mut window, vec![Effect::Open(workbook.model.tab)]);
-    let ended = workbook.show(&mut window, &receiver);
+    let result = workbook.event_loop(&mut window, &receiver);
     drop(window);
-    ended.map_err(CliError::io("draw on the terminal"))
+    result.map_err(CliError::io("draw on the terminal"))
 }
 
 impl Workbook {
@@ -145,8 +146,8 @@ impl Workbook {
         });
     }
 
-    fn show(&mut self, window: &mut Window, receiver: &Receiver<Event>) -> std::io::Result<()> {
-        let mut drawn = Instant::now();
+    fn event_loop(&mut self, window: &mut Window, receiver: &Receiver<Event>) -> std::io::Result<()> {
+        let mut last_draw = Instant::now();
         self.draw(window)?;
         loop {
             let Ok(first) = receiver.recv() else { return Ok(()) };
@@ -156,14 +157,14 @@ impl Workbook {
                     return Ok(());
                 }
                 // Batch the events that arrive within one frame interval.
-                next = match receiver.recv_timeout(FRAME_INTERVAL.saturating_sub(drawn.elapsed())) {
+                next = match receiver.recv_timeout(FRAME_INTERVAL.saturating_sub(last_draw.elapsed())) {
                     Ok(event) => Some(event),
                     Err(RecvTimeoutError::Timeout) => None,
                     Err(RecvTimeoutError::Disconnected) => return Ok(()),
                 };
             }
             self.draw(window)?;
-            drawn = Instant::now();
+            last_draw = Instant::now();
         }
     }
 
@@ -180,8 +181,8 @@ impl Workbook {
             }
             Event::Input(Input::Mouse(mouse)) => self.mouse(window, &mouse),
             Event::Input(_) => Vec::new(),
-            Event::Watch(news) => {
-                self.model.on_watch_event(news);
+            Event::Watch(watch_event) => {
+                self.model.on_watch_event(watch_event);
                 Vec::new()
             }
             Event::Hint(step, shown) => {
@@ -189,8 +190,8 @@ impl Workbook {
                 Vec::new()
             }
             Event::Command(line) => {
-                if let Some(waiting) = &mut self.waiting {
-                    waiting.line = Some(line);
+                if let Some(pending) = &mut self.pending {
+                    pending.line = Some(line);
                 }
                 Vec::new()
             }
@@ -212,8 +213,8 @@ impl Workbook {
     fn act(&mut self, window: &mut Window, effects: Vec<Effect>) -> bool {
         for effect in effects {
             match effect {
-                Effect::Key(key) => match &mut self.waiting {
-                    Some(waiting) if waiting.tab == self.model.tab => waiting.keys.push(key),
+                Effect::Key(key) => match &mut self.pending {
+                    Some(pending) if pending.tab == self.model.tab => pending.keys.push(key),
                     _ => self.key(self.model.tab, &key),
                 },
                 Effect::Type(step, command) => self.command(step, command),
@@ -319,31 +320,31 @@ impl Workbook {
         if area.is_empty() {
             return;
         }
-        let now = LayoutKey {
+        let key = LayoutKey {
             width: area.width.saturating_sub(2),
             at: self.model.at,
             answers: self.model.answers,
             progress: self.model.progress.clone(),
         };
         let before = self.layout_key.as_ref().map(|before| before.width);
-        if self.layout_key.as_ref() != Some(&now) {
-            let state = |step: &lab::Step| now.progress.get(step.number - 1).map(|p| p.state).unwrap_or_default();
-            let how = LayoutOptions {
-                width: now.width.into(),
+        if self.layout_key.as_ref() != Some(&key) {
+            let state = |step: &lab::Step| key.progress.get(step.number - 1).map(|p| p.state).unwrap_or_default();
+            let options = LayoutOptions {
+                width: key.width.into(),
                 symbols: &self.symbols,
-                fold: (!now.answers).then_some("Ctrl-G a"),
-                at: Some(now.at),
+                fold: (!key.answers).then_some("Ctrl-G a"),
+                at: Some(key.at),
                 state: &state,
             };
-            self.sheet = prose::lay_out(&self.chapter, &self.active.lab, &how);
+            self.sheet = prose::lay_out(&self.chapter, &self.active.lab, &options);
         }
         self.model.page =
             Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };
         // A different width invalidates the scroll position, which is a line number.
-        if before != Some(now.width) {
+        if before != Some(key.width) {
             self.model.show_step();
         }
-        self.layout_key = Some(now);
+        self.layout_key = Some(key);
         self.model.scroll(0);
     }
 }

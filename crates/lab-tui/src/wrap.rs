@@ -18,35 +18,35 @@ pub fn wrap(pieces: &[(String, Style)], width: usize, first: &Pieces, next: &Pie
     let mut out = Out { width: width.max(1), next: next.clone(), lines: Vec::new(), line: first.clone(), used: 0 };
     out.used = measure(first);
     let mut gap: Option<Style> = None;
-    let mut begun = false;
+    let mut has_word = false;
     for word in words(pieces) {
         match word {
             Word::Blank(style) => gap = Some(style),
             Word::Solid(word) => {
-                let long = measure(&word);
-                let blank = usize::from(gap.is_some() && begun);
-                if begun && out.used + blank + long > out.width {
+                let word_width = measure(&word);
+                let blank = usize::from(gap.is_some() && has_word);
+                if has_word && out.used + blank + word_width > out.width {
                     out.end_line();
-                } else if let Some(style) = gap.filter(|_| begun) {
+                } else if let Some(style) = gap.filter(|_| has_word) {
                     out.push(" ", style);
                 }
                 for (text, style) in word {
                     out.push(&text, style);
                 }
                 gap = None;
-                begun = true;
+                has_word = true;
             }
         }
     }
     out.finish()
 }
 
-/// Truncates `text` to `width` columns, ending it with `sign` if anything was removed.
-pub fn cut(text: &str, width: usize, sign: &str) -> String {
+/// Truncates `text` to `width` columns, ending it with `ellipsis` if anything was removed.
+pub fn cut(text: &str, width: usize, ellipsis: &str) -> String {
     if columns(text) <= width {
         return text.to_owned();
     }
-    let room = width.saturating_sub(columns(sign));
+    let room = width.saturating_sub(columns(ellipsis));
     let mut out = String::new();
     let mut used = 0;
     for c in text.chars() {
@@ -56,7 +56,7 @@ pub fn cut(text: &str, width: usize, sign: &str) -> String {
         }
         out.push(c);
     }
-    out + sign
+    out + ellipsis
 }
 
 enum Word {
@@ -72,7 +72,7 @@ fn words(pieces: &[(String, Style)]) -> Vec<Word> {
             match words.last_mut() {
                 _ if c.is_whitespace() => words.push(Word::Blank(*style)),
                 Some(Word::Solid(word)) => match word.last_mut() {
-                    Some((last, same)) if same == style => last.push(c),
+                    Some((last, last_style)) if last_style == style => last.push(c),
                     _ => word.push((c.to_string(), *style)),
                 },
                 _ => words.push(Word::Solid(vec![(c.to_string(), *style)])),
@@ -97,14 +97,14 @@ struct Out {
 impl Out {
     fn push(&mut self, text: &str, style: Style) {
         for c in text.chars() {
-            let wide = c.width().unwrap_or(0);
+            let char_width = c.width().unwrap_or(0);
             // Don't break a line that holds only its indent so far.
-            if self.used + wide > self.width && self.used > measure(&self.next) {
+            if self.used + char_width > self.width && self.used > measure(&self.next) {
                 self.end_line();
             }
-            self.used += wide;
+            self.used += char_width;
             match self.line.last_mut() {
-                Some((last, same)) if *same == style => last.push(c),
+                Some((last, last_style)) if *last_style == style => last.push(c),
                 _ => self.line.push((c.to_string(), style)),
             }
         }
@@ -113,17 +113,17 @@ impl Out {
     fn end_line(&mut self) {
         let line = std::mem::replace(&mut self.line, self.next.clone());
         self.used = measure(&self.line);
-        self.lines.push(whole(line));
+        self.lines.push(to_line(line));
     }
 
     fn finish(mut self) -> Vec<Line<'static>> {
         let line = std::mem::take(&mut self.line);
-        self.lines.push(whole(line));
+        self.lines.push(to_line(line));
         self.lines
     }
 }
 
-fn whole(pieces: Pieces) -> Line<'static> {
+fn to_line(pieces: Pieces) -> Line<'static> {
     Line::from(pieces.into_iter().map(|(text, style)| Span::styled(text, style)).collect::<Vec<_>>())
 }
 
@@ -137,7 +137,7 @@ mod tests {
     }
 
     #[test]
-    fn text_is_broken_at_blanks_and_keeps_its_indent() {
+    fn text_wraps_at_whitespace_and_keeps_its_indent() {
         assert_eq!(lines("one two  three four", 9, "- ", "  "), ["- one two", "  three", "  four"]);
         assert_eq!(lines("", 9, "- ", "  "), ["- "]);
     }

@@ -143,13 +143,13 @@ mod tests {
 
     #[test]
     fn valid_messages_parse_and_invalid_ones_are_rejected() {
-        let word = |text: &str| serde_json::from_str::<ClientMessage>(text);
-        let run = word(r#"{ "do": "run", "chapter": "chapter-2", "step": "look", "command": 1 }"#).unwrap();
+        let parse = |text: &str| serde_json::from_str::<ClientMessage>(text);
+        let run = parse(r#"{ "do": "run", "chapter": "chapter-2", "step": "look", "command": 1 }"#).unwrap();
         let open = Open { chapter: "chapter-2".into(), ..Open::default() };
         assert_eq!(run, ClientMessage::Run { open, step: "look".into(), command: 1 });
-        assert_eq!(word(r#"{ "do": "close" }"#).unwrap(), ClientMessage::Close);
-        assert!(word(r#"{ "do": "format the disk" }"#).is_err());
-        assert!(word(r#"{ "do": "size", "terminal": 1, "rows": -4, "columns": 80 }"#).is_err());
+        assert_eq!(parse(r#"{ "do": "close" }"#).unwrap(), ClientMessage::Close);
+        assert!(parse(r#"{ "do": "format the disk" }"#).is_err());
+        assert!(parse(r#"{ "do": "size", "terminal": 1, "rows": -4, "columns": 80 }"#).is_err());
     }
 
     #[test]

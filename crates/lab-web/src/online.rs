@@ -17,7 +17,7 @@ pub fn is_machine(folder: &Path) -> bool {
 }
 
 /// Adds the lab scripts and the machine's files to a built book.
-pub fn bring(book: &Path, machine: &Path) -> io::Result<()> {
+pub fn add_machine(book: &Path, machine: &Path) -> io::Result<()> {
     for entry in fs::read_dir(book)? {
         let path = entry?.path();
         if path.file_name().is_some_and(|name| files::is_page(&name.to_string_lossy())) {
@@ -62,7 +62,7 @@ mod tests {
         fs::write(machine.path().join(LIST), "{}").unwrap();
         assert!(is_machine(machine.path()));
 
-        bring(book.path(), machine.path()).unwrap();
+        add_machine(book.path(), machine.path()).unwrap();
         let read = |name: &str| fs::read_to_string(book.path().join(name)).unwrap();
         assert!(read("index.html").contains("live/live.js") && !read("toc.html").contains("live/live.js"));
         assert!(read("live/way.js").contains("V86"));

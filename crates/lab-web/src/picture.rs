@@ -33,7 +33,7 @@ fn containers(cluster: &dyn Cluster, node: &str, broken: &FaultState) -> Option<
         return None;
     }
     let list = api::call(&cluster.socket(node).ok()?, "GET", "/containers/json", None, TIMEOUT).ok()?;
-    let name = |one: &Value| Some(one["Names"][0].as_str()?.trim_start_matches('/').to_owned());
+    let name = |item: &Value| Some(item["Names"][0].as_str()?.trim_start_matches('/').to_owned());
     Some(list.as_array()?.iter().filter_map(name).collect())
 }
 
@@ -45,8 +45,9 @@ fn draw(nodes: &[NodePlan], view: &View, containers: &BTreeMap<String, Vec<Strin
         .iter()
         .map(|node| {
             // A node that left and rejoined is listed twice. Prefer the ready entry, or else the last one.
-            let own = || members.iter().filter(|member| text(member, "/Description/Hostname") == node.name);
-            let member = own().find(|member| text(member, "/Status/State") == "ready").or_else(|| own().next_back());
+            let entries = || members.iter().filter(|member| text(member, "/Description/Hostname") == node.name);
+            let member =
+                entries().find(|member| text(member, "/Status/State") == "ready").or_else(|| entries().next_back());
             let tasks = member.map_or_else(
                 || containers.get(&node.name).into_iter().flatten().map(|name| json!({ "name": name })).collect(),
                 |member| tasks(view, text(member, "/ID")),
@@ -57,7 +58,7 @@ fn draw(nodes: &[NodePlan], view: &View, containers: &BTreeMap<String, Vec<Strin
             json!({ "name": node.name, "role": role(member.copied()), "state": state, "tasks": tasks, "more": more })
         })
         .collect();
-    let services: Vec<&str> = list(&view.services).map(|one| text(one, "/Spec/Name")).collect();
+    let services: Vec<&str> = list(&view.services).map(|item| text(item, "/Spec/Name")).collect();
     json!({ "nodes": drawn, "services": services, "faults": broken.faults.iter().map(ToString::to_string).collect::<Vec<_>>() })
 }
 
@@ -88,13 +89,13 @@ fn state<'v>(node: &NodePlan, member: Option<&'v Value>, broken: &FaultState) ->
 /// Returns the tasks that should run on a node or are still running there.
 fn tasks(view: &View, node: &str) -> Vec<Value> {
     let names: BTreeMap<&str, &str> =
-        list(&view.services).map(|one| (text(one, "/ID"), text(one, "/Spec/Name"))).collect();
-    let lives = |task: &&&Value| {
+        list(&view.services).map(|item| (text(item, "/ID"), text(item, "/Spec/Name"))).collect();
+    let is_live = |task: &&&Value| {
         matches!(text(task, "/DesiredState"), "running" | "ready") || text(task, "/Status/State") == "running"
     };
-    let own = list(&view.tasks).filter(|task| text(task, "/NodeID") == node);
-    let mut found: Vec<(String, u64, Value)> = own
-        .filter(|task| lives(&task))
+    let node_tasks = list(&view.tasks).filter(|task| text(task, "/NodeID") == node);
+    let mut found: Vec<(String, u64, Value)> = node_tasks
+        .filter(|task| is_live(&task))
         .filter_map(|task| {
             let service = names.get(text(task, "/ServiceID"))?;
             // A global service has one task per node and no slots.
@@ -132,7 +133,7 @@ mod tests {
             json!({ "ID": id, "Description": { "Hostname": name }, "Status": { "State": state },
                     "Spec": { "Role": "worker", "Availability": available } })
         };
-        let task = |service: &str, slot: u64, node: &str, wanted: &str, state: &str| json!({ "ServiceID": service, "Slot": slot, "NodeID": node, "DesiredState": wanted, "Status": { "State": state } });
+        let task = |service: &str, slot: u64, node: &str, desired: &str, state: &str| json!({ "ServiceID": service, "Slot": slot, "NodeID": node, "DesiredState": desired, "Status": { "State": state } });
         let mut first = member("m", "manager1", "ready", "active");
         first["ManagerStatus"] = json!({ "Leader": true });
         let view = View {

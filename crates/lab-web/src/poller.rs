@@ -29,13 +29,13 @@ struct LabPoller {
     /// The earliest time for the next diagram. It is most of a poll's cost, and every click triggers several polls.
     next_picture: Option<Instant>,
     /// Whether the last poll skipped the diagram.
-    owes_picture: bool,
+    picture_pending: bool,
 }
 
 /// A subscription to the open lab's watcher.
 struct Followed {
     chapter: String,
-    by: Watcher,
+    subscription: Watcher,
     /// The step index and the action count that the watcher was last given.
     requested: (Option<usize>, usize),
 }
@@ -53,7 +53,7 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
             poller.poll(app, &mut pace);
             // Changes that other threads made to the board also count as activity.
             let now = app.board().now();
-            pace.wait(now != before || poller.owes_picture, MAX_INTERVAL_WITH_EVENTS, |time| {
+            pace.wait(now != before || poller.picture_pending, MAX_INTERVAL_WITH_EVENTS, |time| {
                 woken.recv_timeout(time).is_ok()
             });
             before = now;
@@ -65,20 +65,20 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
 
 impl LabPoller {
     fn poll(&mut self, app: &Arc<AppState>, pace: &mut Pace) {
-        let (look, actions, works) = app.position();
+        let (position, actions, is_working) = app.position();
         let progress_file = match ProgressFile::load() {
             Ok(progress_file) => progress_file,
             Err(error) => return app.show(Notice::Trouble.name(), error.to_string().into()),
         };
-        self.progress(app, &look, &progress_file);
+        self.progress(app, &position, &progress_file);
         let open = progress_file.open().ok();
         let active = open.and_then(|_| app.active_lab_of(progress_file.clone()).ok());
         let cluster = active.as_ref().and_then(|active| active.cluster().ok());
         if let Some(cluster) = &cluster {
             pace.listen_to(&**cluster);
         }
-        let prepares = works || open.is_some_and(|open| open.unfinished) || ProgressFile::is_busy();
-        let state = match (&cluster, prepares) {
+        let is_preparing = is_working || open.is_some_and(|open| open.unfinished) || ProgressFile::is_busy();
+        let state = match (&cluster, is_preparing) {
             (_, true) => "preparing",
             (Some(_), false) => "on",
             (None, false) => "off",
@@ -96,12 +96,12 @@ impl LabPoller {
         if !before.is_empty() && before != state && state != "preparing" {
             // Exited shells belong to nodes that are gone. Keep the output of `solve` and `reset`, which is still worth
             // reading.
-            app.terminals.forget_ended(&[Work::Solve, Work::Reset].map(Work::name));
+            app.terminals.remove_exited(&[Work::Solve, Work::Reset].map(Work::name));
         }
         app.show("terminals", app.terminals.list());
         let began = Instant::now();
-        self.owes_picture = cluster.is_some() && self.next_picture.is_some_and(|next| began < next);
-        if !self.owes_picture {
+        self.picture_pending = cluster.is_some() && self.next_picture.is_some_and(|next| began < next);
+        if !self.picture_pending {
             app.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::query(&**cluster)));
             self.next_picture = Some(Instant::now() + cooldown(began.elapsed()));
         }
@@ -111,8 +111,9 @@ impl LabPoller {
             return;
         };
         // Pause the watcher while swarmlab prepares the lab, so that its work isn't credited to the learner.
-        let here = look.chapter.as_ref() == Some(&active.lab.id) && !prepares;
-        let step = look.step.filter(|_| here).and_then(|step| active.lab.step(&step)).map(|step| step.number - 1);
+        let is_viewed = position.chapter.as_ref() == Some(&active.lab.id) && !is_preparing;
+        let step =
+            position.step.filter(|_| is_viewed).and_then(|step| active.lab.step(&step)).map(|step| step.number - 1);
         self.follow(app, active, (step, actions));
     }
 
@@ -121,21 +122,22 @@ impl LabPoller {
             Some(watcher) if watcher.chapter == active.lab.id => {
                 if watcher.requested != wanted {
                     watcher.requested = wanted;
-                    watcher.by.watch_step_soon(wanted.0);
+                    watcher.subscription.watch_step_soon(wanted.0);
                 }
             }
             watcher => {
-                let (lab, own) = (active.lab.clone(), Arc::clone(app));
+                let (lab, subscriber_app) = (active.lab.clone(), Arc::clone(app));
                 let chapter = lab.id.clone();
-                let by = Watcher::subscribe(active, wanted.0, move |event| publish_event(&own, &lab, event));
-                *watcher = Some(Followed { chapter, by, requested: wanted });
+                let subscription =
+                    Watcher::subscribe(active, wanted.0, move |event| publish_event(&subscriber_app, &lab, event));
+                *watcher = Some(Followed { chapter, subscription, requested: wanted });
             }
         }
     }
 
     /// Publishes the progress of the chapter that a page shows, whether or not its lab is running.
-    fn progress(&mut self, app: &AppState, look: &Look, progress_file: &ProgressFile) {
-        let Some(chapter) = &look.chapter else { return };
+    fn progress(&mut self, app: &AppState, position: &Look, progress_file: &ProgressFile) {
+        let Some(chapter) = &position.chapter else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
             let open = app.active().ok().map(|active| active.lab).filter(|lab| lab.id == *chapter);
             // The lab is `None` for an unknown page, or for a chapter that doesn't parse while its author edits it.

@@ -33,10 +33,11 @@ impl Output {
 
     fn append(&mut self, bytes: &[u8]) {
         self.bytes.extend(bytes);
-        let over = self.bytes.len().saturating_sub(MAX_OUTPUT_BYTES);
-        if over > 0 {
+        let excess = self.bytes.len().saturating_sub(MAX_OUTPUT_BYTES);
+        if excess > 0 {
             // Truncate at a line boundary.
-            let line = self.bytes[over..].iter().position(|byte| *byte == b'\n').map_or(over, |end| over + end + 1);
+            let line =
+                self.bytes[excess..].iter().position(|byte| *byte == b'\n').map_or(excess, |end| excess + end + 1);
             self.bytes.drain(..line);
             self.cut = true;
         }
@@ -57,23 +58,23 @@ pub fn begin(cluster: &dyn Cluster, node: &str, line: &str) -> Result<(Running, 
 }
 
 /// Reads until the command exits or closes its output, and periodically passes the output so far to the callback.
-pub fn follow(command: &Running, mut from: PipeReader, on_output: &mut dyn FnMut(&Output)) -> Output {
+pub fn follow(command: &Running, mut reader: PipeReader, on_output: &mut dyn FnMut(&Output)) -> Output {
     let mut output = Output::default();
     let mut bytes = vec![0u8; PIPE_CAPACITY];
-    let (mut last_update, mut fresh) = (None::<Instant>, false);
+    let (mut last_update, mut has_new_output) = (None::<Instant>, false);
     loop {
-        if fresh && last_update.is_none_or(|last_update| last_update.elapsed() >= UPDATE_INTERVAL) {
+        if has_new_output && last_update.is_none_or(|last_update| last_update.elapsed() >= UPDATE_INTERVAL) {
             on_output(&output);
-            (last_update, fresh) = (Some(Instant::now()), false);
+            (last_update, has_new_output) = (Some(Instant::now()), false);
         }
-        let rest =
+        let remaining =
             last_update.map_or(Duration::ZERO, |last_update| UPDATE_INTERVAL.saturating_sub(last_update.elapsed()));
-        let timeout = if fresh {
-            PollTimeout::try_from(rest + Duration::from_millis(1)).unwrap_or(PollTimeout::ZERO)
+        let timeout = if has_new_output {
+            PollTimeout::try_from(remaining + Duration::from_millis(1)).unwrap_or(PollTimeout::ZERO)
         } else {
             PollTimeout::NONE
         };
-        let mut ready = [command.ended(), from.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
+        let mut ready = [command.ended(), reader.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
         match nix::poll::poll(&mut ready, timeout) {
             Ok(0) | Err(nix::errno::Errno::EINTR) => continue,
             Ok(_) => {}
@@ -81,9 +82,9 @@ pub fn follow(command: &Running, mut from: PipeReader, on_output: &mut dyn FnMut
         }
         let [ended, printed] = ready.map(|fd| fd.any().unwrap_or(true));
         if printed {
-            let Ok(count @ 1..) = from.read(&mut bytes) else { return output };
+            let Ok(count @ 1..) = reader.read(&mut bytes) else { return output };
             output.append(&bytes[..count]);
-            fresh = true;
+            has_new_output = true;
         }
         // Don't wait for EOF, because a background process may keep the pipe open forever.
         if ended {

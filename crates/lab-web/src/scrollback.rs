@@ -34,7 +34,7 @@ impl Scrollback {
     }
 
     /// Records that a page has shown everything up to `offset`.
-    pub fn saw(&mut self, offset: u64) {
+    pub fn acknowledge(&mut self, offset: u64) {
         self.seen = self.seen.max(offset.min(self.end));
     }
 
@@ -71,9 +71,9 @@ mod tests {
         assert!(scrollback.has_room());
         scrollback.print(&piece);
         assert!(!scrollback.has_room());
-        scrollback.saw(64 * 1024);
+        scrollback.acknowledge(64 * 1024);
         assert!(scrollback.has_room());
-        scrollback.saw(u64::MAX);
+        scrollback.acknowledge(u64::MAX);
         assert_eq!(scrollback.seen(), scrollback.end(), "an acknowledgement is clamped to the end");
     }
 

@@ -54,12 +54,12 @@ type Answer = Response<Full<Bytes>>;
 
 /// Accepts and serves connections forever.
 pub async fn serve(listener: TcpListener, served: Arc<Served>) {
-    let one = |stream, _| {
+    let on_connection = |stream, _| {
         let served = served.clone();
         // A connection error affects only that client, so it is ignored.
         async move { drop(connection(stream, served).await) }
     };
-    listener::connections(listener, MAX_CONNECTIONS, one).await;
+    listener::connections(listener, MAX_CONNECTIONS, on_connection).await;
 }
 
 async fn connection(stream: TcpStream, served: Arc<Served>) -> io::Result<()> {
@@ -89,9 +89,9 @@ fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
 /// Returns whether the request has this server's `Host` and key. The `Host` check prevents DNS rebinding.
 fn is_authorized(served: &Served, request: &Request<Incoming>) -> bool {
     let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let own = [format!("127.0.0.1:{}", served.port), format!("localhost:{}", served.port)];
+    let allowed = [format!("127.0.0.1:{}", served.port), format!("localhost:{}", served.port)];
     let first = request.uri().path().split('/').nth(1);
-    own.iter().any(|own| own == host) && first == Some(&served.key)
+    allowed.iter().any(|allowed| allowed == host) && first == Some(&served.key)
 }
 
 fn route(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
@@ -99,18 +99,18 @@ fn route(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
     match (request.method(), path) {
         (&Method::GET, "") => {
             // Pages use relative URLs, which need the trailing slash.
-            let mut answer = text(StatusCode::PERMANENT_REDIRECT, "");
+            let mut response = text(StatusCode::PERMANENT_REDIRECT, "");
             if let Ok(book) = HeaderValue::from_str(&format!("/{}/", served.key)) {
-                answer.headers_mut().insert(LOCATION, book);
+                response.headers_mut().insert(LOCATION, book);
             }
-            answer
+            response
         }
         (&Method::GET, "/live/socket") => socket(served, request),
         (&Method::GET | &Method::HEAD, path) => match served.files.get(path.trim_start_matches('/')) {
             Some((kind, bytes)) => {
-                let mut answer = Response::new(Full::new(bytes));
-                answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-                answer
+                let mut response = Response::new(Full::new(bytes));
+                response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+                response
             }
             None => text(StatusCode::NOT_FOUND, "The book has no such page.\n"),
         },
@@ -118,11 +118,11 @@ fn route(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
     }
 }
 
-fn text(status: StatusCode, words: &str) -> Answer {
-    let mut answer = Response::new(Full::new(Bytes::from(words.to_owned())));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    answer
+fn text(status: StatusCode, message: &str) -> Answer {
+    let mut response = Response::new(Full::new(Bytes::from(message.to_owned())));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
+    response
 }
 
 /// Upgrades the connection to a WebSocket (RFC 6455, section 4.2.2). Only same-origin pages are accepted.
@@ -141,14 +141,14 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
         let Ok(upgraded) = upgrade.await else { return };
         serve_page(TokioIo::new(upgraded), &app).await;
     });
-    let mut answer = text(StatusCode::SWITCHING_PROTOCOLS, "");
-    let headers = answer.headers_mut();
+    let mut response = text(StatusCode::SWITCHING_PROTOCOLS, "");
+    let headers = response.headers_mut();
     headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
     headers.insert(UPGRADE, HeaderValue::from_static("websocket"));
     if let Ok(accept) = HeaderValue::from_str(&derive_accept_key(key.as_bytes())) {
         headers.insert(SEC_WEBSOCKET_ACCEPT, accept);
     }
-    answer
+    response
 }
 
 /// Serves a page over an upgraded connection until it disconnects.
@@ -156,10 +156,10 @@ pub async fn serve_page(connection: impl Connection, app: &Arc<AppState>) {
     let config =
         WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
-    app.page(true);
+    app.set_page_connected(true);
     // Pages often disconnect without a close frame. Their pending requests still complete.
     let _ = message_loop(socket, app).await;
-    app.page(false);
+    app.set_page_connected(false);
 }
 
 /// A byte stream that connects to a page.
@@ -172,7 +172,7 @@ type SocketError = tokio_tungstenite::tungstenite::Error;
 async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<AppState>) -> Result<(), SocketError> {
     let mut changes = app.changes();
     changes.mark_changed();
-    let (mut moment, mut sent) = (0, Sent::new());
+    let (mut revision, mut sent) = (0, Sent::new());
     let mut next = Instant::now();
     loop {
         tokio::select! {
@@ -180,10 +180,10 @@ async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<Ap
             received = socket.next() => match received.transpose()? {
                 Some(Message::Text(text)) => match serde_json::from_str(&text) {
                     Ok(ClientMessage::Seen { terminal, at }) => {
-                        app.terminals.saw(&mut sent, terminal, at);
-                        send_updates(&mut socket, app, &mut moment, &mut sent).await?;
+                        app.terminals.acknowledge(&mut sent, terminal, at);
+                        send_updates(&mut socket, app, &mut revision, &mut sent).await?;
                     }
-                    Ok(word) => app.handle(word),
+                    Ok(request) => app.handle(request),
                     // The page was loaded from an older version of swarmlab, so ask the reader to reload it.
                     Err(error) => {
                         let text = serde_json::json!({ "trouble": format!("the server didn't understand this page's request; reload the page: {error}") });
@@ -200,30 +200,30 @@ async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<Ap
             },
             () = change(&mut changes, next) => {
                 changes.mark_unchanged();
-                send_updates(&mut socket, app, &mut moment, &mut sent).await?;
+                send_updates(&mut socket, app, &mut revision, &mut sent).await?;
                 next = Instant::now() + BATCH_INTERVAL;
             }
         }
     }
 }
 
-/// Waits until something has changed and `then` has passed. This is cancel safe: the change stays pending.
-async fn change(changes: &mut watch::Receiver<()>, then: Instant) {
+/// Waits until something has changed and `not_before` has passed. This is cancel safe: the change stays pending.
+async fn change(changes: &mut watch::Receiver<()>, not_before: Instant) {
     // This can't fail, because the sender outlives all connections.
     let _ = changes.changed().await;
     changes.mark_changed();
-    tokio::time::sleep_until(then).await;
+    tokio::time::sleep_until(not_before).await;
 }
 
 /// Sends the board changes and terminal output that the page hasn't received yet.
 async fn send_updates(
     socket: &mut WebSocketStream<impl Connection>,
     app: &AppState,
-    moment: &mut u64,
+    revision: &mut u64,
     sent: &mut Sent,
 ) -> Result<(), SocketError> {
-    let (now, parts) = app.board().since(*moment);
-    *moment = now;
+    let (now, parts) = app.board().since(*revision);
+    *revision = now;
     if !parts.is_empty() {
         socket.feed(Message::text(serde_json::Value::from(parts).to_string())).await?;
     }

@@ -76,9 +76,9 @@ struct Activity {
     /// The indexes of each demo's commands that exited as expected.
     ran: BTreeMap<String, Vec<usize>>,
     /// The number of pending `solve`, `reset` and `start` operations.
-    works: usize,
+    pending_work: usize,
     /// The queue of steps to solve or reset. Each of the two operations has one terminal, so its requests run in order.
-    asked: Vec<(Work, String)>,
+    work_queue: Vec<(Work, String)>,
 }
 
 /// An error from running a swarmlab subcommand.
@@ -103,8 +103,8 @@ struct Ended {
     output: Output,
 }
 
-fn lock<T>(what: &Mutex<T>) -> MutexGuard<'_, T> {
-    what.lock().unwrap_or_else(PoisonError::into_inner)
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl AppState {
@@ -141,9 +141,9 @@ impl AppState {
     }
 
     /// Records that a page has connected or disconnected.
-    pub fn page(&self, comes: bool) {
+    pub fn set_page_connected(&self, connected: bool) {
         let mut activity = lock(&self.activity);
-        activity.pages = if comes { activity.pages + 1 } else { activity.pages.saturating_sub(1) };
+        activity.pages = if connected { activity.pages + 1 } else { activity.pages.saturating_sub(1) };
         drop(activity);
         self.wake();
     }
@@ -156,7 +156,7 @@ impl AppState {
     /// Returns the reader's position, the action count, and whether swarmlab itself is modifying the lab.
     pub fn position(&self) -> (Look, usize, bool) {
         let activity = lock(&self.activity);
-        (activity.look.clone(), activity.actions, activity.works > 0)
+        (activity.look.clone(), activity.actions, activity.pending_work > 0)
     }
 
     /// Like [`ActiveLab::open`], but caches the chapter, because parsing it on every click is too slow. Progress is always
@@ -168,15 +168,15 @@ impl AppState {
     /// Like [`Self::active`], with progress that the caller has just loaded.
     pub fn active_lab_of(&self, progress_file: ProgressFile) -> Result<ActiveLab, CliError> {
         let open = progress_file.open()?.clone();
-        let mut known = lock(&self.active);
-        if let Some((before, active)) = &mut *known
+        let mut cache = lock(&self.active);
+        if let Some((before, active)) = &mut *cache
             && *before == open
         {
             active.progress_file = progress_file;
             return Ok(active.clone());
         }
         let active = ActiveLab::open(None)?;
-        *known = Some((open, active.clone()));
+        *cache = Some((open, active.clone()));
         Ok(active)
     }
 
@@ -187,7 +187,7 @@ impl AppState {
     }
 
     /// Records an action that may have changed the lab.
-    fn done(&self) {
+    fn record_action(&self) {
         lock(&self.activity).actions += 1;
         self.wake();
     }
@@ -196,25 +196,25 @@ impl AppState {
     pub fn send_input(&self, terminal: u32, keys: &[u8]) {
         self.terminals.send_input(terminal, keys);
         if keys.contains(&b'\r') {
-            self.done();
+            self.record_action();
         }
     }
 
     /// Handles a request from a page.
-    pub fn handle(self: &Arc<Self>, word: ClientMessage) {
-        match word {
+    pub fn handle(self: &Arc<Self>, message: ClientMessage) {
+        match message {
             ClientMessage::Look { chapter, step } => {
                 lock(&self.activity).look = Look { chapter, step };
                 self.wake();
             }
-            ClientMessage::Open(open) => self.in_background(move |own| {
-                own.opened(&open, &json!({ "do": "open" }));
+            ClientMessage::Open(open) => self.in_background(move |app| {
+                app.ensure_open(&open, &json!({ "do": "open" }));
             }),
-            ClientMessage::Close => self.in_background(|own| {
-                let result = own.swarmlab(&["stop"], false);
-                own.show(Notice::Trouble.name(), result.err().map_or(Value::Null, |error| error.to_string().into()));
+            ClientMessage::Close => self.in_background(|app| {
+                let result = app.swarmlab(&["stop"], false);
+                app.show(Notice::Trouble.name(), result.err().map_or(Value::Null, |error| error.to_string().into()));
             }),
-            ClientMessage::Run { open, step, command } => self.in_background(move |own| own.run(&open, &step, command)),
+            ClientMessage::Run { open, step, command } => self.in_background(move |app| app.run(&open, &step, command)),
             ClientMessage::Halt { chapter, step, command } => {
                 if let Some(running) = lock(&self.activity).running.remove(&name(&chapter, &step, command)) {
                     running.abandon();
@@ -232,29 +232,29 @@ impl AppState {
     /// Solves or resets a step in a separate terminal, where the command can also prompt for confirmation.
     fn work(self: &Arc<Self>, work: Work, step: String) {
         let mut activity = lock(&self.activity);
-        let asked = (work, step);
+        let request = (work, step);
         // Ignore a repeated click.
-        if activity.asked.contains(&asked) {
+        if activity.work_queue.contains(&request) {
             return;
         }
-        let waits = activity.asked.iter().any(|(other, _)| *other == work);
-        activity.asked.push(asked.clone());
-        activity.works += 1;
+        let waits = activity.work_queue.iter().any(|(other, _)| *other == work);
+        activity.work_queue.push(request.clone());
+        activity.pending_work += 1;
         drop(activity);
         if !waits {
-            self.begin(asked);
+            self.begin(request);
         }
         self.wake();
     }
 
     fn begin(self: &Arc<Self>, (work, step): (Work, String)) {
-        let (own, reader) = (Arc::clone(self), Arc::clone(self));
-        let (done, again) = ((work, step.clone()), step.clone());
+        let (app, reader) = (Arc::clone(self), Arc::clone(self));
+        let (done, retry) = ((work, step.clone()), step.clone());
         let ended = move || {
-            let next = own.worked(&done);
-            own.done();
+            let next = app.finish_work(&done);
+            app.record_action();
             if let Some(next) = next {
-                own.begin(next);
+                app.begin(next);
             }
         };
         let open = move |size| {
@@ -264,29 +264,29 @@ impl AppState {
             Opened::on_host(command, size).map_err(OpenError::Io)
         };
         if !self.terminals.open(work.name(), (24, 100), "\r\n[done]", open, ended) {
-            self.worked(&(work, again));
+            self.finish_work(&(work, retry));
         }
     }
 
     /// Marks an operation as finished, and returns the next one that is queued for the same terminal.
-    fn worked(&self, done: &(Work, String)) -> Option<(Work, String)> {
+    fn finish_work(&self, done: &(Work, String)) -> Option<(Work, String)> {
         let mut activity = lock(&self.activity);
-        activity.works -= 1;
-        activity.asked.retain(|asked| asked != done);
-        activity.asked.iter().find(|(work, _)| *work == done.0).cloned()
+        activity.pending_work -= 1;
+        activity.work_queue.retain(|queued| queued != done);
+        activity.work_queue.iter().find(|(work, _)| *work == done.0).cloned()
     }
 
     fn in_background(self: &Arc<Self>, work: impl FnOnce(&Arc<Self>) + Send + 'static) {
-        let own = Arc::clone(self);
+        let app = Arc::clone(self);
         std::thread::spawn(move || {
-            work(&own);
-            own.done();
+            work(&app);
+            app.record_action();
         });
     }
 
     fn terminal(self: &Arc<Self>, name: String, size: (u16, u16)) {
         let untrusted = self.source.named.is_some();
-        let (own, reader) = (Arc::clone(self), Arc::clone(self));
+        let (app, reader) = (Arc::clone(self), Arc::clone(self));
         let node = name.clone();
         let open = move |size| match node.as_str() {
             LAB_NODE if untrusted => Err(OpenError::UntrustedBook),
@@ -301,21 +301,21 @@ impl AppState {
             }
         };
         let exit_message = "\r\n[this shell has exited; press Enter to open a new one]";
-        self.terminals.open(&name, size, exit_message, open, move || own.done());
+        self.terminals.open(&name, size, exit_message, open, move || app.record_action());
     }
 
     /// Runs a swarmlab subcommand. If it fails, returns its error message.
-    fn swarmlab(&self, words: &[&str], agreed: bool) -> Result<(), SubcommandError> {
+    fn swarmlab(&self, args: &[&str], agreed: bool) -> Result<(), SubcommandError> {
         let mut command = Command::new("/proc/self/exe");
-        command.arg0("swarmlab").args(words).stdin(Stdio::null()).env(PARENT_ASKS, "1");
+        command.arg0("swarmlab").args(args).stdin(Stdio::null()).env(PARENT_ASKS, "1");
         if agreed {
             command.env(AGREED, "1");
         }
-        let ended = command.output().map_err(|source| SubcommandError::Spawn { args: words.join(" "), source })?;
-        let stderr = String::from_utf8_lossy(&ended.stderr);
+        let output = command.output().map_err(|source| SubcommandError::Spawn { args: args.join(" "), source })?;
+        let stderr = String::from_utf8_lossy(&output.stderr);
         // Skip the progress messages that precede the error.
         let reason = stderr.rfind("swarmlab: ").map_or(&*stderr, |at| &stderr[at + "swarmlab: ".len()..]);
-        match ended.status.code() {
+        match output.status.code() {
             Some(0) => Ok(()),
             Some(code) if code == i32::from(NEEDS_CONSENT) => {
                 Err(SubcommandError::NeedsConsent(reason.trim().to_owned()))
@@ -325,21 +325,21 @@ impl AppState {
     }
 
     /// Starts a lab unless it is already running, and returns whether it is running. If that needs confirmation,
-    /// publishes a prompt with the request `again`, which the page sends back to confirm.
-    fn opened(self: &Arc<Self>, open: &Open, again: &Value) -> bool {
-        let now = self.active().ok().filter(|active| active.cluster().is_ok()).map(|active| active.lab.id.clone());
-        if open.at.is_none() && now.as_ref() == Some(&open.chapter) {
+    /// publishes a prompt with the request `retry`, which the page sends back to confirm.
+    fn ensure_open(self: &Arc<Self>, open: &Open, retry: &Value) -> bool {
+        let running = self.active().ok().filter(|active| active.cluster().is_ok()).map(|active| active.lab.id.clone());
+        if open.at.is_none() && running.as_ref() == Some(&open.chapter) {
             return true;
         }
         let ask = |text: &str, yes: &str, agreed: &str| {
-            let mut word = again.clone();
-            word["chapter"] = open.chapter.clone().into();
-            word["at"] = open.at.clone().into();
-            (word["instead"], word["yes"]) = (open.instead.into(), open.yes.into());
-            word[agreed] = true.into();
-            self.show(Notice::Ask.name(), json!({ "text": text, "yes": yes, "word": word }));
+            let mut request = retry.clone();
+            request["chapter"] = open.chapter.clone().into();
+            request["at"] = open.at.clone().into();
+            (request["instead"], request["yes"]) = (open.instead.into(), open.yes.into());
+            request[agreed] = true.into();
+            self.show(Notice::Ask.name(), json!({ "text": text, "yes": yes, "word": request }));
         };
-        if let Some(other) = now.filter(|other| *other != open.chapter) {
+        if let Some(other) = running.filter(|other| *other != open.chapter) {
             if !open.instead {
                 let text = format!(
                     "The lab of {other} is open. You can switch it off now and resume it later where you left off."
@@ -356,18 +356,18 @@ impl AppState {
         let known = self.source.content.lab(&open.chapter).map_err(CliError::from);
         let known =
             known.and_then(|(_, lab)| open.at.as_deref().map_or(Ok(()), |step| find_step(&lab, step).map(drop)));
-        if let Err(failure) = known {
-            self.show(Notice::Trouble.name(), failure.to_string().into());
+        if let Err(error) = known {
+            self.show(Notice::Trouble.name(), error.to_string().into());
             return false;
         }
-        let mut words = vec!["start", &open.chapter];
-        words.extend(open.at.iter().flat_map(|step| ["--at", step]));
+        let mut args = vec!["start", &open.chapter];
+        args.extend(open.at.iter().flat_map(|step| ["--at", step]));
         let labs = self.source.content.folder().map(|folder| folder.to_string_lossy().into_owned());
-        words.extend(labs.iter().flat_map(|labs| ["--labs", labs]));
-        lock(&self.activity).works += 1;
+        args.extend(labs.iter().flat_map(|labs| ["--labs", labs]));
+        lock(&self.activity).pending_work += 1;
         self.wake();
-        let result = self.swarmlab(&words, open.yes);
-        lock(&self.activity).works -= 1;
+        let result = self.swarmlab(&args, open.yes);
+        lock(&self.activity).pending_work -= 1;
         match result {
             Ok(()) => {
                 self.show(Notice::Trouble.name(), Value::Null);
@@ -391,8 +391,8 @@ impl AppState {
             return;
         }
         self.show(&name, json!({ "runs": true, "text": "" }));
-        let again = json!({ "do": "run", "step": step, "command": command });
-        if !self.opened(open, &again) {
+        let retry = json!({ "do": "run", "step": step, "command": command });
+        if !self.ensure_open(open, &retry) {
             self.show(&name, Value::Null);
             return;
         }
@@ -403,14 +403,14 @@ impl AppState {
         });
         let (active, step, Ended { code, stopped, output }) = match ran {
             Ok(ran) => ran,
-            Err(failure) => {
-                let text = failure.to_string();
+            Err(error) => {
+                let text = error.to_string();
                 return self.show(&name, json!({ "runs": false, "text": text, "code": 2, "expected": false }));
             }
         };
         // Stopping a command isn't a failure, just as with Ctrl-C.
         let expected = stopped || step.commands.get(command).is_some_and(|command| command.exit == code);
-        let before = active.not_done_before(&step).filter(|_| !expected);
+        let before = active.open_prerequisite(&step).filter(|_| !expected);
         let before = before.map(|step| json!({ "step": step.id, "title": step.title, "number": step.number }));
         let text = output.text();
         self.show(
@@ -421,7 +421,7 @@ impl AppState {
             }),
         );
         if expected {
-            self.count(active, &step, command);
+            self.record_success(active, &step, command);
         }
     }
 
@@ -449,7 +449,7 @@ impl AppState {
 
     /// Records a command that exited as the book expects. Once all of a demo's commands have, the demo is evaluated
     /// immediately, because a fast reader outpaces polling and host commands leave no shell history.
-    fn count(&self, mut active: ActiveLab, step: &Step, command: usize) {
+    fn record_success(&self, mut active: ActiveLab, step: &Step, command: usize) {
         let mut activity = lock(&self.activity);
         let ran = activity.ran.entry(format!("{}/{}", active.lab.id, step.id)).or_default();
         ran.push(command);

@@ -25,7 +25,7 @@ pub struct Terminals {
 #[derive(Default)]
 struct Registry {
     last: u32,
-    each: BTreeMap<u32, Entry>,
+    entries: BTreeMap<u32, Entry>,
 }
 
 struct Entry {
@@ -75,32 +75,32 @@ impl Terminals {
         ended: impl FnOnce() + Send + 'static,
     ) -> bool {
         let mut all = self.lock();
-        if all.each.values().any(|one| one.name == name && one.ended.is_none()) {
+        if all.entries.values().any(|entry| entry.name == name && entry.ended.is_none()) {
             return false;
         }
-        all.each.retain(|_, one| one.name != name);
+        all.entries.retain(|_, entry| entry.name != name);
         all.last += 1;
         let number = all.last;
-        let one = Entry { name: name.to_owned(), terminal: None, scrollback: Scrollback::default(), ended: None };
-        all.each.insert(number, one);
-        let (printed, over) = (Arc::clone(self), Arc::clone(self));
+        let entry = Entry { name: name.to_owned(), terminal: None, scrollback: Scrollback::default(), ended: None };
+        all.entries.insert(number, entry);
+        let (printed, exited) = (Arc::clone(self), Arc::clone(self));
         let terminal = Terminal::start(
             open,
             bounded(size),
             channel(),
             move |bytes| printed.print(number, bytes),
             move |code| {
-                if let Some(one) = over.lock().each.get_mut(&number) {
-                    one.ended = Some(code);
-                    one.scrollback.print(exit_message.as_bytes());
+                if let Some(entry) = exited.lock().entries.get_mut(&number) {
+                    entry.ended = Some(code);
+                    entry.scrollback.print(exit_message.as_bytes());
                 }
                 ended();
-                (over.on_change)();
+                (exited.on_change)();
             },
         );
         // The terminal's threads can't get ahead of this, because they need the lock that is held here.
-        if let Some(one) = all.each.get_mut(&number) {
-            one.terminal = Some(terminal);
+        if let Some(entry) = all.entries.get_mut(&number) {
+            entry.terminal = Some(terminal);
         }
         drop(all);
         (self.on_change)();
@@ -111,9 +111,9 @@ impl Terminals {
     fn print(&self, number: u32, bytes: &[u8]) {
         let mut all = self.lock();
         loop {
-            match all.each.get_mut(&number) {
-                Some(one) if one.scrollback.has_room() => {
-                    one.scrollback.print(bytes);
+            match all.entries.get_mut(&number) {
+                Some(entry) if entry.scrollback.has_room() => {
+                    entry.scrollback.print(bytes);
                     break;
                 }
                 Some(_) => all = self.room.wait(all).unwrap_or_else(PoisonError::into_inner),
@@ -126,51 +126,51 @@ impl Terminals {
 
     /// Sends input to a terminal.
     pub fn send_input(&self, number: u32, keys: &[u8]) {
-        if let Some(terminal) = self.lock().each.get(&number).and_then(|one| one.terminal.as_ref()) {
+        if let Some(terminal) = self.lock().entries.get(&number).and_then(|entry| entry.terminal.as_ref()) {
             terminal.send_input(keys.to_vec());
         }
     }
 
     /// Resizes a terminal.
     pub fn resize(&self, number: u32, size: (u16, u16)) {
-        if let Some(terminal) = self.lock().each.get(&number).and_then(|one| one.terminal.as_ref()) {
+        if let Some(terminal) = self.lock().entries.get(&number).and_then(|entry| entry.terminal.as_ref()) {
             terminal.resize(bounded(size));
         }
     }
 
     /// Records that a page has shown a terminal's output up to offset `at`.
-    pub fn saw(&self, sent: &mut Sent, number: u32, at: u64) {
+    pub fn acknowledge(&self, sent: &mut Sent, number: u32, at: u64) {
         let mut all = self.lock();
-        if let (Some(one), Some(cursor)) = (all.each.get_mut(&number), sent.get_mut(&number)) {
+        if let (Some(entry), Some(cursor)) = (all.entries.get_mut(&number), sent.get_mut(&number)) {
             cursor.shown = cursor.shown.max(at.min(cursor.sent));
-            one.scrollback.saw(cursor.shown);
+            entry.scrollback.acknowledge(cursor.shown);
         }
         self.room.notify_all();
     }
 
-    /// Removes the terminals whose program has exited, except those named in `besides`.
-    pub fn forget_ended(&self, besides: &[&str]) {
-        self.lock().each.retain(|_, one| one.ended.is_none() || besides.contains(&one.name.as_str()));
+    /// Removes the terminals whose program has exited, except those named in `except`.
+    pub fn remove_exited(&self, except: &[&str]) {
+        self.lock().entries.retain(|_, entry| entry.ended.is_none() || except.contains(&entry.name.as_str()));
     }
 
     /// Returns the list of terminals for the board.
     pub fn list(&self) -> Value {
         let all = self.lock();
-        let to_json = |(number, one): (&u32, &Entry)| {
-            let code = one.ended.flatten();
-            json!({ "number": number, "name": one.name, "ended": one.ended.is_some(), "code": code })
+        let to_json = |(number, entry): (&u32, &Entry)| {
+            let code = entry.ended.flatten();
+            json!({ "number": number, "name": entry.name, "ended": entry.ended.is_some(), "code": code })
         };
-        all.each.iter().map(to_json).collect()
+        all.entries.iter().map(to_json).collect()
     }
 
     /// Returns the next output frame for a page, if there is unsent output and flow control allows it.
     pub fn next(&self, sent: &mut Sent) -> Option<Vec<u8>> {
         let all = self.lock();
-        sent.retain(|number, _| all.each.contains_key(number));
-        all.each.iter().find_map(|(number, one)| {
+        sent.retain(|number, _| all.entries.contains_key(number));
+        all.entries.iter().find_map(|(number, entry)| {
             let cursor =
-                sent.entry(*number).or_insert_with(|| Cursor { old: one.scrollback.seen(), ..Cursor::default() });
-            if cursor.sent >= one.scrollback.end() || cursor.sent - cursor.shown >= MAX_IN_FLIGHT {
+                sent.entry(*number).or_insert_with(|| Cursor { old: entry.scrollback.seen(), ..Cursor::default() });
+            if cursor.sent >= entry.scrollback.end() || cursor.sent - cursor.shown >= MAX_IN_FLIGHT {
                 return None;
             }
             let old = cursor.sent < cursor.old;
@@ -180,7 +180,7 @@ impl Terminals {
             } else {
                 MAX_FRAME_BYTES
             };
-            let (from, bytes) = one.scrollback.after(cursor.sent, max_len);
+            let (from, bytes) = entry.scrollback.after(cursor.sent, max_len);
             if from > cursor.sent {
                 cursor.shown = cursor.shown.max(from);
             }

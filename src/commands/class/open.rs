@@ -37,8 +37,8 @@ fn socket_address(text: &str) -> Result<SocketAddr, InvalidAddress> {
     let all = IpAddr::from(Ipv4Addr::UNSPECIFIED);
     let port = || text.parse().map(|port: u16| SocketAddr::new(all, port));
     let address = || text.parse().map(|address: IpAddr| SocketAddr::new(address, PORT));
-    let whole = text.parse::<SocketAddr>().ok().or_else(|| port().ok()).or_else(|| address().ok());
-    whole.ok_or(InvalidAddress)
+    let parsed = text.parse::<SocketAddr>().ok().or_else(|| port().ok()).or_else(|| address().ok());
+    parsed.ok_or(InvalidAddress)
 }
 
 /// Serves the class until Ctrl-C.

@@ -23,22 +23,22 @@ impl ActiveLab {
     ///
     /// A learner who runs `check` after a command wants to know about that command. Its step may already be marked as done,
     /// and `check` would then report on the next step, which the learner hasn't started.
-    pub fn just_done(&mut self, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, CliError> {
+    pub fn take_unannounced_step(&mut self, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, CliError> {
         if self.progress().prepared_step(&self.lab).is_some() {
             return Ok(None);
         }
         let unannounced = self.progress().unannounced.and_then(|id| self.lab.step(&id).cloned());
         self.report(ProgressEvent::Announced)?;
         // A step that only displays something passes before the learner has run it, so it doesn't count here.
-        let done_too = || step.is_observable() && self.holds(cluster, step);
+        let also_passes = || step.is_observable() && self.passes_now(cluster, step);
         // The step may have stopped passing since then, in which case there is nothing to announce.
-        let still = |done: &Step| !done.is_observable() || self.holds(cluster, done);
-        Ok(unannounced.filter(|done| !done_too() && still(done)))
+        let still_passes = |done: &Step| !done.is_observable() || self.passes_now(cluster, done);
+        Ok(unannounced.filter(|done| !also_passes() && still_passes(done)))
     }
 
     /// Decides whether a step that has just passed counts. Takes the caller's `evidence` and returns it with the rest
     /// filled in.
-    pub fn weigh(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
+    pub fn assess(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
         let progress = self.progress();
         let is_open = self.state(&step.id) == StepState::Open;
         let missing = is_open.then(|| self.unmet_precondition(cluster, step)).flatten();
@@ -58,7 +58,7 @@ impl ActiveLab {
     pub fn credit(&mut self, cluster: &dyn Cluster, step: &Step, evidence: Evidence) -> Result<Credit, CliError> {
         // The lab daemon may have seen the starting state in the meantime.
         self.refresh()?;
-        let (credit, evidence) = self.weigh(cluster, step, evidence);
+        let (credit, evidence) = self.assess(cluster, step, evidence);
         if credit == Credit::Given {
             self.report(ProgressEvent::Passed(step, evidence))?;
             self.report_typed(cluster)?;

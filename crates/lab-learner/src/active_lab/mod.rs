@@ -127,23 +127,23 @@ impl ActiveLab {
 
     /// Returns a demo's commands with their prompts, and with this cluster's join tokens in place of the book's.
     pub fn lines(&self, step: &Step) -> Vec<String> {
-        let quotes =
+        let needs_cluster =
             step.commands.iter().any(|command| command.line.contains(TOKEN) || command.line.contains(LOCALHOST));
-        let cluster = if quotes { self.cluster().ok() } else { None };
-        let now = match &cluster {
+        let cluster = if needs_cluster { self.cluster().ok() } else { None };
+        let resolved = match &cluster {
             Some(cluster) => self.with_tokens(&**cluster, step),
             None => step.commands.iter().map(|command| command.line.clone()).collect(),
         };
         // A token from the book remains if it has been rotated or there is no swarm. It would be rejected, so show a
         // placeholder.
         let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::managers_have_left(&**cluster));
-        let stand_in = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
+        let placeholder = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
         let line = |(command, line): (&lab::Command, String)| {
             let is_recorded_token = |word: &str| word.starts_with(TOKEN) && command.line.contains(word);
-            let words = line.split(' ').map(|word| if is_recorded_token(word) { stand_in } else { word });
+            let words = line.split(' ').map(|word| if is_recorded_token(word) { placeholder } else { word });
             format!("{}$ {}", command.node, words.collect::<Vec<_>>().join(" ").replace('\n', "\n  > "))
         };
-        step.commands.iter().zip(now).map(line).collect()
+        step.commands.iter().zip(resolved).map(line).collect()
     }
 
     /// Returns the exercise that the learner has already solved while the demo just before it is still open. The state
@@ -161,7 +161,7 @@ impl ActiveLab {
         }
         let begun = !next.given.is_empty() && self.progress_file.step(&self.lab.id, &next.id).begun;
         let open = self.state(&next.id) == StepState::Open;
-        (step.kind == StepKind::Demo && begun && open && self.holds(cluster, next)).then_some(next)
+        (step.kind == StepKind::Demo && begun && open && self.passes_now(cluster, next)).then_some(next)
     }
 
     /// Returns the state of a step.
@@ -222,16 +222,16 @@ impl ActiveLab {
     pub fn unmet_precondition<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
         // A learner who completed all prerequisites may have moved on before the lab daemon polled.
         let before = self.lab.prerequisites(&step.id);
-        let came_here = !before.is_empty() && before.iter().all(|s| self.is_completed(s));
-        if came_here || self.progress_file.step(&self.lab.id, &step.id).begun {
+        let prerequisites_done = !before.is_empty() && before.iter().all(|s| self.is_completed(s));
+        if prerequisites_done || self.progress_file.step(&self.lab.id, &step.id).begun {
             return None;
         }
-        self.missing(cluster, step)
+        self.failing_precondition(cluster, step)
     }
 
     /// Returns the first prerequisite of a demo that is still open. Steps that declare their own starting state are
     /// exempt.
-    pub fn not_done_before(&self, step: &Step) -> Option<&Step> {
+    pub fn open_prerequisite(&self, step: &Step) -> Option<&Step> {
         let before = self.lab.prerequisites(&step.id).into_iter();
         before
             .filter(|_| step.given.is_empty())
@@ -239,9 +239,9 @@ impl ActiveLab {
     }
 
     /// Returns the nodes that are down, unless the step or one of its prerequisites injects faults.
-    pub fn forgotten(&self, cluster: &dyn Cluster, step: &Step) -> Vec<DownNode> {
-        let breaks = |step: &Step| step.faults().next().is_some();
-        if breaks(step) || self.lab.prerequisites(&step.id).into_iter().any(breaks) {
+    pub fn unexpected_down_nodes(&self, cluster: &dyn Cluster, step: &Step) -> Vec<DownNode> {
+        let injects_faults = |step: &Step| step.faults().next().is_some();
+        if injects_faults(step) || self.lab.prerequisites(&step.id).into_iter().any(injects_faults) {
             return Vec::new();
         }
         cluster.broken().unwrap_or_default().nodes
@@ -251,27 +251,29 @@ impl ActiveLab {
     pub fn hides_down_node(&self) -> bool {
         let is_riddle = |fault: &str| fault.starts_with("kill") && (fault.contains("--one") || fault.contains("--any"));
         self.lab.steps.iter().filter(|step| step.faults().any(is_riddle)).any(|riddle| {
-            let asks = self.lab.steps.iter().skip(riddle.number).find(|step| step.kind == StepKind::Exercise);
+            let next_exercise = self.lab.steps.iter().skip(riddle.number).find(|step| step.kind == StepKind::Exercise);
             let is_posed = self.progress_file.step(&self.lab.id, &riddle.id).struck || self.is_completed(riddle);
-            is_posed && asks.is_some_and(|exercise| self.state(&exercise.id) == StepState::Open)
+            is_posed && next_exercise.is_some_and(|exercise| self.state(&exercise.id) == StepState::Open)
         })
     }
 
     /// Returns whether the step needs a swarm but all managers have left it.
     pub fn swarm_is_gone(&self, cluster: &dyn Cluster, step: &Step) -> bool {
-        let makes = |s: &&Step| s.commands_to_run().iter().any(|command| command.line.contains("docker swarm init"));
-        let made = self.lab.prerequisites(&step.id).into_iter().filter(makes).any(|s| self.is_completed(s));
-        (self.lab.cluster.swarm || made) && convergence::managers_have_left(cluster)
+        let inits_swarm =
+            |s: &&Step| s.commands_to_run().iter().any(|command| command.line.contains("docker swarm init"));
+        let initialized =
+            self.lab.prerequisites(&step.id).into_iter().filter(inits_swarm).any(|s| self.is_completed(s));
+        (self.lab.cluster.swarm || initialized) && convergence::managers_have_left(cluster)
     }
 
     /// Returns whether a step passes right now. See [`Executor::passes_now`].
-    pub fn holds(&self, cluster: &dyn Cluster, step: &Step) -> bool {
+    pub fn passes_now(&self, cluster: &dyn Cluster, step: &Step) -> bool {
         let lacks = |feature: &str| self.lacks(feature);
         Executor::new(cluster, &lacks).passes_now(step)
     }
 
     /// Returns the first precondition of an exercise that isn't met right now.
-    pub fn missing<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
+    pub fn failing_precondition<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
         let lacks = |feature: &str| self.lacks(feature);
         Executor::new(cluster, &lacks).first_failing(&step.given)
     }

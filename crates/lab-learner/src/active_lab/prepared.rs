@@ -68,7 +68,7 @@ impl Entry {
 }
 
 fn age(path: &Path) -> Option<Duration> {
-    path.metadata().and_then(|found| found.modified()).ok()?.elapsed().ok()
+    path.metadata().and_then(|metadata| metadata.modified()).ok()?.elapsed().ok()
 }
 
 fn add_files(key: &mut Sha256, dir: &Path) -> io::Result<()> {
@@ -76,8 +76,8 @@ fn add_files(key: &mut Sha256, dir: &Path) -> io::Result<()> {
     for path in entries {
         key.update(format!("{:?}", path.file_name()));
         match path.symlink_metadata()? {
-            found if found.is_dir() => add_files(key, &path)?,
-            found if found.is_file() => drop(io::copy(&mut fs::File::open(&path)?, key)?),
+            metadata if metadata.is_dir() => add_files(key, &path)?,
+            metadata if metadata.is_file() => drop(io::copy(&mut fs::File::open(&path)?, key)?),
             _ => {}
         }
     }

@@ -31,11 +31,11 @@ const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Takes the lock for opening, closing or preparing the lab. Prints a notice if it has to wait.
-pub fn alone() -> Result<impl Drop, CliError> {
+pub fn lock_lab() -> Result<impl Drop, CliError> {
     if ProgressFile::is_busy() {
         eprintln!("Another terminal is preparing this lab; waiting until it is done ...");
     }
-    Ok(ProgressFile::alone()?)
+    Ok(ProgressFile::lock_lab()?)
 }
 
 /// Boots a stopped lab's cluster from its disks.
@@ -70,12 +70,12 @@ pub fn start_daemon(cluster: &str) -> Result<(), CliError> {
 }
 
 /// Returns the steps to replay to restore the learner's position: the completed ones and their prerequisites.
-pub fn done_before<'l>(lab: &'l Lab, through: &dyn Fn(&Step) -> bool) -> Vec<&'l Step> {
-    let mut wanted: Vec<&str> = Vec::new();
-    for step in lab.steps.iter().filter(|step| through(step)) {
-        wanted.extend(lab.prerequisites(&step.id).into_iter().chain([step]).map(|step| step.id.as_str()));
+pub fn steps_to_replay<'l>(lab: &'l Lab, is_completed: &dyn Fn(&Step) -> bool) -> Vec<&'l Step> {
+    let mut step_ids: Vec<&str> = Vec::new();
+    for step in lab.steps.iter().filter(|step| is_completed(step)) {
+        step_ids.extend(lab.prerequisites(&step.id).into_iter().chain([step]).map(|step| step.id.as_str()));
     }
-    lab.steps.iter().filter(|step| wanted.contains(&step.id.as_str())).collect()
+    lab.steps.iter().filter(|step| step_ids.contains(&step.id.as_str())).collect()
 }
 
 /// Creates a new cluster on which `steps` have been run. `next` is the step that the learner wants to do next.
@@ -86,9 +86,9 @@ pub fn build(
     next: Option<&Step>,
 ) -> Result<(), CliError> {
     // This comes first, so that the watcher never mistakes the replayed steps for the learner's work.
-    active.edit(|progress_file, _| progress_file.unfinished(true))?;
+    active.edit(|progress_file, _| progress_file.set_unfinished(true))?;
     let spec = spec(active, listen)?;
-    let fixtures = spec.binds.first().map(|(outside, _)| outside.as_path());
+    let fixtures = spec.binds.first().map(|(host_path, _)| host_path.as_path());
     let entry = Entry::of(&active.lab, steps, fixtures).filter(|_| active.engine == "embedded");
     if let Some(entry) = &entry
         && restore(active, &spec, entry, steps.last(), next)?
@@ -125,8 +125,8 @@ fn restore(
     };
     match attempt() {
         Ok(()) => eprintln!("Restored the state that was prepared earlier."),
-        Err(why) => {
-            eprintln!("The state that was prepared earlier can't be restored ({why}). Running the steps instead.");
+        Err(reason) => {
+            eprintln!("The state that was prepared earlier can't be restored ({reason}). Running the steps instead.");
             snapshot.discard();
             active.cluster().map_or(Ok(()), |cluster| cluster.shutdown())?;
             return Ok(false);
@@ -139,7 +139,7 @@ fn restore(
 fn finish(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     let lab = active.lab.clone();
     active.edit(|progress_file, _| {
-        progress_file.unfinished(false);
+        progress_file.set_unfinished(false);
         steps.iter().for_each(|step| progress_file.apply(&lab, ProgressEvent::Replayed(step)));
     })
 }
@@ -156,29 +156,29 @@ fn replay(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
             bar.next(step);
         })
     };
-    let why = match prepared {
+    let reason = match prepared {
         Ok(()) => return Ok(()),
         Err(StartError::EarlierStep { cause, .. }) => cause.to_string(),
         Err(error) => error.to_string(),
     };
-    let (worked, rest) = steps.split_at(started.saturating_sub(1));
-    finish(active, worked)?;
+    let (completed, rest) = steps.split_at(started.saturating_sub(1));
+    finish(active, completed)?;
     Err(CliError::usage(format!(
-        "{} failed during the replay: {why}\nThe lab stopped at that step. Run `swarmlab start {} --fresh` to start over.",
+        "{} failed during the replay: {reason}\nThe lab stopped at that step. Run `swarmlab start {} --fresh` to start over.",
         rest.first().map(super::heading).unwrap_or_default(),
         active.lab.id,
     )))
 }
 
 /// Starts the nodes that the learner left switched off, because a step can't be run or undone on them otherwise.
-pub fn wake(active: &ActiveLab, step: &Step) -> Result<(), CliError> {
+pub fn start_down_nodes(active: &ActiveLab, step: &Step) -> Result<(), CliError> {
     let cluster = active.cluster()?;
-    let forgotten = active.forgotten(&*cluster, step);
-    for down in &forgotten {
+    let down_nodes = active.unexpected_down_nodes(&*cluster, step);
+    for down in &down_nodes {
         eprintln!("Switching {} on ...", down.name);
         cluster.start_node(&down.name)?;
     }
-    if !forgotten.is_empty() {
+    if !down_nodes.is_empty() {
         convergence::await_leader(&*cluster);
     }
     Ok(())
@@ -186,7 +186,7 @@ pub fn wake(active: &ActiveLab, step: &Step) -> Result<(), CliError> {
 
 /// Resets the cluster to the start of a step, with the step's `reset` commands or else with a fresh cluster.
 pub fn reset_step(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<(), CliError> {
-    wake(active, step)?;
+    start_down_nodes(active, step)?;
     if undo(active, step)? {
         return active.report(ProgressEvent::Prepared(Some(step)));
     }
@@ -203,19 +203,19 @@ fn undo(active: &ActiveLab, step: &Step) -> Result<bool, CliError> {
     let cluster = active.cluster()?;
     let lacks = |feature: &str| active.lacks(feature);
     let mut executor = Executor::new(&*cluster, &lacks);
-    let worked = executor.commands(&step.reset, step.timeout)?.is_ok();
-    Ok(worked && active.missing(&*cluster, step).is_none() && is_undone(&executor, step))
+    let succeeded = executor.commands(&step.reset, step.timeout)?.is_ok();
+    Ok(succeeded && active.failing_precondition(&*cluster, step).is_none() && is_undone(&executor, step))
 }
 
 /// Returns whether the step is unsolved and can be solved. The `reset` commands undo the author's solution. After a
 /// different attempt the step may still pass, or something that it must keep, such as the original service, may be gone
 /// for good.
 fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
-    let (kept, asked): (Vec<&Check>, Vec<&Check>) = step.checks.iter().partition(|check| check.always.is_some());
+    let (invariants, goals): (Vec<&Check>, Vec<&Check>) = step.checks.iter().partition(|check| check.always.is_some());
     let passes = |checks: &[&Check]| executor.first_failing(checks.iter().copied()).is_none();
-    let end = Instant::now() + SETTLE_TIMEOUT;
-    while (!asked.is_empty() && passes(&asked)) || (step.kind == StepKind::Exercise && !passes(&kept)) {
-        if Instant::now() > end {
+    let deadline = Instant::now() + SETTLE_TIMEOUT;
+    while (!goals.is_empty() && passes(&goals)) || (step.kind == StepKind::Exercise && !passes(&invariants)) {
+        if Instant::now() > deadline {
             return false;
         }
         std::thread::sleep(POLL_INTERVAL);
@@ -287,10 +287,10 @@ mod tests {
     #[test]
     fn prerequisites_are_replayed_with_a_step() {
         let chained = LAB.replace("needs = []\n", "");
-        for (text, wanted) in [(LAB, vec!["scale"]), (&chained, vec!["look", "refused", "scale"])] {
+        for (text, step_ids) in [(LAB, vec!["scale"]), (&chained, vec!["look", "refused", "scale"])] {
             let lab = lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", text).unwrap();
-            let steps = done_before(&lab, &|step| step.id == "scale");
-            assert_eq!(steps.iter().map(|step| step.id.as_str()).collect::<Vec<_>>(), wanted);
+            let steps = steps_to_replay(&lab, &|step| step.id == "scale");
+            assert_eq!(steps.iter().map(|step| step.id.as_str()).collect::<Vec<_>>(), step_ids);
         }
     }
 }

@@ -38,7 +38,7 @@ fn history(cluster: &dyn Cluster, node: &str) -> String {
     // A node that is off, or has no history file yet, counts as having an empty history.
     cluster
         .exec(node, &command, &options)
-        .map_or_else(|_| String::new(), |done| String::from_utf8_lossy(&done.stdout).into_owned())
+        .map_or_else(|_| String::new(), |result| String::from_utf8_lossy(&result.stdout).into_owned())
 }
 
 /// Adds a command that was run with `swarmlab shell NODE -- COMMAND` to the node's shell history.
@@ -58,14 +58,14 @@ fn match_history(
     step: &Step,
     history: &mut dyn FnMut(&str) -> String,
 ) -> Typed {
-    let own = step.commands.iter().filter(|command| command.node != LAB_NODE);
-    let typed = own.map(|command| {
-        let known = gist(&command.line);
+    let node_commands = step.commands.iter().filter(|command| command.node != LAB_NODE);
+    let typed = node_commands.map(|command| {
+        let prefix = command_prefix(&command.line);
         let before = lab.steps.iter().take(step.number - 1).filter(|step| state(step) == StepState::Done);
-        let same = |other: &&lab::Command| other.node == command.node && gist(&other.line) == known;
-        let spent = before.flat_map(|step| &step.commands).filter(same).count();
+        let same = |other: &&lab::Command| other.node == command.node && command_prefix(&other.line) == prefix;
+        let earlier_runs = before.flat_map(|step| &step.commands).filter(same).count();
         let history = history(&command.node);
-        match history.lines().filter(|line| gist(line).starts_with(&known)).count() > spent {
+        match history.lines().filter(|line| command_prefix(line).starts_with(&prefix)).count() > earlier_runs {
             true if words(&history).contains(&words(&command.line)) => Typed::Exact,
             true => Typed::Similar,
             false => Typed::No,
@@ -80,7 +80,7 @@ fn words(text: &str) -> String {
 }
 
 /// Returns up to `WORDS` words before the first option.
-fn gist(line: &str) -> Vec<&str> {
+fn command_prefix(line: &str) -> Vec<&str> {
     line.split_whitespace().take_while(|word| !word.starts_with(['-', '\'', '"', '$', '|'])).take(WORDS).collect()
 }
 

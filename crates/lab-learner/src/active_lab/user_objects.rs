@@ -24,30 +24,30 @@ pub fn of_lab(lab: &Lab, progress_file: &ProgressFile) -> Vec<String> {
         Ok(cluster) => of(&*cluster, lab),
         // Only `stop` takes the inventory.
         Err(_) if engine::was_interrupted(&name) => vec!["anything you created before the lab was interrupted".into()],
-        Err(_) if engine::halted(&name).unwrap_or(false) => progress_file.left(&lab.id),
+        Err(_) if engine::halted(&name).unwrap_or(false) => progress_file.user_objects(&lab.id),
         Err(_) => Vec::new(),
     }
 }
 
 fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
     let known = Known::of(lab);
-    let off = cluster.broken().map(|broken| broken.nodes).unwrap_or_default();
-    let on = || cluster.nodes().iter().filter(|node| off.iter().all(|off| off.name != node.name));
+    let down = cluster.broken().map(|broken| broken.nodes).unwrap_or_default();
+    let running_nodes = || cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name));
     let mut found = BTreeSet::new();
-    for node in on() {
-        let where_it_is = format!(" on {}", node.name);
+    for node in running_nodes() {
+        let location = format!(" on {}", node.name);
         for (kind, path, name) in [("container", "/containers/json?all=1", "/Names/0"), ("volume", "/volumes", "/Name")]
         {
-            let own = list(cluster, &node.name, path).unwrap_or_default();
-            found.extend(known.others(&own, name).map(|name| format!("the {kind} {name}{where_it_is}")));
+            let objects = list(cluster, &node.name, path).unwrap_or_default();
+            found.extend(known.unknown_names(&objects, name).map(|name| format!("the {kind} {name}{location}")));
         }
         let options = ExecOptions { timeout: TIMEOUT, judges: true, ..ExecOptions::default() };
         let files = cluster.exec(&node.name, &Command::Shell("ls /root".to_owned()), &options).unwrap_or_default();
         let files = String::from_utf8_lossy(&files.stdout).into_owned();
-        found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name}{where_it_is}")));
+        found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name}{location}")));
     }
     // One manager can list all swarm objects. Without a leader none can, and each is slow to fail.
-    let mut managers = on().filter(|node| node.role != Role::Worker);
+    let mut managers = running_nodes().filter(|node| node.role != Role::Worker);
     let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
         return found.into_iter().collect();
     };
@@ -57,24 +57,24 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
         ("config", "/configs", "/Spec/Name"),
         ("network", "/networks", "/Name"),
     ] {
-        let own = list(cluster, &manager.name, path).unwrap_or_default();
-        found.extend(known.others(&own, name).map(|name| format!("the {kind} {name}")));
+        let objects = list(cluster, &manager.name, path).unwrap_or_default();
+        found.extend(known.unknown_names(&objects, name).map(|name| format!("the {kind} {name}")));
     }
     found.into_iter().collect()
 }
 
 /// Lists objects through a node's API. Returns `None` if the request fails.
 fn list(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Vec<Value>> {
-    let answer = api::call(&cluster.socket(node).ok()?, "GET", path, None, TIMEOUT).ok()?;
+    let response = api::call(&cluster.socket(node).ok()?, "GET", path, None, TIMEOUT).ok()?;
     // The volume list is wrapped in an object.
-    answer.get("Volumes").unwrap_or(&answer).as_array().cloned()
+    response.get("Volumes").unwrap_or(&response).as_array().cloned()
 }
 
 /// Returns whether Docker created the object implicitly: a task's container or an anonymous volume.
 fn is_implicit(object: &Value) -> bool {
     let name = object["Name"].as_str().unwrap_or_default();
-    let nameless = name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
-    nameless || object.pointer("/Labels/com.docker.swarm.task.id").is_some()
+    let is_anonymous = name.len() == 64 && name.bytes().all(|b| b.is_ascii_hexdigit());
+    is_anonymous || object.pointer("/Labels/com.docker.swarm.task.id").is_some()
 }
 
 /// The set of words that appear in a lab's steps.
@@ -93,8 +93,9 @@ impl Known {
     }
 
     /// Returns the names of the objects that no step creates.
-    fn others<'v>(&self, all: &'v [Value], name: &str) -> impl Iterator<Item = &'v str> {
-        let names = all.iter().filter(|one| !is_implicit(one)).filter_map(move |one| one.pointer(name)?.as_str());
+    fn unknown_names<'v>(&self, all: &'v [Value], name: &str) -> impl Iterator<Item = &'v str> {
+        let names =
+            all.iter().filter(|object| !is_implicit(object)).filter_map(move |object| object.pointer(name)?.as_str());
         names.map(|name| name.trim_start_matches('/')).filter(|name| !self.has(name))
     }
 

@@ -24,13 +24,13 @@ const MAX_LINE_CHARS: usize = 300;
 pub enum ClassError {
     /// The server is unreachable. Holds its address and the cause.
     #[error("can't reach the class at {0} ({1}); check that you are on the same network as your teacher")]
-    Away(String, String),
+    Unreachable(String, String),
     /// The server at this address has a certificate that doesn't match the class code.
     #[error(
         "the server at {0} doesn't match this class code, so nothing was sent to it. Check the code for typos; \
          if it is correct, show this message to your teacher"
     )]
-    Stranger(String),
+    CertificateMismatch(String),
     /// The server rejected the request, or its response is unusable.
     #[error("the request to the class failed: {0}")]
     Refused(String),
@@ -60,8 +60,8 @@ impl Client {
     }
 
     /// Sends a message to the server and returns its reply.
-    pub fn say(&self, word: &ClientMessage, timeout: Duration) -> Result<Reply, ClassError> {
-        let text = serde_json::to_vec(word).map_err(|error| ClassError::Refused(error.to_string()))?;
+    pub fn send(&self, message: &ClientMessage, timeout: Duration) -> Result<Reply, ClassError> {
+        let text = serde_json::to_vec(message).map_err(|error| ClassError::Refused(error.to_string()))?;
         self.request(Method::POST, "/student", text, timeout)
     }
 
@@ -73,28 +73,28 @@ impl Client {
         timeout: Duration,
     ) -> Result<T, ClassError> {
         let unreachable =
-            |error: &dyn std::fmt::Display| ClassError::Away(self.class.address.clone(), error.to_string());
+            |error: &dyn std::fmt::Display| ClassError::Unreachable(self.class.address.clone(), error.to_string());
         let runtime =
             tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(|error| unreachable(&error))?;
-        let answer = runtime.block_on(async {
-            let late = || unreachable(&format!("no response within {} s", timeout.as_secs()));
-            tokio::time::timeout(timeout, self.exchange(method, path, body)).await.map_err(|_| late())?
+        let response = runtime.block_on(async {
+            let timed_out = || unreachable(&format!("no response within {} s", timeout.as_secs()));
+            tokio::time::timeout(timeout, self.exchange(method, path, body)).await.map_err(|_| timed_out())?
         });
         // Don't block on a DNS lookup that hangs.
         runtime.shutdown_background();
-        serde_json::from_slice(&answer?).map_err(|error| ClassError::Refused(format!("invalid response: {error}")))
+        serde_json::from_slice(&response?).map_err(|error| ClassError::Refused(format!("invalid response: {error}")))
     }
 
     /// Sends one request on a new connection and returns the response body.
     pub async fn exchange(&self, method: Method, path: &str, body: Vec<u8>) -> Result<Bytes, ClassError> {
         let address = &self.class.address;
-        let unreachable = |error: &dyn std::fmt::Display| ClassError::Away(address.clone(), error.to_string());
+        let unreachable = |error: &dyn std::fmt::Display| ClassError::Unreachable(address.clone(), error.to_string());
         let stream = TcpStream::connect(address.as_str()).await.map_err(|error| unreachable(&error))?;
         let name = DnsName::try_from("class.swarmlab.internal").map_err(|error| unreachable(&error))?;
         let stream = TlsConnector::from(self.tls.clone()).connect(ServerName::DnsName(name), stream).await;
         let stream = stream.map_err(|error| {
             let is_tls_error = error.get_ref().is_some_and(|inner| inner.is::<rustls::Error>());
-            if is_tls_error { ClassError::Stranger(address.clone()) } else { unreachable(&error) }
+            if is_tls_error { ClassError::CertificateMismatch(address.clone()) } else { unreachable(&error) }
         })?;
         let secret = digits(u128::from(self.class.code.secret), 8);
         let request = Request::builder().method(method).uri(path).header("Host", "class").header("Connection", "close");

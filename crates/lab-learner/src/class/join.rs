@@ -50,12 +50,12 @@ impl Join {
     }
 }
 
-fn connection_error(trouble: ClassError) -> CliError {
-    match trouble {
-        ClassError::Away(..) => {
-            CliError::usage(format!("{trouble}\nTo start the lab without joining a class, omit `--class`."))
+fn connection_error(error: ClassError) -> CliError {
+    match error {
+        ClassError::Unreachable(..) => {
+            CliError::usage(format!("{error}\nTo start the lab without joining a class, omit `--class`."))
         }
-        _ => CliError::usage(trouble.to_string()),
+        _ => CliError::usage(error.to_string()),
     }
 }
 
@@ -64,25 +64,27 @@ impl PendingJoin<'_> {
     pub fn enter(&self, lab: &Lab) -> Result<(), CliError> {
         let title = &self.welcome.title;
         let progress_file = ProgressFile::load()?;
-        let before = progress_file.student(now()).filter(|student| student.class.code == self.class.code);
-        let student = match before.filter(|_| self.join.name.is_none()) {
+        let existing = progress_file.student(now()).filter(|student| student.class.code == self.class.code);
+        let student = match existing.filter(|_| self.join.name.is_none()) {
             // The student has already joined, but the address may have changed, for example if the teacher's laptop
             // moved.
             Some(student) => Student { class: self.class.clone(), ..student.clone() },
             None => {
                 say!("{}\n", wrap_to_terminal(&notice(title, &self.class.address)));
                 let name = self.join.name.clone().map_or_else(prompt_for_name, Ok)?;
-                let wrong =
+                let invalid_name =
                     || CliError::usage(format!("`--name` must consist of 1 to {} printable characters", limits::NAME));
-                let name = clean(&name).ok_or_else(wrong)?;
+                let name = clean(&name).ok_or_else(invalid_name)?;
                 let new = Student::new(self.class.clone(), title.clone(), name);
                 let new = new.map_err(CliError::io("cannot generate a student id"))?;
                 // A student who only changes their name keeps their id.
-                Student { student: before.map_or(new.student.clone(), |before| before.student.clone()), ..new }
+                Student { student: existing.map_or(new.student.clone(), |existing| existing.student.clone()), ..new }
             }
         };
         // The lab daemon sends all later updates. Send the first one here, so that the student sees if it's rejected.
-        self.client.say(&ClientMessage::Here(student.state(&progress_file, lab)), TIMEOUT).map_err(connection_error)?;
+        self.client
+            .send(&ClientMessage::Here(student.state(&progress_file, lab)), TIMEOUT)
+            .map_err(connection_error)?;
         say!("{}, you are in the class `{title}`.", student.name);
         Ok(ProgressFile::edit(|progress_file| progress_file.join(student))?)
     }

@@ -32,12 +32,12 @@ const GOODBYE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Sends the student's state to the class server. Lowers the student's hand if the reply says that the teacher has
 /// helped them.
-pub fn report(client: &Client, word: &ClientMessage, timeout: Duration) -> Result<(), ClassError> {
-    let reply = client.say(word, timeout)?;
-    let up = |student: &Student| (1..=reply.helped).contains(&student.hand());
-    if ProgressFile::load().is_ok_and(|progress_file| progress_file.student(now()).is_some_and(up)) {
+pub fn report(client: &Client, message: &ClientMessage, timeout: Duration) -> Result<(), ClassError> {
+    let reply = client.send(message, timeout)?;
+    let was_helped = |student: &Student| (1..=reply.helped).contains(&student.hand());
+    if ProgressFile::load().is_ok_and(|progress_file| progress_file.student(now()).is_some_and(was_helped)) {
         let lowered = ProgressFile::edit(|progress_file| {
-            if let Some(student) = progress_file.student_mut().filter(|student| up(student)) {
+            if let Some(student) = progress_file.student_mut().filter(|student| was_helped(student)) {
                 student.helped(reply.helped);
             }
         });
@@ -59,31 +59,30 @@ pub fn follow(lab: &Lab) {
     let mut classless_mtime = None;
     loop {
         std::thread::sleep(POLL_INTERVAL);
-        let written = ProgressFile::written();
-        if written == classless_mtime {
+        let mtime = ProgressFile::modified();
+        if mtime == classless_mtime {
             continue;
         }
         let Ok(progress_file) = ProgressFile::load() else { continue };
         let open = progress_file.open().is_ok_and(|open| open.chapter == lab.id);
         let Some(student) = progress_file.student(now()).filter(|_| open) else {
             // Two writes within one clock tick have the same mtime, so a recent mtime can't be trusted.
-            (last_sent, classless_mtime) =
-                (None, written.filter(|at| at.elapsed().is_ok_and(|age| age > POLL_INTERVAL)));
+            (last_sent, classless_mtime) = (None, mtime.filter(|at| at.elapsed().is_ok_and(|age| age > POLL_INTERVAL)));
             continue;
         };
-        if client.as_ref().is_none_or(|(of, _)| of.class != student.class) {
+        if client.as_ref().is_none_or(|(cached, _)| cached.class != student.class) {
             match Client::new(&student.class) {
                 Ok(new) => client = Some((student.clone(), new)),
                 Err(error) => return eprintln!("can't report progress to the class: {error}"),
             }
             (last_sent, failures, not_before) = (None, 0, Instant::now());
         }
-        let word = ClientMessage::Here(student.state(&progress_file, lab));
-        let beat = Duration::from_secs(BEAT.unsigned_abs());
-        let is_due = last_sent.as_ref().is_none_or(|(last, at)| *last != word || at.elapsed() >= beat);
+        let message = ClientMessage::Here(student.state(&progress_file, lab));
+        let heartbeat = Duration::from_secs(BEAT.unsigned_abs());
+        let is_due = last_sent.as_ref().is_none_or(|(last, at)| *last != message || at.elapsed() >= heartbeat);
         let Some((_, client)) = client.as_ref().filter(|_| is_due && Instant::now() >= not_before) else { continue };
-        match report(client, &word, TIMEOUT) {
-            Ok(()) => (last_sent, failures) = (Some((word, Instant::now())), 0),
+        match report(client, &message, TIMEOUT) {
+            Ok(()) => (last_sent, failures) = (Some((message, Instant::now())), 0),
             Err(error) => {
                 if failures == 0 {
                     eprintln!("{error}");
@@ -97,16 +96,16 @@ pub fn follow(lab: &Lab) {
 
 /// Notifies the class server that the lab was closed. Errors are ignored, because the server also notices missing
 /// heartbeats.
-pub fn goodbye(progress_file: &ProgressFile) {
+pub fn notify_closed(progress_file: &ProgressFile) {
     if let Some(student) = progress_file.student(now())
         && let Ok(client) = Client::new(&student.class)
     {
-        let _ = client.say(&ClientMessage::Gone { student: student.student.clone() }, GOODBYE_TIMEOUT);
+        let _ = client.send(&ClientMessage::Gone { student: student.student.clone() }, GOODBYE_TIMEOUT);
     }
 }
 
 /// Asks the class server to remove a student who has left the class.
 pub fn forget(student: &Student, timeout: Duration) -> Result<(), ClassError> {
-    let word = ClientMessage::Leave { student: student.student.clone() };
-    Client::new(&student.class).and_then(|client| client.say(&word, timeout)).map(drop)
+    let message = ClientMessage::Leave { student: student.student.clone() };
+    Client::new(&student.class).and_then(|client| client.send(&message, timeout)).map(drop)
 }

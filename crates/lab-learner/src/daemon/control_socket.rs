@@ -51,7 +51,7 @@ pub fn allowed(words: &[String]) -> bool {
     let step = |word: &String| plain(word) && !word.starts_with('-');
     match words {
         [verb] => ["check", "hint", "status", "hand"].contains(&verb.as_str()),
-        [verb, way] if verb == "hand" => ["up", "down"].contains(&way.as_str()),
+        [verb, direction] if verb == "hand" => ["up", "down"].contains(&direction.as_str()),
         [verb, word] => ["check", "hint"].contains(&verb.as_str()) && step(word),
         _ => false,
     }
@@ -73,23 +73,23 @@ pub fn open(dir: &Path, nodes: &[String]) {
 }
 
 fn serve(listener: &UnixListener) {
-    let busy = Arc::new(AtomicUsize::new(0));
+    let in_flight = Arc::new(AtomicUsize::new(0));
     for client in listener.incoming().flatten() {
-        if busy.fetch_add(1, Ordering::SeqCst) >= MAX_CONCURRENT_REQUESTS {
-            busy.fetch_sub(1, Ordering::SeqCst);
+        if in_flight.fetch_add(1, Ordering::SeqCst) >= MAX_CONCURRENT_REQUESTS {
+            in_flight.fetch_sub(1, Ordering::SeqCst);
             continue;
         }
-        let busy = Arc::clone(&busy);
+        let in_flight = Arc::clone(&in_flight);
         std::thread::spawn(move || {
-            if let Err(error) = answer(&client) {
+            if let Err(error) = handle_request(&client) {
                 eprintln!("can't handle a request from a node: {error}");
             }
-            busy.fetch_sub(1, Ordering::SeqCst);
+            in_flight.fetch_sub(1, Ordering::SeqCst);
         });
     }
 }
 
-fn answer(client: &UnixStream) -> std::io::Result<()> {
+fn handle_request(client: &UnixStream) -> std::io::Result<()> {
     client.set_read_timeout(Some(TIMEOUT))?;
     client.set_write_timeout(Some(TIMEOUT))?;
     let mut line = String::new();
@@ -98,11 +98,11 @@ fn answer(client: &UnixStream) -> std::io::Result<()> {
     if !allowed(&request.words) {
         return send(client, &Response::Exit(2));
     }
-    let (mut output, ours) = std::io::pipe()?;
+    let (mut output, writer) = std::io::pipe()?;
     let mut command = Command::new("/proc/self/exe");
     command.arg0("swarmlab").args(&request.words);
     command.env("CLICOLOR_FORCE", if request.colours { "1" } else { "0" });
-    command.stdin(Stdio::null()).stdout(ours.try_clone()?).stderr(ours);
+    command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
     let mut child = command.spawn()?;
     // `command` holds the write ends of the pipe, so the read loop wouldn't see EOF while it exists.
     drop(command);
@@ -111,9 +111,9 @@ fn answer(client: &UnixStream) -> std::io::Result<()> {
     loop {
         let count = output.read(&mut bytes)?;
         pending.extend_from_slice(&bytes[..count]);
-        let whole =
+        let complete_len =
             if count == 0 { pending.len() } else { pending.iter().rposition(|b| *b == b'\n').map_or(0, |at| at + 1) };
-        let text: Vec<u8> = pending.drain(..whole).collect();
+        let text: Vec<u8> = pending.drain(..complete_len).collect();
         if !text.is_empty() && send(client, &Response::Text(String::from_utf8_lossy(&text).into_owned())).is_err() {
             // The client has disconnected.
             let _ = child.kill();
@@ -126,8 +126,8 @@ fn answer(client: &UnixStream) -> std::io::Result<()> {
     send(client, &Response::Exit(code))
 }
 
-fn send(mut client: &UnixStream, answer: &Response) -> std::io::Result<()> {
-    let mut line = serde_json::to_vec(answer)?;
+fn send(mut client: &UnixStream, response: &Response) -> std::io::Result<()> {
+    let mut line = serde_json::to_vec(response)?;
     line.push(b'\n');
     client.write_all(&line)
 }
@@ -138,14 +138,14 @@ mod tests {
 
     #[test]
     fn only_the_four_node_commands_are_allowed() {
-        let asks = |line: &str| allowed(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
+        let is_allowed = |line: &str| allowed(&line.split(' ').map(str::to_owned).collect::<Vec<_>>());
         for good in ["check", "check 14", "check scale-web", "hint", "hint scale-web", "status", "hand", "hand down"] {
-            assert!(asks(good), "{good}");
+            assert!(is_allowed(good), "{good}");
         }
         for bad in
             ["", "solve", "stop", "check --labs", "check a/b", "check a b", "status --format", "hint ../x", "hand x"]
         {
-            assert!(!asks(bad), "{bad}");
+            assert!(!is_allowed(bad), "{bad}");
         }
     }
 }

@@ -19,8 +19,8 @@ pub fn is_node() -> bool {
 /// `export`, which only reads files.
 pub fn main(args: &[OsString]) -> Option<ExitCode> {
     let words: Vec<String> = args.iter().skip(1).map(|word| word.to_string_lossy().into_owned()).collect();
-    let page = |word: &String| matches!(word.as_str(), "-h" | "--help" | "-V" | "--version");
-    if words.iter().any(page) || words.first().is_none_or(|first| first == "export") {
+    let is_help_flag = |word: &String| matches!(word.as_str(), "-h" | "--help" | "-V" | "--version");
+    if words.iter().any(is_help_flag) || words.first().is_none_or(|first| first == "export") {
         return None;
     }
     let node = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
@@ -32,13 +32,13 @@ pub fn main(args: &[OsString]) -> Option<ExitCode> {
         );
         return Some(ExitCode::from(2));
     }
-    Some(ask(words).unwrap_or_else(|_| {
+    Some(forward_to_daemon(words).unwrap_or_else(|_| {
         eprintln!("swarmlab: {node} isn't part of a chapter's lab, so there is nothing to check here");
         ExitCode::from(2)
     }))
 }
 
-fn ask(words: Vec<String>) -> std::io::Result<ExitCode> {
+fn forward_to_daemon(words: Vec<String>) -> std::io::Result<ExitCode> {
     let stream = UnixStream::connect(Path::new(NODE_STATE).join(control_socket::SOCKET))?;
     let colours = std::io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
     let mut line = serde_json::to_vec(&Request { words, colours })?;

@@ -33,14 +33,14 @@ pub fn main(args: &[OsString]) -> ExitCode {
     };
     match run(Path::new(dir)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(failure) => failure.report(),
+        Err(error) => error.report(),
     }
 }
 
 fn run(dir: &Path) -> Result<(), CliError> {
-    let life = InitConnection::connect(dir).map_err(engine::EngineError::from)?;
+    let init = InitConnection::connect(dir).map_err(engine::EngineError::from)?;
     std::thread::spawn(move || {
-        life.wait_for_exit();
+        init.wait_for_exit();
         std::process::exit(0);
     });
     let active = ActiveLab::open(None)?;
@@ -53,9 +53,9 @@ fn run(dir: &Path) -> Result<(), CliError> {
     };
     let before_poll = &|cluster: &dyn Cluster| {
         if let Some(folder) = &homework
-            && let Err(failure) = Notes::edit(folder, |notes| notes.follow(cluster))
+            && let Err(error) = Notes::edit(folder, |notes| notes.follow(cluster))
         {
-            eprintln!("{failure}");
+            eprintln!("{error}");
         }
     };
     // Typed commands produce no events, so they have to be polled.

@@ -60,14 +60,14 @@ pub fn edits(call: &Call) -> bool {
 /// Returns whether a line only displays something. Such lines are left out of answers, because replaying them would
 /// waste time.
 pub fn only_displays(line: &str) -> bool {
-    let looks = |call: &Call| match call.argv().as_slice() {
+    let displays = |call: &Call| match call.argv().as_slice() {
         _ if !call.outputs.is_empty() => false,
         ["bash" | "sh"] => !call.has_input,
         ["docker", "service" | "container", "logs", ..]
         | ["docker", "logs" | "events" | "stats" | "top" | "info", ..] => true,
         argv => VIEWERS.contains(&call.program()) || argv.last() == Some(&"--help"),
     };
-    !line.contains("$(") && shell::calls(line).iter().all(looks)
+    !line.contains("$(") && shell::calls(line).iter().all(displays)
 }
 
 /// Returns whether a line is known not to modify the cluster or its files.

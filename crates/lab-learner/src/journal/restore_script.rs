@@ -13,7 +13,7 @@ const CHUNK: usize = 4 << 10;
 /// Returns the commands that write `content` to an absolute `path`.
 pub fn write_file(path: &str, content: &[u8], executable: bool) -> Vec<String> {
     let file = quote(path);
-    let redirect = |at: usize| if at == 0 { ">" } else { ">>" };
+    let redirect = |index: usize| if index == 0 { ">" } else { ">>" };
     let mut commands = Vec::new();
     let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
     if !["", "/root", "/tmp"].contains(&parent) {
@@ -25,14 +25,14 @@ pub fn write_file(path: &str, content: &[u8], executable: bool) -> Vec<String> {
             while text.lines().any(|line| line.trim() == delimiter) {
                 delimiter.push('_');
             }
-            for (at, chunk) in whole_lines(text).iter().enumerate() {
-                commands.push(format!("cat {} {file} <<'{delimiter}'\n{chunk}{delimiter}", redirect(at)));
+            for (index, chunk) in whole_lines(text).iter().enumerate() {
+                commands.push(format!("cat {} {file} <<'{delimiter}'\n{chunk}{delimiter}", redirect(index)));
             }
         }
         None if content.is_empty() => commands.push(format!(": > {file}")),
         None => {
             let chunks = content.chunks(CHUNK).enumerate();
-            commands.extend(chunks.map(|(at, chunk)| format!("{} {} {file}", print(chunk), redirect(at))));
+            commands.extend(chunks.map(|(index, chunk)| format!("{} {} {file}", print(chunk), redirect(index))));
         }
     }
     if executable {

@@ -32,15 +32,15 @@ const IGNORED: &[&str] = &[
 pub struct Snapshot(BTreeMap<String, (u64, i64, i64)>);
 
 impl Snapshot {
-    /// Takes a snapshot of the files under [`ROOTS`] and of the `named` files, which may be anywhere.
-    pub fn take(named: impl IntoIterator<Item = PathBuf>) -> Self {
+    /// Takes a snapshot of the files under [`ROOTS`] and of `extra_paths`, which may be anywhere.
+    pub fn take(extra_paths: impl IntoIterator<Item = PathBuf>) -> Self {
         let mut snapshot = Self::default();
         for root in ROOTS {
             snapshot.walk(Path::new(root));
         }
-        for path in named {
-            if let Ok(data) = fs::metadata(&path) {
-                snapshot.add(&path, &data);
+        for path in extra_paths {
+            if let Ok(metadata) = fs::metadata(&path) {
+                snapshot.add(&path, &metadata);
             }
         }
         snapshot
@@ -58,36 +58,36 @@ impl Snapshot {
 
     /// Adds a file outside [`ROOTS`] in its current state, so that only later changes count.
     pub fn watch(&mut self, path: &Path) {
-        if let Ok(data) = fs::metadata(path)
+        if let Ok(metadata) = fs::metadata(path)
             && !ROOTS[..3].iter().any(|root| path.starts_with(root))
             && path.to_str().is_some_and(|path| !self.0.contains_key(path))
         {
-            self.add(path, &data);
+            self.add(path, &metadata);
         }
     }
 
     /// Walks `root` breadth first, so that the entry limit cuts off deep trees rather than top-level files.
     fn walk(&mut self, root: &Path) {
-        let Ok(device) = fs::metadata(root).map(|data| data.dev()) else { return };
-        let (mut folders, mut left) = (std::collections::VecDeque::from([root.to_owned()]), MAX_ENTRIES);
+        let Ok(device) = fs::metadata(root).map(|metadata| metadata.dev()) else { return };
+        let (mut folders, mut remaining) = (std::collections::VecDeque::from([root.to_owned()]), MAX_ENTRIES);
         while let Some(folder) = folders.pop_front() {
-            for entry in fs::read_dir(folder).into_iter().flatten().flatten().take(left) {
-                left -= 1;
-                let Ok(data) = entry.metadata() else { continue };
-                if data.dev() != device || entry.file_name().to_str().is_none_or(is_ignored) {
+            for entry in fs::read_dir(folder).into_iter().flatten().flatten().take(remaining) {
+                remaining -= 1;
+                let Ok(metadata) = entry.metadata() else { continue };
+                if metadata.dev() != device || entry.file_name().to_str().is_none_or(is_ignored) {
                     continue;
                 }
-                match data.is_dir() {
+                match metadata.is_dir() {
                     true => folders.push_back(entry.path()),
-                    false => self.add(&entry.path(), &data),
+                    false => self.add(&entry.path(), &metadata),
                 }
             }
         }
     }
 
-    fn add(&mut self, path: &Path, data: &Metadata) {
-        if let Some(path) = path.to_str().filter(|_| data.is_file()) {
-            self.0.insert(path.to_owned(), (data.len(), data.ctime(), data.ctime_nsec()));
+    fn add(&mut self, path: &Path, metadata: &Metadata) {
+        if let Some(path) = path.to_str().filter(|_| metadata.is_file()) {
+            self.0.insert(path.to_owned(), (metadata.len(), metadata.ctime(), metadata.ctime_nsec()));
         }
     }
 }

@@ -80,15 +80,16 @@ fn read(offset: u64) -> io::Result<()> {
 
 /// Runs a program with this process's standard streams, and records it.
 fn run(argv: &[String]) -> ExitCode {
-    extern "C" fn survive(_: i32) {}
+    extern "C" fn ignore_signal(_: i32) {}
     let Some((program, args)) = argv.split_first() else { return ExitCode::from(2) };
     let (line, pid) = (super::command_line(argv), std::process::id().to_string());
     warn(Journal::open().and_then(|journal| journal.begin(&pid, &line)));
     // SAFETY: the handler does nothing. Unlike an ignored signal, a handled one is reset for the child.
-    let _ = unsafe { signal(Signal::SIGINT, SigHandler::Handler(survive)) };
-    let copies = !io::stdin().is_terminal() && classify::reads_input(&line);
+    let _ = unsafe { signal(Signal::SIGINT, SigHandler::Handler(ignore_signal)) };
+    let records_input = !io::stdin().is_terminal() && classify::reads_input(&line);
     let (sender, copied) = mpsc::channel();
-    let child = Command::new(program).args(args).stdin(if copies { Stdio::piped() } else { Stdio::inherit() }).spawn();
+    let child =
+        Command::new(program).args(args).stdin(if records_input { Stdio::piped() } else { Stdio::inherit() }).spawn();
     let status = child.and_then(|mut child| {
         if let Some(input) = child.stdin.take() {
             std::thread::spawn(move || relay(input, &sender));
@@ -102,7 +103,7 @@ fn run(argv: &[String]) -> ExitCode {
             2
         }
     };
-    let input = copies.then(|| copied.try_iter().flatten().collect());
+    let input = records_input.then(|| copied.try_iter().flatten().collect());
     warn(Journal::open().and_then(|journal| journal.end(&pid, code, input)));
     ExitCode::from(u8::try_from(code).unwrap_or(1))
 }
@@ -174,14 +175,14 @@ impl Journal {
         self.append(&Event::End { began, at: now(), status, with_input })
     }
 
-    /// Records the changed files that `wanted` accepts. Outside the usual directories, files count if an editor is `about_to_open`
+    /// Records the changed files that `filter` accepts. Outside the usual directories, files count if an editor is `about_to_open`
     /// or has `opened` them.
-    fn scan(&self, about_to_open: Vec<PathBuf>, opened: Vec<PathBuf>, wanted: impl Fn(&str) -> bool) -> io::Result<()> {
+    fn scan(&self, about_to_open: Vec<PathBuf>, opened: Vec<PathBuf>, filter: impl Fn(&str) -> bool) -> io::Result<()> {
         let Some(mut before) = load::<Snapshot>("snapshot") else { return store("snapshot", &Snapshot::take([])) };
         about_to_open.iter().for_each(|path| before.watch(path));
         let after = Snapshot::take(before.paths().chain(opened));
         let at = now();
-        for path in after.changed_since(&before).filter(|path| wanted(path)) {
+        for path in after.changed_since(&before).filter(|path| filter(path)) {
             // An editor's temporary file may already be gone.
             let (Ok(content), Ok(data)) = (read_start(Path::new(path), MAX_FILE), fs::metadata(path)) else { continue };
             let commands = match content.len() <= MAX_FILE {

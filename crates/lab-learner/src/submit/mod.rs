@@ -44,31 +44,31 @@ pub struct Options {
 
 /// Updates the sheet, prints a summary of each answer, and writes the `.zip` file to hand in.
 pub fn submit(options: &Options) -> Result<(), CliError> {
-    let home = options.handout.clone();
-    let none = || {
+    let handout_dir = options.handout.clone();
+    let not_a_handout = || {
         CliError::usage(format!(
             "{} is not an assignment handout; run this command in your handout folder",
-            home.display()
+            handout_dir.display()
         ))
     };
-    let content = Content::find(Some(&home)).map_err(|_| none())?;
-    let homework = Homework::of(&content)?.ok_or_else(none)?;
+    let content = Content::find(Some(&handout_dir)).map_err(|_| not_a_handout())?;
+    let homework = Homework::of(&content)?.ok_or_else(not_a_handout)?;
     let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
-    let path = home.join(sheet::FILE);
+    let path = handout_dir.join(sheet::FILE);
     let text = read_sheet(&path)?;
     sheet::check_format(&path.to_string_lossy(), &text).map_err(|newer| CliError::usage(newer.to_string()))?;
-    let (own, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
-    let student = options.student.clone().or_else(|| assignment.student.clone()).or(own.student.clone());
+    let (existing, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
+    let student = options.student.clone().or_else(|| assignment.student.clone()).or(existing.student.clone());
     let student = student
         .or_else(|| ask("Your student id in your course system: "))
         .ok_or_else(|| CliError::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
-    Notes::read(&home)?;
+    Notes::read(&handout_dir)?;
     record_or_warn(|recorder| recorder.collect());
-    let (notes, progress_file) = (Notes::read(&home)?, ProgressFile::load()?);
+    let (notes, progress_file) = (Notes::read(&handout_dir)?, ProgressFile::load()?);
     let work: Vec<Work<'_>> = assignment
         .exercises()
         .map(|id| Work {
-            written: answer_in(&own, id),
+            written: answer_in(&existing, id),
             attempts: notes.attempts(id),
             submitted: notes.submitted.get(id),
         })
@@ -78,13 +78,13 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
 
     let changed = choices.iter().filter(|choice| choice.candidates[0].origin != Origin::Sheet);
     let changed = changed.map(|choice| (choice.exercise.id.clone(), choice.candidates[0].commands.clone())).collect();
-    let hints = hints(&homework, &progress_file, &own);
-    let is_ours = !own.answers.is_empty() && own.assignment.as_ref().is_none_or(|id| *id == assignment.id);
+    let hints = hints(&homework, &progress_file, &existing);
+    let is_ours = !existing.answers.is_empty() && existing.assignment.as_ref().is_none_or(|id| *id == assignment.id);
     let base = if is_ours { text.clone() } else { sheet::write(assignment, edition, None, &BTreeMap::new(), &hints) };
     let updated = sheet::update(&base, edition, &student, &changed, &hints);
-    write_sheet(&home, &text, &updated)?;
-    let (written, mistakes) = Sheet::read(sheet::FILE, &updated, assignment, edition);
-    Notes::edit(&home, |notes| {
+    write_sheet(&handout_dir, &text, &updated)?;
+    let (written, diagnostics) = Sheet::read(sheet::FILE, &updated, assignment, edition);
+    Notes::edit(&handout_dir, |notes| {
         for (choice, work) in choices.iter().zip(&work) {
             let id = &choice.exercise.id;
             let read_back = Some(answer_in(&written, id)).filter(|_| !picked.contains_key(id));
@@ -93,12 +93,12 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
         }
     })?;
 
-    for (at, (choice, work)) in choices.iter().zip(&work).enumerate() {
+    for (index, (choice, work)) in choices.iter().zip(&work).enumerate() {
         let solved = progress_file.step(&choice.exercise.lab.id, &choice.exercise.step).state == StepState::Done;
-        summary::print(at + 1, choice, work, solved && assignment.show_checks);
+        summary::print(index + 1, choice, work, solved && assignment.show_checks);
     }
-    for mistake in mistakes.iter().take(limits::NOTES) {
-        say!("\n{mistake}");
+    for problem in diagnostics.iter().take(limits::NOTES) {
+        say!("\n{problem}");
     }
     for node in notes.overflowing() {
         say!(
@@ -120,8 +120,8 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
         }
     }
     let name = format!("{}-{}", assignment.id, Student::unknown(&student).file_name());
-    let files = folder::submission_files(&home, &assignment.id)?;
-    let packed = home.join(format!("{name}.zip"));
+    let files = folder::submission_files(&handout_dir, &assignment.id)?;
+    let packed = handout_dir.join(format!("{name}.zip"));
     replace(&packed, &archive::pack(&name, &files)).map_err(CliError::io("cannot write the .zip file"))?;
     say!("\nHand in {} ({}).", packed.display(), count(files.len(), "file"));
     if let Some(due) = &assignment.due {
@@ -155,7 +155,9 @@ fn choose<'h>(
         let mut files = classroom::Files::new();
         for (path, content) in folder::submission_files(&homework.folder, &homework.class.assignment.id)?.iter() {
             if path != sheet::FILE {
-                files.add(sheet::FILE, path, content.to_vec()).map_err(|found| CliError::usage(found.to_string()))?;
+                files
+                    .add(sheet::FILE, path, content.to_vec())
+                    .map_err(|diagnostic| CliError::usage(diagnostic.to_string()))?;
             }
         }
         let engine = progress_file.last().map_or("embedded", |open| &open.engine);
@@ -167,10 +169,10 @@ fn choose<'h>(
 /// Parses the `--attempt` options into attempt numbers by exercise id.
 fn picked_attempts(options: &Options, homework: &Homework) -> Result<BTreeMap<String, usize>, CliError> {
     let pick = |text: &String| {
-        let wrong =
+        let invalid =
             || CliError::usage(format!("--attempt {text}: expected an exercise and a number, such as `scale=1`"));
-        let (name, number) = text.split_once('=').ok_or_else(wrong)?;
-        Ok((homework.named(name)?.id.clone(), number.parse().map_err(|_| wrong())?))
+        let (name, number) = text.split_once('=').ok_or_else(invalid)?;
+        Ok((homework.named(name)?.id.clone(), number.parse().map_err(|_| invalid())?))
     };
     options.attempts.iter().map(pick).collect()
 }
@@ -199,22 +201,23 @@ fn read_sheet(path: &Path) -> Result<String, CliError> {
         Err(error) if error.kind() != ErrorKind::NotFound => {
             Err(CliError::usage(format!("{}: {error}", path.display())))
         }
-        _ => classroom::decode(&path.display().to_string(), &bytes).map_err(|found| CliError::usage(found.to_string())),
+        _ => classroom::decode(&path.display().to_string(), &bytes)
+            .map_err(|diagnostic| CliError::usage(diagnostic.to_string())),
     }
 }
 
-fn write_sheet(home: &Path, old: &str, new: &str) -> Result<(), CliError> {
+fn write_sheet(handout_dir: &Path, old: &str, new: &str) -> Result<(), CliError> {
     // If the grader couldn't read the sheet, the student would lose every exercise, so check it first.
-    classroom::decode(sheet::FILE, new.as_bytes()).map_err(|found| {
+    classroom::decode(sheet::FILE, new.as_bytes()).map_err(|diagnostic| {
         CliError::usage(format!(
             "the recorded commands don't fit into a sheet ({}), so nothing was changed. Write the longest answer into sheet.md \
              by hand, and put large files beside it",
-            found.found
+            diagnostic.found
         ))
     })?;
     if new != old {
-        replace(&home.join(BACKUP), old.as_bytes()).map_err(CliError::io(BACKUP))?;
-        replace(&home.join(sheet::FILE), new.as_bytes()).map_err(CliError::io(sheet::FILE))?;
+        replace(&handout_dir.join(BACKUP), old.as_bytes()).map_err(CliError::io(BACKUP))?;
+        replace(&handout_dir.join(sheet::FILE), new.as_bytes()).map_err(CliError::io(sheet::FILE))?;
     }
     Ok(())
 }

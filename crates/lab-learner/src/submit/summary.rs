@@ -22,8 +22,8 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
         }
         return;
     }
-    for one in &answer.commands {
-        say!("  {} {}", paint.with(&format!("{}$", one.node), "36"), one.line.replace('\n', "\n  > "));
+    for command in &answer.commands {
+        say!("  {} {}", paint.with(&format!("{}$", command.node), "36"), command.line.replace('\n', "\n  > "));
     }
     let attempts = work.attempts.iter().filter(|lines| transcript::changes_something(lines)).count();
     match answer.origin {
@@ -62,8 +62,9 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
 fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     let paint = Paint::stdout();
     let skipped = replay.checks.iter().all(|check| check.status == Status::Skip);
-    if let Some(why) = replay.trouble.as_ref().or(replay.checks.first().filter(|_| skipped).map(|check| &check.seen)) {
-        say!("  Replay: not possible on this machine, which doesn't affect your grade: {why}");
+    if let Some(reason) = replay.trouble.as_ref().or(replay.checks.first().filter(|_| skipped).map(|check| &check.seen))
+    {
+        say!("  Replay: not possible on this machine, which doesn't affect your grade: {reason}");
         return false;
     }
     let failed: Vec<_> = replay.checks.iter().filter(|check| check.status == Status::Fail).collect();
@@ -72,7 +73,7 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     for check in &failed {
         say!("    fails: {}", check.words);
         // For a riddle, the observed value would give away the answer.
-        if choice.exercise.checks.iter().any(|own| own.check.id == check.id && !own.check.riddle) {
+        if choice.exercise.checks.iter().any(|weighed| weighed.check.id == check.id && !weighed.check.riddle) {
             say!("      found: {}", check.seen);
         }
     }
@@ -86,15 +87,15 @@ fn difference(origin: Origin, work: &Work<'_>, replay: &Replay, has_gaps: bool) 
     let interrupted = |command: &str| matches!(Annotation::of(command), Some(Annotation::Interrupted(_)));
     let mut failed = replay.commands.iter().filter(|ran| ran.end != End::Exit(0));
     if let Some(ran) = failed.find(|ran| !failed_in_lab(&ran.command) && !interrupted(&ran.command)) {
-        let why = match &ran.end {
+        let reason = match &ran.end {
             End::Exit(code) => {
                 ran.output.trim().lines().last().map_or_else(|| format!("exit code {code}"), str::to_owned)
             }
             End::TimedOut(seconds) => format!("it didn't finish within {seconds} s"),
             End::Flooded(_) => "it printed too much output".to_owned(),
-            End::Stopped(why) => why.clone(),
+            End::Stopped(reason) => reason.clone(),
         };
-        return format!("`{}` failed in the replay: {why}", ran.command.lines().next().unwrap_or_default());
+        return format!("`{}` failed in the replay: {reason}", ran.command.lines().next().unwrap_or_default());
     }
     match origin {
         Origin::Sheet | Origin::SheetAndNewer => "The answer in sheet.md differs from what you typed in the lab.",

@@ -123,17 +123,17 @@ struct Shared {
 impl Terminal {
     /// Opens a terminal of `size` (rows, columns) in the background, and writes input from `keys` to it.
     ///
-    /// `print` receives all output, and applies backpressure to the program while it blocks. `ended` is called once,
+    /// `print` receives all output, and applies backpressure to the program while it blocks. `on_exit` is called once,
     /// when the program has exited or couldn't be started.
     pub fn start(
         open: impl FnOnce((u16, u16)) -> Result<Opened, OpenError> + Send + 'static,
         size: (u16, u16),
         (typed, keys): (Sender<Vec<u8>>, Receiver<Vec<u8>>),
         print: impl Fn(&[u8]) + Send + 'static,
-        ended: impl FnOnce(Ended) + Send + 'static,
+        on_exit: impl FnOnce(Ended) + Send + 'static,
     ) -> Self {
         let shared = Arc::new(Mutex::new(Shared { file: None, size }));
-        let own = Self { typed, shared: Arc::clone(&shared) };
+        let handle = Self { typed, shared: Arc::clone(&shared) };
         std::thread::spawn(move || {
             let code = match open(size).and_then(|opened| prepare(opened, &shared, keys)) {
                 Ok((mut program, output)) => {
@@ -148,9 +148,9 @@ impl Terminal {
                     None
                 }
             };
-            ended(code);
+            on_exit(code);
         });
-        own
+        handle
     }
 
     /// Sends input to the terminal.
@@ -162,12 +162,12 @@ impl Terminal {
     /// Resizes the terminal to `size` (rows, columns). Returns whether the size changed.
     pub fn resize(&self, size: (u16, u16)) -> bool {
         let mut shared = lock(&self.shared);
-        let other = shared.size != size;
+        let changed = shared.size != size;
         shared.size = size;
-        if let Some(terminal) = shared.file.as_ref().filter(|_| other) {
+        if let Some(terminal) = shared.file.as_ref().filter(|_| changed) {
             engine::resize(terminal.as_fd(), size);
         }
-        other
+        changed
     }
 }
 

@@ -11,17 +11,17 @@ use lab_runner::executor::{Executor, Observer};
 
 /// Checks the upcoming steps once. Returns each step's number and whether the evaluated checks pass.
 pub fn poll(active: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, CliError> {
-    let (lab, progress, unchanged) = (active.lab.clone(), active.progress(), active.clone());
-    let lacks = |feature: &str| unchanged.lacks(feature);
+    let (lab, progress, snapshot) = (active.lab.clone(), active.progress(), active.clone());
+    let lacks = |feature: &str| snapshot.lacks(feature);
     let (executor, observer) = (Executor::new(cluster, &lacks), Observer::new(cluster));
-    let mut seen = Vec::new();
+    let mut results = Vec::new();
     for (step, checks) in Tracker::asks(&lab, &|id| progress.known(id)) {
         let passes = executor.first_failing_in(&observer, checks).is_none();
-        seen.push((step.number, passes));
+        results.push((step.number, passes));
         match (step.kind, passes) {
             (StepKind::Exercise, true) => active.report(ProgressEvent::Started(step))?,
             (StepKind::Demo, true) => {
-                let (credit, evidence) = active.weigh(cluster, step, Evidence::default());
+                let (credit, evidence) = active.assess(cluster, step, Evidence::default());
                 if credit == Credit::Given && executor.passes_now(step) {
                     active.report(ProgressEvent::Noticed(step, evidence))?;
                     active.report_typed(cluster)?;
@@ -33,5 +33,5 @@ pub fn poll(active: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize,
             (_, false) => {}
         }
     }
-    Ok(seen)
+    Ok(results)
 }

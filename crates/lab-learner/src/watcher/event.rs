@@ -20,7 +20,7 @@ pub enum WatchEvent {
 }
 
 /// Returns whether a check passed or was skipped.
-pub fn holds(check: &CheckReport) -> bool {
+pub fn is_satisfied(check: &CheckReport) -> bool {
     matches!(check.status, Status::Pass | Status::Skip)
 }
 

@@ -53,7 +53,8 @@ impl Control {
 
     /// Waits while `condition` holds. Returns false if the time ran out.
     fn wait_while(&self, time: Duration, condition: impl Fn(&Request) -> bool) -> bool {
-        let waited = self.changed.wait_timeout_while(self.lock(), time, |now| condition(now) && !now.cancelled);
+        let waited =
+            self.changed.wait_timeout_while(self.lock(), time, |latest| condition(latest) && !latest.cancelled);
         !waited.unwrap_or_else(PoisonError::into_inner).1.timed_out()
     }
 }
@@ -147,14 +148,14 @@ impl<'a> Watch<'a> {
                 self.status = None;
             }
             let began = Instant::now();
-            if let Err(failure) = self.poll() {
-                self.send(WatchEvent::Error(failure.to_string()));
+            if let Err(error) = self.poll() {
+                self.send(WatchEvent::Error(error.to_string()));
             }
             let next = Instant::now() + cooldown(began.elapsed()).min(MIN_INTERVAL * 2);
             let is_active = std::mem::take(&mut self.changed) || self.focus.as_ref().is_some_and(Focus::is_confirming);
             let longest = self.max_interval();
-            self.pace.wait(is_active, longest, |time| control.wait_while(time, |now| now.serial == serial));
-            control.wait_while(next.saturating_duration_since(Instant::now()), |now| now.may_wait);
+            self.pace.wait(is_active, longest, |time| control.wait_while(time, |latest| latest.serial == serial));
+            control.wait_while(next.saturating_duration_since(Instant::now()), |latest| latest.may_wait);
         }
     }
 
@@ -204,11 +205,11 @@ impl<'a> Watch<'a> {
     }
 
     fn send_progress(&mut self) {
-        let now = self.active.progress();
-        let now: Vec<StepProgress> = self.active.lab.steps.iter().map(|step| now.step(step)).collect();
-        if self.progress != now {
-            self.progress.clone_from(&now);
-            self.send(WatchEvent::Progress(now));
+        let current = self.active.progress();
+        let current: Vec<StepProgress> = self.active.lab.steps.iter().map(|step| current.step(step)).collect();
+        if self.progress != current {
+            self.progress.clone_from(&current);
+            self.send(WatchEvent::Progress(current));
         }
     }
 

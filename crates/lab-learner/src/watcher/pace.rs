@@ -41,7 +41,7 @@ impl Pace {
     /// Creates the state for a loop whose first poll starts now.
     pub fn begin() -> Self {
         let now = Instant::now();
-        Self { events: Events::default(), progress: ProgressFile::written(), quiet_since: now, poll_began: now }
+        Self { events: Events::default(), progress: ProgressFile::modified(), quiet_since: now, poll_began: now }
     }
 
     /// Subscribes to the cluster's events, so that they trigger the next poll early.
@@ -51,26 +51,26 @@ impl Pace {
 
     /// Waits until the next poll is due. `changed` is whether the last poll found a change. `wait` sleeps for the given
     /// duration, and returns `true` to poll immediately.
-    pub fn wait(&mut self, changed: bool, longest: Duration, mut wait: impl FnMut(Duration) -> bool) {
-        let (took, began) = (self.poll_began.elapsed(), Instant::now());
+    pub fn wait(&mut self, changed: bool, max_interval: Duration, mut wait: impl FnMut(Duration) -> bool) {
+        let (poll_duration, began) = (self.poll_began.elapsed(), Instant::now());
         if changed {
             self.quiet_since = began;
         }
-        let whole = interval(took, self.quiet_since.elapsed(), longest);
-        let mut part = interval(took, Duration::ZERO, longest);
-        while !part.is_zero() {
+        let total = interval(poll_duration, self.quiet_since.elapsed(), max_interval);
+        let mut slice = interval(poll_duration, Duration::ZERO, max_interval);
+        while !slice.is_zero() {
             // Don't short-circuit: pending events must be consumed, because the next poll covers them.
-            if wait(part) | self.happened() {
+            if wait(slice) | self.happened() {
                 self.quiet_since = Instant::now();
                 break;
             }
-            part = whole.saturating_sub(began.elapsed()).min(MIN_INTERVAL);
+            slice = total.saturating_sub(began.elapsed()).min(MIN_INTERVAL);
         }
         self.poll_began = Instant::now();
     }
 
     fn happened(&mut self) -> bool {
-        let before = std::mem::replace(&mut self.progress, ProgressFile::written());
+        let before = std::mem::replace(&mut self.progress, ProgressFile::modified());
         self.events.happened() || before != self.progress
     }
 }
@@ -85,15 +85,15 @@ pub fn max_interval_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Dura
     }
 }
 
-/// Returns the minimum delay after a poll that lasted `took`, however busy the lab is.
-pub fn cooldown(took: Duration) -> Duration {
-    (took * COOLDOWN_FACTOR).min(MAX_COOLDOWN)
+/// Returns the minimum delay after a poll that lasted `poll_duration`, however busy the lab is.
+pub fn cooldown(poll_duration: Duration) -> Duration {
+    (poll_duration * COOLDOWN_FACTOR).min(MAX_COOLDOWN)
 }
 
-/// Returns the delay after a poll that lasted `took`, in a lab that has been idle for `quiet`.
-fn interval(took: Duration, quiet: Duration, longest: Duration) -> Duration {
-    let most = longest.clamp(took * IDLE_FACTORS.0, took * IDLE_FACTORS.1);
-    (quiet / IDLE_DIVISOR).min(most).max(cooldown(took)).max(MIN_INTERVAL)
+/// Returns the delay after a poll that lasted `poll_duration`, in a lab that has been idle for `idle`.
+fn interval(poll_duration: Duration, idle: Duration, max_interval: Duration) -> Duration {
+    let upper_bound = max_interval.clamp(poll_duration * IDLE_FACTORS.0, poll_duration * IDLE_FACTORS.1);
+    (idle / IDLE_DIVISOR).min(upper_bound).max(cooldown(poll_duration)).max(MIN_INTERVAL)
 }
 
 #[cfg(test)]
@@ -102,17 +102,17 @@ mod tests {
 
     #[test]
     fn interval_grows_with_idle_time_and_poll_cost() {
-        let rest = |took, quiet, longest| {
-            interval(Duration::from_millis(took), Duration::from_secs(quiet), longest).as_millis()
+        let millis = |poll_duration, idle, max_interval| {
+            interval(Duration::from_millis(poll_duration), Duration::from_secs(idle), max_interval).as_millis()
         };
-        assert_eq!([0, 3, 3600].map(|quiet| rest(10, quiet, MAX_INTERVAL_WITH_EVENTS)), [600, 1000, 5000]);
-        assert_eq!(rest(10, 3600, MAX_INTERVAL_WITHOUT_EVENTS), 2000);
-        assert_eq!(rest(1, 3600, MAX_INTERVAL_WITH_EVENTS), 600, "a fast machine polls often");
+        assert_eq!([0, 3, 3600].map(|idle| millis(10, idle, MAX_INTERVAL_WITH_EVENTS)), [600, 1000, 5000]);
+        assert_eq!(millis(10, 3600, MAX_INTERVAL_WITHOUT_EVENTS), 2000);
+        assert_eq!(millis(1, 3600, MAX_INTERVAL_WITH_EVENTS), 600, "a fast machine polls often");
         assert_eq!(
-            [0, 3600].map(|quiet| rest(500, quiet, MAX_INTERVAL_WITHOUT_EVENTS)),
+            [0, 3600].map(|idle| millis(500, idle, MAX_INTERVAL_WITHOUT_EVENTS)),
             [4000, 20_000],
             "a slow machine backs off"
         );
-        assert_eq!(rest(10_000, 0, MAX_INTERVAL_WITH_EVENTS), 4000, "the poll waited for a frozen node");
+        assert_eq!(millis(10_000, 0, MAX_INTERVAL_WITH_EVENTS), 4000, "the poll waited for a frozen node");
     }
 }

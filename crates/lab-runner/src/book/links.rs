@@ -24,21 +24,21 @@ struct Page {
 pub fn check(root: &Path) -> io::Result<LinkReport> {
     let mut pages = BTreeMap::new();
     read_pages(root, root, &mut pages)?;
-    let mut found = LinkReport { pages: pages.len(), ..LinkReport::default() };
+    let mut report = LinkReport { pages: pages.len(), ..LinkReport::default() };
     for (path, page) in &pages {
         for link in &page.links {
             if is_external(link) {
                 continue;
             }
-            found.links += 1;
+            report.links += 1;
             if let Some(why) = why_broken(root, &pages, path, link) {
-                found.broken.push(format!("{}: {link}: {why}", path.display()));
+                report.broken.push(format!("{}: {link}: {why}", path.display()));
             }
         }
     }
-    found.broken.sort();
-    found.broken.dedup();
-    Ok(found)
+    report.broken.sort();
+    report.broken.dedup();
+    Ok(report)
 }
 
 fn read_pages(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, Page>) -> io::Result<()> {
@@ -165,9 +165,9 @@ mod tests {
             "<p id=\"x\"></p><a href=\"../a.html#no\">a</a><img alt=\"\" src=\"p.png\"><a href=\"../../c\">o</a><a href=\"%C3%A9.html\">e</a>",
         );
         write("deep/é.html", "");
-        let found = check(folder.path()).unwrap();
-        assert_eq!((found.pages, found.links), (3, 6));
-        let broken: Vec<&str> = found.broken.iter().map(String::as_str).collect();
+        let report = check(folder.path()).unwrap();
+        assert_eq!((report.pages, report.links), (3, 6));
+        let broken: Vec<&str> = report.broken.iter().map(String::as_str).collect();
         assert_eq!(
             broken,
             [

@@ -16,23 +16,23 @@ use crate::preprocessor::Swarmlab;
 pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<PathBuf, CliError> {
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let root = content.tree(scratch.path())?;
-    let chain = |error: mdbook_driver::errors::Error| CliError::usage(format!("{error:#}"));
+    let to_error = |error: mdbook_driver::errors::Error| CliError::usage(format!("{error:#}"));
     let file = root.join("book.toml");
-    let mut config = if file.exists() { Config::from_disk(file).map_err(chain)? } else { Config::default() };
+    let mut config = if file.exists() { Config::from_disk(file).map_err(to_error)? } else { Config::default() };
     if !trusted {
-        let html: Option<toml::Table> = config.get("output.html").map_err(chain)?;
+        let html: Option<toml::Table> = config.get("output.html").map_err(to_error)?;
         config
             .set("output", toml::Table::from_iter([("html".to_owned(), html.unwrap_or_default().into())]))
-            .map_err(chain)?;
-        config.set("preprocessor", toml::Table::new()).map_err(chain)?;
+            .map_err(to_error)?;
+        config.set("preprocessor", toml::Table::new()).map_err(to_error)?;
     }
-    let mut book = MDBook::load_with_config(&root, config).map_err(chain)?;
+    let mut book = MDBook::load_with_config(&root, config).map_err(to_error)?;
     if let Some(dest) = dest {
-        let here = std::env::current_dir().map_err(CliError::io("cannot get the current directory"))?;
-        book.config.build.build_dir = here.join(dest);
+        let cwd = std::env::current_dir().map_err(CliError::io("cannot get the current directory"))?;
+        book.config.build.build_dir = cwd.join(dest);
     }
     // This replaces the external preprocessor command that `book.toml` configures for mdBook.
     book.with_preprocessor(Swarmlab);
-    book.build().map_err(chain)?;
+    book.build().map_err(to_error)?;
     Ok(book.build_dir_for("html"))
 }

@@ -67,36 +67,37 @@ impl Executor<'_> {
         if commands.iter().any(|command| command.node == LAB_NODE) {
             self.shorten_heartbeat();
         }
-        let mut end = Instant::now() + step.timeout * TOTAL_TIMEOUT_FACTOR;
-        let mut spare = INTERRUPTED_TOTAL.max(step.timeout * TOTAL_TIMEOUT_FACTOR);
+        let mut overall_deadline = Instant::now() + step.timeout * TOTAL_TIMEOUT_FACTOR;
+        let mut interrupt_budget = INTERRUPTED_TOTAL.max(step.timeout * TOTAL_TIMEOUT_FACTOR);
         let interrupted = |command: &Command| matches!(Annotation::of(&command.line), Some(Annotation::Interrupted(_)));
-        let share =
-            spare / u32::try_from(commands.iter().filter(|one| interrupted(one)).count().max(1)).unwrap_or(u32::MAX);
-        let (mut all, mut all_started) = (Vec::new(), true);
-        for (at, command) in commands.iter().enumerate() {
+        let share = interrupt_budget
+            / u32::try_from(commands.iter().filter(|other| interrupted(other)).count().max(1)).unwrap_or(u32::MAX);
+        let (mut results, mut all_started) = (Vec::new(), true);
+        for (index, command) in commands.iter().enumerate() {
             // In the student's lab, role changes finished while the student read the previous output.
-            let deadline = (Instant::now() + ROLE_CHANGE_TIMEOUT).min(end);
-            while at > 0 && Instant::now() < deadline && convergence::pending_role_change(self.cluster).is_some() {
+            let deadline = (Instant::now() + ROLE_CHANGE_TIMEOUT).min(overall_deadline);
+            while index > 0 && Instant::now() < deadline && convergence::pending_role_change(self.cluster).is_some() {
                 std::thread::sleep(RETRY_DELAY);
             }
-            let left = end.saturating_duration_since(Instant::now());
-            if left.is_zero() {
-                let why = format!(
+            let remaining = overall_deadline.saturating_duration_since(Instant::now());
+            if remaining.is_zero() {
+                let reason = format!(
                     "the time limit of {} s for the whole exercise was exceeded",
                     (step.timeout * TOTAL_TIMEOUT_FACTOR).as_secs()
                 );
-                all.push(ran(command, End::Stopped(why), String::new()));
+                results.push(ran(command, End::Stopped(reason), String::new()));
                 break;
             }
-            let own = if runs_until_interrupted(&command.line) {
+            let command_timeout = if runs_until_interrupted(&command.line) {
                 ENDLESS_COMMAND_TIMEOUT.min(step.timeout)
             } else {
                 step.timeout
             };
             // A command that hangs must leave time for the ones after it.
-            let left = if at + 1 < commands.len() { left / 2 } else { left };
-            let (began, timeout) = (Instant::now(), own.min(if interrupted(command) { share } else { left }));
-            all.push(self.annotated(command, timeout).unwrap_or_else(|error| {
+            let remaining = if index + 1 < commands.len() { remaining / 2 } else { remaining };
+            let (began, timeout) =
+                (Instant::now(), command_timeout.min(if interrupted(command) { share } else { remaining }));
+            results.push(self.run_annotated(command, timeout).unwrap_or_else(|error| {
                 all_started = false;
                 ran(
                     command,
@@ -105,32 +106,32 @@ impl Executor<'_> {
                 )
             }));
             if interrupted(command) {
-                let free = began.elapsed().min(spare);
-                (end, spare) = (end + free, spare - free);
+                let refund = began.elapsed().min(interrupt_budget);
+                (overall_deadline, interrupt_budget) = (overall_deadline + refund, interrupt_budget - refund);
             }
-            self.report_lost_nodes_after(commands, at);
+            self.report_lost_nodes_after(commands, index);
         }
-        (all, all_started)
+        (results, all_started)
     }
 
     /// Runs one command. If it succeeded in the lab only after a pause, it is retried until that pause is over.
-    fn annotated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
+    fn run_annotated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         let wait = match Annotation::of(&command.line) {
             Some(Annotation::Waited(pause)) => pause.saturating_add(WAIT_MARGIN).min(timeout),
             _ => Duration::ZERO,
         };
         let began = Instant::now();
-        let mut done = self.typed(command, timeout)?;
+        let mut done = self.run_translated(command, timeout)?;
         while matches!(done.end, End::Exit(1..)) && began.elapsed() + RETRY_DELAY < wait {
             std::thread::sleep(RETRY_DELAY);
-            done = self.typed(command, timeout)?;
+            done = self.run_translated(command, timeout)?;
         }
         Ok(done)
     }
 
     /// Runs one command, translating the ids and tokens that the student copied from another cluster. Each is mapped to
     /// the newest value of its kind in this cluster; if the command then fails, older values are tried.
-    fn typed(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
+    fn run_translated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         self.bind_unrecorded(&command.line);
         let once = || self.once(command, &self.substitute_bindings(&command.line), timeout);
         let mut done = retry_transient(once, |done| &done.output)?;
@@ -138,7 +139,7 @@ impl Executor<'_> {
             recording::values(&command.line).into_iter().find(|(_, quoted)| self.bindings.contains_key(quoted));
         if let (End::Exit(1..INTERRUPTED), Some((class, quoted))) = (&done.end, copied) {
             let of_kind =
-                self.seen_values.iter().rev().filter(|(own, _)| *own == class).map(|(_, value)| value.clone());
+                self.seen_values.iter().rev().filter(|(kind, _)| *kind == class).map(|(_, value)| value.clone());
             let tried = self.bindings.get(&quoted).cloned();
             let mut others: Vec<String> = Vec::new();
             for other in of_kind.filter(|value| Some(value) != tried.as_ref()) {
@@ -148,9 +149,9 @@ impl Executor<'_> {
             }
             for other in others.into_iter().take(MAX_ALTERNATIVE_IDS) {
                 self.bindings.insert(quoted.clone(), other);
-                let again = self.once(command, &self.substitute_bindings(&command.line), timeout)?;
-                if again.end == End::Exit(0) {
-                    done = again;
+                let retried = self.once(command, &self.substitute_bindings(&command.line), timeout)?;
+                if retried.end == End::Exit(0) {
+                    done = retried;
                     break;
                 }
             }
@@ -167,7 +168,7 @@ impl Executor<'_> {
                 host_command::parse(line).map_err(CliError::other).and_then(|known| Ok(known.run(self.cluster)?));
             let (code, output) = match result {
                 Ok(result) => (result.exit_code, String::from_utf8_lossy(&result.output).into_owned()),
-                Err(why) => (2, format!("lab: {why}\n")),
+                Err(reason) => (2, format!("lab: {reason}\n")),
             };
             return Ok(ran(command, End::Exit(code), output));
         }
@@ -270,9 +271,13 @@ fn without_terminal(line: &str) -> String {
 /// Returns whether a command runs until the user presses Ctrl-C.
 fn runs_until_interrupted(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
-    let begins = |with: &[&str]| words.starts_with(with);
+    let starts_with = |prefix: &[&str]| words.starts_with(prefix);
     let follows = words.iter().any(|word| ["-f", "--follow"].contains(word)) && words.contains(&"logs");
-    follows || begins(&["watch"]) || begins(&["top"]) || begins(&["docker", "events"]) || begins(&["docker", "stats"])
+    follows
+        || starts_with(&["watch"])
+        || starts_with(&["top"])
+        || starts_with(&["docker", "events"])
+        || starts_with(&["docker", "stats"])
 }
 
 #[cfg(test)]

@@ -70,7 +70,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
 }
 
 fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8> {
-    for (what, limit) in [
+    for (resource, limit) in [
         (Resource::RLIMIT_NPROC, MAX_PROCESSES),
         (Resource::RLIMIT_DATA, MAX_MEMORY_BYTES),
         (Resource::RLIMIT_CPU, MAX_CPU_SECONDS),
@@ -78,12 +78,12 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         (Resource::RLIMIT_CORE, 0),
     ] {
         // This fails if the limit is already lower, which is fine.
-        let _ = setrlimit(what, limit, limit);
+        let _ = setrlimit(resource, limit, limit);
     }
     // The cluster's daemons take priority over the answer.
     // SAFETY: `nice` takes no pointers and only lowers the priority of this process and its children.
     unsafe { nix::libc::nice(10) };
-    let (mut output, ours) = std::io::pipe()?;
+    let (mut output, writer) = std::io::pipe()?;
     let bash = ["/bin/bash", "/usr/bin/bash"].into_iter().find(|path| Path::new(path).exists());
     let shell = std::fs::read_to_string(CURRENT_SHELL).unwrap_or_else(|_| "1".to_owned());
     let mut command = Command::new(bash.unwrap_or("/bin/sh"));
@@ -91,7 +91,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         Some(_) => command.args(["-c", SHELL, "bash"]).arg(line).arg(shell),
         None => command.arg("-c").arg(line),
     };
-    command.stdin(Stdio::null()).stdout(ours.try_clone()?).stderr(ours);
+    command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
     if let Some(after) = interrupt_after {
         interrupt_at(Instant::now() + after)?;
     }
@@ -131,13 +131,13 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
 }
 
 /// Sends SIGINT to this process group, as a terminal does on Ctrl-C. This process survives it to pass the output on.
-fn interrupt_at(moment: Instant) -> std::io::Result<()> {
-    extern "C" fn survive(_: i32) {}
+fn interrupt_at(deadline: Instant) -> std::io::Result<()> {
+    extern "C" fn ignore_signal(_: i32) {}
     // SAFETY: the handler does nothing. Unlike an ignored signal, a handled one is reset for the child.
-    unsafe { signal(Signal::SIGINT, SigHandler::Handler(survive)) }?;
-    let press = move || {
-        std::thread::sleep(moment.saturating_duration_since(Instant::now()));
+    unsafe { signal(Signal::SIGINT, SigHandler::Handler(ignore_signal)) }?;
+    let send_sigint = move || {
+        std::thread::sleep(deadline.saturating_duration_since(Instant::now()));
         let _ = kill(Pid::from_raw(0), Signal::SIGINT);
     };
-    std::thread::Builder::new().spawn(press).map(drop)
+    std::thread::Builder::new().spawn(send_sigint).map(drop)
 }

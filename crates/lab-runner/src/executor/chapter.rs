@@ -35,7 +35,7 @@ pub fn cluster_spec(lab: &Lab, name: String, lifetime: Lifetime, fixtures: Optio
         form_swarm: lab.cluster.swarm,
         lifetime,
         listen: None,
-        binds: fixtures.map(|outside| (outside, PathBuf::from("/lab"))).into_iter().collect(),
+        binds: fixtures.map(|host_path| (host_path, PathBuf::from("/lab"))).into_iter().collect(),
         settings: lab.cluster.nodes().into_iter().map(|name| (name.clone(), settings(&lab.cluster, &name))).collect(),
         election_timeout: lab.cluster.election_timeout,
         heartbeat: lab.cluster.heartbeat,
@@ -77,22 +77,22 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     let started = now();
     let began = Instant::now();
     listen(Event::Chapter(lab));
-    let wanted: Vec<&Step> = match &options.step {
+    let selected: Vec<&Step> = match &options.step {
         Some(id) => lab.prerequisites(id).into_iter().chain(lab.step(id)).collect(),
         None => lab.steps.iter().collect(),
     };
     let lifetime = if options.keep.is_some() { Lifetime::Detached } else { Lifetime::Foreground };
     let name = options.keep.clone().unwrap_or_else(|| unique_name(lab));
     let spec = ClusterSpec { listen: options.listen, ..cluster_spec(lab, name, lifetime, options.fixtures.clone()) };
-    let cluster = match engine.check_name_conflicts(&names(&wanted)).and_then(|()| boot(engine, &spec, listen)) {
+    let cluster = match engine.check_name_conflicts(&names(&selected)).and_then(|()| boot(engine, &spec, listen)) {
         Ok(cluster) => cluster,
-        Err(error) => return trouble(lab, engine.name(), started, began, &wanted, &error.to_string()),
+        Err(error) => return boot_failure_report(lab, engine.name(), started, began, &selected, &error.to_string()),
     };
     let _guard = lab_cluster::interrupt::end_on_signal(&cluster, options.keep.is_some());
     let boot_ms = millis(began.elapsed());
     let lacks = |feature: &str| engine.lacks(feature);
     let mut executor = Executor::new(&*cluster, &lacks);
-    let steps = run_steps(&mut executor, &wanted, listen);
+    let steps = run_steps(&mut executor, &selected, listen);
     let mut report = Report::new(lab, engine.name(), started, boot_ms, millis(began.elapsed()), steps);
     if options.keep.is_none()
         && let Err(error) = cluster.shutdown()
@@ -119,12 +119,12 @@ pub fn run_steps(executor: &mut Executor<'_>, steps: &[&Step], listen: &mut List
         let report = match missing {
             None => executor.step(step, listen),
             Some(need) => {
-                let how = reports.iter().find(|r| r.id == *need).map_or("was not run", |r| match r.status {
+                let outcome = reports.iter().find(|r| r.id == *need).map_or("was not run", |r| match r.status {
                     Status::Error => "could not be run",
                     Status::Skip => "was skipped",
                     _ => "failed",
                 });
-                StepReport::new(step, Status::Skip, Some(format!("it needs the step `{need}`, which {how}")))
+                StepReport::new(step, Status::Skip, Some(format!("it needs the step `{need}`, which {outcome}")))
             }
         };
         listen(Event::StepDone(&report));
@@ -133,13 +133,20 @@ pub fn run_steps(executor: &mut Executor<'_>, steps: &[&Step], listen: &mut List
     reports
 }
 
-fn trouble(lab: &Lab, engine: &str, started: String, began: Instant, wanted: &[&Step], why: &str) -> Report {
+fn boot_failure_report(
+    lab: &Lab,
+    engine: &str,
+    started: String,
+    began: Instant,
+    selected: &[&Step],
+    message: &str,
+) -> Report {
     let reason = Some("the cluster did not boot".to_owned());
-    let steps = wanted.iter().map(|step| StepReport::new(step, Status::Skip, reason.clone())).collect();
+    let steps = selected.iter().map(|step| StepReport::new(step, Status::Skip, reason.clone())).collect();
     let elapsed = millis(began.elapsed());
     let mut report = Report::new(lab, engine, started, elapsed, elapsed, steps);
     report.status = Status::Error;
-    report.trouble = Some(why.to_owned());
+    report.trouble = Some(message.to_owned());
     report
 }
 

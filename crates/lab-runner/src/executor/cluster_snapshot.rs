@@ -104,10 +104,10 @@ impl Executor<'_> {
         let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
         let began = Instant::now();
         loop {
-            let Summary(now) = Summary::of(self.cluster, has_leader);
-            let Some(missing) = saved.lines().find(|fact| !now.contains(*fact)) else { break };
+            let Summary(current) = Summary::of(self.cluster, has_leader);
+            let Some(missing) = saved.lines().find(|fact| !current.contains(*fact)) else { break };
             if began.elapsed() > RESTORE_TIMEOUT
-                || (missing.ends_with(LEADS) && now.iter().any(|fact| fact.ends_with(LEADS)))
+                || (missing.ends_with(LEADS) && current.iter().any(|fact| fact.ends_with(LEADS)))
             {
                 return Err(RestoreError::Changed(missing.to_owned()));
             }
@@ -144,15 +144,19 @@ impl Summary {
         }
         // A task in a crash loop will have exited before the summary is compared.
         let short_lived: Vec<&Value> = list(&view.tasks).filter(|task| view.is_crash_looping(task)).collect();
-        let lasts = |id: &str| short_lived.iter().all(|task| task["ID"] != id);
+        let is_long_lived = |id: &str| short_lived.iter().all(|task| task["ID"] != id);
         let running = list(&view.tasks).filter(|task| text(task, "/Status/State") == "running");
-        facts.extend(running.map(|task| text(task, "/ID")).filter(|id| lasts(id)).map(|id| format!("task {id} runs")));
+        facts.extend(
+            running.map(|task| text(task, "/ID")).filter(|id| is_long_lived(id)).map(|id| format!("task {id} runs")),
+        );
         for node in cluster.nodes().iter().filter(|node| is_on(&node.name)) {
             let open = open_ports(cluster, &node.name, &view.services);
             facts.extend(open.lines().map(|port| format!("port {port} of {} is open", node.name)));
             let Ok(socket) = cluster.socket(&node.name) else { continue };
             let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
-            for container in list(&containers).filter(|one| lasts(text(one, "/Labels/com.docker.swarm.task.id"))) {
+            for container in
+                list(&containers).filter(|entry| is_long_lived(text(entry, "/Labels/com.docker.swarm.task.id")))
+            {
                 let (name, state) = (text(container, "/Names/0"), text(container, "/State"));
                 facts.insert(format!("{name} on {} is {state}", node.name));
                 facts.extend(text(container, "/Status").contains("(healthy)").then(|| format!("{name} is healthy")));
@@ -173,6 +177,6 @@ fn open_ports(cluster: &dyn Cluster, node: &str, services: &Value) -> String {
         return script;
     }
     let options = ExecOptions { timeout: API_TIMEOUT, judges: true, ..ExecOptions::default() };
-    let done = cluster.exec(node, &Command::Shell(script + "wait"), &options).unwrap_or_default();
-    String::from_utf8_lossy(&done.stdout).into_owned()
+    let result = cluster.exec(node, &Command::Shell(script + "wait"), &options).unwrap_or_default();
+    String::from_utf8_lossy(&result.stdout).into_owned()
 }

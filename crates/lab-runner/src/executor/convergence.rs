@@ -46,9 +46,9 @@ pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
 
 /// Waits until a restarted cluster has elected a leader. Returns immediately if it can't elect one.
 pub fn await_leader(cluster: &dyn Cluster) {
-    let end = Instant::now() + ELECTION_TIMEOUT;
+    let deadline = Instant::now() + ELECTION_TIMEOUT;
     let mut announced = false;
-    while nodes(cluster).is_none() && can_elect(cluster) && Instant::now() < end {
+    while nodes(cluster).is_none() && can_elect(cluster) && Instant::now() < deadline {
         if !std::mem::replace(&mut announced, true) {
             eprintln!("Waiting for the managers to elect a leader ...");
         }
@@ -83,8 +83,8 @@ pub fn pending_role_change(cluster: &dyn Cluster) -> Option<String> {
     ready.map(|node| (text(node, "/Description/Hostname"), text(node, "/ID"), text(node, "/Spec/Role"))).find_map(
         |(name, id, role)| {
             let info = api::call(&cluster.socket(name).ok()?, "GET", "/info", None, TIMEOUT).ok()?;
-            let manages = info.pointer("/Swarm/ControlAvailable") == Some(&true.into());
-            (text(&info, "/Swarm/NodeID") == id && manages != (role == "manager"))
+            let is_manager = info.pointer("/Swarm/ControlAvailable") == Some(&true.into());
+            (text(&info, "/Swarm/NodeID") == id && is_manager != (role == "manager"))
                 .then(|| format!("{name} is becoming a {role}"))
         },
     )
@@ -129,8 +129,8 @@ impl View {
             if !is_off && state != "ready" && broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID")) {
                 return Some(format!("{name} is reconnecting"));
             }
-            let leads = node.pointer("/ManagerStatus").is_some();
-            match (text(node, "/Spec/Role"), leads) {
+            let is_manager = node.pointer("/ManagerStatus").is_some();
+            match (text(node, "/Spec/Role"), is_manager) {
                 _ if state != "ready" => None,
                 ("manager", false) => Some(format!("{name} is becoming a manager")),
                 ("worker", true) => Some(format!("{name} is being demoted")),
@@ -145,14 +145,15 @@ impl View {
         let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
         // Failures of an earlier spec say nothing about a task that is meant to fix them.
         let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
-        let ended = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
+        let has_exited = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
         let was_lost = |task: &Value| NODE_LOSS_ERRORS.iter().any(|error| text(task, "/Status/Err").contains(error));
-        list(&self.tasks).filter(|other| ended(other) && !was_lost(other) && same(other)).count() >= CRASH_LOOP_FAILURES
+        list(&self.tasks).filter(|other| has_exited(other) && !was_lost(other) && same(other)).count()
+            >= CRASH_LOOP_FAILURES
     }
 
     /// Describes a service that hasn't converged. If the step mentions any services, only those are considered.
     fn services(&self, step: &Step) -> Option<String> {
-        let named = |name: &str| step.checks.iter().any(|check| mentions(check, name));
+        let is_mentioned = |name: &str| step.checks.iter().any(|check| mentions(check, name));
         let services: Vec<&Value> = list(&self.services).collect();
         let ready: Vec<&str> = list(&self.nodes)
             .filter(|node| text(node, "/Status/State") == "ready")
@@ -160,22 +161,23 @@ impl View {
             .collect();
         // The state of a task on a lost node is never updated again.
         let is_reachable = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
-        let any_named = services.iter().any(|service| named(text(service, "/Spec/Name")));
+        let any_named = services.iter().any(|service| is_mentioned(text(service, "/Spec/Name")));
         services.into_iter().find_map(|service| {
             let name = text(service, "/Spec/Name");
-            if any_named && !named(name) {
+            if any_named && !is_mentioned(name) {
                 return None;
             }
             let id = text(service, "/ID");
-            let own = list(&self.tasks).filter(|task| text(task, "/ServiceID") == id);
+            let tasks = list(&self.tasks).filter(|task| text(task, "/ServiceID") == id);
             // An update whose next task can't be scheduled waits indefinitely.
-            let waits = own.clone().any(|task| text(task, "/DesiredState") != "shutdown" && is_stuck(task));
+            let is_blocked = tasks.clone().any(|task| text(task, "/DesiredState") != "shutdown" && is_stuck(task));
             match text(service, "/UpdateStatus/State") {
-                "updating" if !waits => return Some(format!("`{name}` is being updated")),
-                "rollback_started" if !waits => return Some(format!("`{name}` is being rolled back")),
+                "updating" if !is_blocked => return Some(format!("`{name}` is being updated")),
+                "rollback_started" if !is_blocked => return Some(format!("`{name}` is being rolled back")),
                 _ => {}
             }
-            own.filter(is_reachable)
+            tasks
+                .filter(is_reachable)
                 .filter(|task| !self.is_crash_looping(task))
                 .find_map(|task| task_activity(name, task))
         })
@@ -196,8 +198,8 @@ fn is_stuck(task: &Value) -> bool {
 
 /// Describes a task that is moving towards its desired state. Unschedulable and finished tasks don't count.
 fn task_activity(service: &str, task: &Value) -> Option<String> {
-    let (wanted, state) = (text(task, "/DesiredState"), text(task, "/Status/State"));
-    match (wanted, state) {
+    let (desired, state) = (text(task, "/DesiredState"), text(task, "/Status/State"));
+    match (desired, state) {
         ("running" | "ready", "new" | "pending" | "assigned" | "accepted" | "preparing" | "ready" | "starting")
             if !is_stuck(task) =>
         {
@@ -211,7 +213,7 @@ fn task_activity(service: &str, task: &Value) -> Option<String> {
 /// Returns whether a check mentions this service.
 fn mentions(check: &Check, service: &str) -> bool {
     let quoted = format!("`{service}`");
-    let asked = match &check.kind {
+    let target = match &check.kind {
         CheckKind::Api { path, .. } => path.as_str(),
         CheckKind::Command { run, .. } => run.as_str(),
         CheckKind::Http { url, from: Location::Node, .. } => url.as_str(),
@@ -223,7 +225,7 @@ fn mentions(check: &Check, service: &str) -> bool {
     let whole_word = |text: &str| {
         text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_').any(|word| word == service)
     };
-    check.words.contains(&quoted) || whole_word(asked)
+    check.words.contains(&quoted) || whole_word(target)
 }
 
 /// Returns whether the node is still a swarm member with this id. A node that has left never returns with the same id.
@@ -238,8 +240,8 @@ pub fn list(value: &Value) -> impl Iterator<Item = &Value> + Clone {
 }
 
 /// Returns the string at a JSON pointer, or an empty string if there is none.
-pub fn text<'v>(value: &'v Value, at: &str) -> &'v str {
-    value.pointer(at).and_then(Value::as_str).unwrap_or_default()
+pub fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
+    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 #[cfg(test)]
@@ -256,7 +258,7 @@ mod tests {
         )
         .map(|lab| lab.steps[0].clone())
         .unwrap_or_else(|found| panic!("{found:?}"));
-        let moves = |error: &str| {
+        let is_active = |error: &str| {
             let view = View {
                 nodes: serde_json::json!([]),
                 services: serde_json::json!([{ "ID": "s", "Spec": { "Name": "bell" }, "UpdateStatus": { "State": "updating" } }]),
@@ -266,8 +268,8 @@ mod tests {
             };
             view.services(&step).is_some()
         };
-        assert!(moves(""));
-        assert!(!moves("no suitable node (host-mode port already in use on 1 node)"));
+        assert!(is_active(""));
+        assert!(!is_active("no suitable node (host-mode port already in use on 1 node)"));
     }
 
     #[test]
@@ -284,8 +286,8 @@ mod tests {
 
     #[test]
     fn only_tasks_that_can_change_state_are_in_progress() {
-        let task = |wanted: &str, state: &str, error: &str| {
-            let task = serde_json::json!({ "DesiredState": wanted, "Status": { "State": state, "Err": error } });
+        let task = |desired: &str, state: &str, error: &str| {
+            let task = serde_json::json!({ "DesiredState": desired, "Status": { "State": state, "Err": error } });
             task_activity("web", &task).is_some()
         };
         assert!(task("running", "preparing", ""));

@@ -56,9 +56,9 @@ impl Executor<'_> {
                 Standing::Confirming | Standing::Waiting => {}
             }
             let results = judge.results();
-            let open = step.checks.iter().zip(&results).find(|(_, result)| result.status != Status::Pass);
+            let pending = step.checks.iter().zip(&results).find(|(_, result)| result.status != Status::Pass);
             listen(Event::Check(
-                activity.as_deref().or(open.map(|(check, _)| check.words.as_str())).unwrap_or_default(),
+                activity.as_deref().or(pending.map(|(check, _)| check.words.as_str())).unwrap_or_default(),
             ));
             // Checks have to poll, because there is no event to wait for. Concurrent replays share the CPUs, so they
             // poll less often.
@@ -90,8 +90,8 @@ impl Executor<'_> {
     /// Observes all of a judge's checks once.
     pub fn round(&self, judge: &StepJudge, step: &Step) -> Round {
         let activity = || {
-            let asked = Instant::now();
-            (convergence::in_progress(self.cluster, step), asked.elapsed())
+            let started = Instant::now();
+            (convergence::in_progress(self.cluster, step), started.elapsed())
         };
         // Query activity first, so that an exercise's checks only count if the swarm had converged before they ran.
         let before = (step.kind == StepKind::Exercise).then(activity);

@@ -22,17 +22,17 @@ impl Executor<'_> {
     ///
     /// This does nothing if no leader can be elected or the engine doesn't support it. The heartbeat timeout applies
     /// then.
-    pub(super) fn report_lost_nodes_after(&self, commands: &[Command], at: usize) {
-        let of_lab = |at: usize| commands.get(at).is_some_and(|command| command.node == LAB_NODE);
-        if self.grades && of_lab(at) && !of_lab(at + 1) {
+    pub(super) fn report_lost_nodes_after(&self, commands: &[Command], index: usize) {
+        let is_host_command = |index: usize| commands.get(index).is_some_and(|command| command.node == LAB_NODE);
+        if self.grades && is_host_command(index) && !is_host_command(index + 1) {
             self.report_lost_nodes();
         }
     }
 
     /// Marks every powered-off node as down, if the swarm has a leader or can elect one.
     pub(super) fn report_lost_nodes(&self) {
-        let end = Instant::now() + LEADER_TIMEOUT;
-        while Instant::now() < end {
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        while Instant::now() < deadline {
             let Ok(broken) = self.cluster.broken() else { return };
             if broken.nodes.is_empty() {
                 return;
@@ -45,9 +45,9 @@ impl Executor<'_> {
                 continue;
             };
             let Ok(socket) = self.cluster.socket(&manager) else { return };
-            let off = |name: &str| broken.nodes.iter().any(|down| down.name == name);
+            let is_off = |name: &str| broken.nodes.iter().any(|down| down.name == name);
             let unnoticed: Vec<&str> = convergence::list(&nodes)
-                .filter(|node| off(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
+                .filter(|node| is_off(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
                 .map(|node| text(node, "/ID"))
                 .collect();
             let result = unnoticed.iter().try_for_each(|id| {

@@ -142,8 +142,8 @@ impl<'a> Executor<'a> {
     /// Runs a demo's commands or an exercise's solution, and then the step's checks.
     pub fn step(&mut self, step: &Step, listen: &mut Listener<'_>) -> StepReport {
         let began = Instant::now();
-        let elsewhere = || self.cluster.external_swarm().and_then(|swarm| reach::remote_skip_reason(step, swarm));
-        if let Some(reason) = self.skips(&step.skip, &step.requires).or_else(elsewhere) {
+        let remote_skip = || self.cluster.external_swarm().and_then(|swarm| reach::remote_skip_reason(step, swarm));
+        if let Some(reason) = self.skip_reason(&step.skip, &step.requires).or_else(remote_skip) {
             return StepReport::new(step, Status::Skip, Some(reason));
         }
         let mut report = StepReport::new(step, Status::Pass, None);
@@ -168,8 +168,8 @@ impl<'a> Executor<'a> {
         listen: &mut Listener<'_>,
     ) -> Result<bool, EngineError> {
         let last = step.commands_to_run().len();
-        for (at, command) in step.commands_to_run().iter().enumerate() {
-            let number = at + 1;
+        for (index, command) in step.commands_to_run().iter().enumerate() {
+            let number = index + 1;
             let settle = step.settle.filter(|_| number == last);
             let (done, timed_out, compared) = self.until_settled(step, command, settle, listen)?;
             listen(Event::CommandDone(&done));
@@ -181,11 +181,11 @@ impl<'a> Executor<'a> {
                 );
             }
             let exit = lab::judge_exit(command, done.exit, timed_out, step.timeout);
-            let exit_good = exit.status == Status::Pass || (step.continue_on_error && !timed_out);
+            let exit_ok = exit.status == Status::Pass || (step.continue_on_error && !timed_out);
             if let Some(recording) = &command.recording
                 && step.recording != RecordingMode::Ignored
             {
-                self.learn(&recording.text, &done.output);
+                self.bind_recorded(&recording.text, &done.output);
             }
             report.commands.push(done);
             if !step.continue_on_error || timed_out {
@@ -196,12 +196,12 @@ impl<'a> Executor<'a> {
                     listen,
                 );
             }
-            if let Some(result) = compared.filter(|_| exit_good) {
+            if let Some(result) = compared.filter(|_| exit_ok) {
                 let id = format!("{}/recording-{number}", step.id);
                 let words = "The output matches the chapter.";
                 self.add_check(CheckReport::implied(&id, "recording", words, result), report, listen);
             }
-            if !exit_good {
+            if !exit_ok {
                 return Ok(false);
             }
         }
@@ -222,7 +222,7 @@ impl<'a> Executor<'a> {
         let mut quiet_since = Instant::now();
         loop {
             listen(Event::Command(&command.node, &command.line));
-            let held = unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
+            let checks_passed = unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
             let (done, timed_out) = self.command(command, step.timeout)?;
             let Some(compared) = lab::judge_recording(command, step.recording, &done.output) else {
                 return Ok((done, timed_out, None));
@@ -230,7 +230,7 @@ impl<'a> Executor<'a> {
             if done.exit == command.exit || !self.fails_fast || convergence::in_progress(self.cluster, step).is_some() {
                 quiet_since = Instant::now();
             }
-            if held || quiet_since.elapsed() >= lab::PROPAGATION {
+            if checks_passed || quiet_since.elapsed() >= lab::PROPAGATION {
                 return Ok((done, timed_out, Some(compared)));
             }
             match watch.observe(self.began.elapsed(), compared) {
@@ -255,7 +255,7 @@ impl<'a> Executor<'a> {
             let (done, timed_out) = self.command(command, timeout)?;
             self.report_lost_nodes_after(commands, at);
             if let Some(recording) = &command.recording {
-                self.learn(&recording.text, &done.output);
+                self.bind_recorded(&recording.text, &done.output);
             }
             if done.exit != command.exit || timed_out {
                 return Ok(Err(done));
@@ -265,7 +265,7 @@ impl<'a> Executor<'a> {
     }
 
     /// Maps the ids and tokens in a recording to the ones that this run printed.
-    fn learn(&mut self, recorded: &str, output: &str) {
+    fn bind_recorded(&mut self, recorded: &str, output: &str) {
         let observed = recording::tidy(output);
         self.bindings.extend(recording::bindings(recorded, &observed));
         self.seen_values.extend(recording::values(&observed));
@@ -292,8 +292,8 @@ impl<'a> Executor<'a> {
         }
         let line = self.substitute_bindings(&command.line);
         let result = if command.node == LAB_NODE {
-            let wrong = |why| EngineError::Spec(format!("`lab$ {line}`: {why}"));
-            host_command::parse(&line).map_err(wrong).and_then(|known| known.run(self.cluster))
+            let invalid = |why| EngineError::Spec(format!("`lab$ {line}`: {why}"));
+            host_command::parse(&line).map_err(invalid).and_then(|known| known.run(self.cluster))
         } else {
             let options = ExecOptions {
                 timeout,
@@ -341,7 +341,7 @@ impl<'a> Executor<'a> {
     }
 
     fn observe_with(&self, observer: &Observer<'_>, check: &Check) -> CheckResult {
-        if let Some(reason) = self.skips(&check.skip, &check.requires) {
+        if let Some(reason) = self.skip_reason(&check.skip, &check.requires) {
             return CheckResult::skipped(check, &reason);
         }
         let observed = observer.observe(check);
@@ -365,7 +365,7 @@ impl<'a> Executor<'a> {
             .find(|check| !matches!(self.observe_with(observer, check).status, Status::Pass | Status::Skip))
     }
 
-    fn skips(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {
+    fn skip_reason(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {
         let engine = self.cluster.engine();
         let reason = skip.get(engine).map(|reason| format!("not available on the {engine} engine: {reason}"));
         reason.or_else(|| requires.iter().find_map(|feature| (self.lacks)(feature)))

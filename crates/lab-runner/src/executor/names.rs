@@ -30,8 +30,8 @@ impl Names {
                 ("/secrets", "/Spec/Name"),
                 ("/configs", "/Spec/Name"),
             ] {
-                let answer = api::call(&socket, "GET", path, None, TIMEOUT).unwrap_or_default();
-                for object in answer.as_array().into_iter().flatten() {
+                let response = api::call(&socket, "GET", path, None, TIMEOUT).unwrap_or_default();
+                for object in response.as_array().into_iter().flatten() {
                     let id = object.get("ID").or_else(|| object.get("Id")).and_then(Value::as_str);
                     if let (Some(id), Some(name)) = (id, object.pointer(name).and_then(Value::as_str)) {
                         names.insert(id.to_owned(), name.to_owned());

@@ -43,7 +43,7 @@ impl<'c> Observer<'c> {
         if let Some(object) = Object::of(check) {
             return self.object(node, object);
         }
-        let seen = match &check.kind {
+        let observation = match &check.kind {
             CheckKind::Api { path, .. } => Ok(match self.get(node, path) {
                 Ok(body) => Observation::Response { status: 200, body: body.to_string() },
                 Err(other) => other,
@@ -53,7 +53,7 @@ impl<'c> Observer<'c> {
             CheckKind::File { source, path } => file(cluster, node, source, path),
             CheckKind::Dns { container, name, record } => records(cluster, node, container, name, *record),
         };
-        seen.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
+        observation.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
     }
 
     /// Observes a swarm object. Falls back to the other nodes, because an answer may have demoted the check's node.
@@ -107,15 +107,15 @@ fn runs(
 ) -> Result<Observation, EngineError> {
     let mut all = Vec::new();
     for _ in 0..times {
-        let done = shell(cluster, node, line, timeout)?;
-        let good = !done.timed_out && exit.is_none_or(|wanted| wanted == done.exit_code);
+        let result = shell(cluster, node, line, timeout)?;
+        let ok = !result.timed_out && exit.is_none_or(|expected| expected == result.exit_code);
         all.push(Ran {
-            exit: done.exit_code,
-            stdout: String::from_utf8_lossy(&done.stdout).into_owned(),
-            stderr: String::from_utf8_lossy(&done.stderr).into_owned(),
-            timed_out: done.timed_out,
+            exit: result.exit_code,
+            stdout: String::from_utf8_lossy(&result.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&result.stderr).into_owned(),
+            timed_out: result.timed_out,
         });
-        if !good {
+        if !ok {
             break;
         }
     }
@@ -144,7 +144,7 @@ fn replies(
     args.extend(id.as_deref());
     Ok(match ask(cluster, node, &args)? {
         Answer::Lines(replies) => Observation::Replies(replies),
-        Answer::NoContainer => ended(node),
+        Answer::NoContainer => container_exited(node),
         Answer::Failed(why) => Observation::Trouble(why),
     })
 }
@@ -164,29 +164,29 @@ fn records(
             Some(answer) => Observation::Records(answer),
             None => Observation::Trouble(format!("{node}: the DNS probe for {name} returned no result")),
         },
-        Answer::NoContainer => ended(node),
+        Answer::NoContainer => container_exited(node),
         Answer::Failed(why) => Observation::Trouble(why),
     })
 }
 
-fn ended(node: &str) -> Observation {
+fn container_exited(node: &str) -> Observation {
     Observation::Missing(format!("the container on {node} has just exited"))
 }
 
 /// Returns the id of the first running container on the node whose name starts with `name`.
 fn container_id(cluster: &dyn Cluster, node: &str, name: &str) -> Result<Option<String>, EngineError> {
     let path = "/containers/json";
-    let asked = api::call(&cluster.socket(node)?, "GET", path, None, API_TIMEOUT);
-    let all = asked.map_err(|error| EngineError::Api {
+    let response = api::call(&cluster.socket(node)?, "GET", path, None, API_TIMEOUT);
+    let all = response.map_err(|error| EngineError::Api {
         node: node.to_owned(),
         what: format!("GET {path}"),
         why: error.to_string(),
     })?;
-    let named = |container: &&serde_json::Value| {
+    let has_name = |container: &&serde_json::Value| {
         let names = container["Names"].as_array().into_iter().flatten().filter_map(|n| n.as_str());
         names.map(|n| n.trim_start_matches('/')).any(|n| n.starts_with(name))
     };
-    Ok(all.as_array().into_iter().flatten().find(named).and_then(|c| c["Id"].as_str()).map(str::to_owned))
+    Ok(all.as_array().into_iter().flatten().find(has_name).and_then(|c| c["Id"].as_str()).map(str::to_owned))
 }
 
 fn missing(node: &str, container: &str) -> Observation {
@@ -194,7 +194,7 @@ fn missing(node: &str, container: &str) -> Observation {
 }
 
 fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Result<Observation, EngineError> {
-    let at = match source {
+    let exec_prefix = match source {
         Location::Node => String::new(),
         Location::Container(name) => match container_id(cluster, node, name)? {
             Some(id) => format!("docker exec {id} "),
@@ -203,14 +203,14 @@ fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Res
     };
     // The parser rejects quotes in `path`. `test -f` rules out pipes and devices, which could block, and `head` limits
     // the size.
-    let line = format!("{at}test -f '{path}' && {at}head -c {} '{path}'", lab::limits::OUTPUT_BYTES);
-    let done = shell(cluster, node, &line, FILE_TIMEOUT)?;
-    let stderr_text = String::from_utf8_lossy(&done.stderr).to_lowercase();
-    Ok(match done.exit_code {
-        _ if done.timed_out => {
+    let line = format!("{exec_prefix}test -f '{path}' && {exec_prefix}head -c {} '{path}'", lab::limits::OUTPUT_BYTES);
+    let result = shell(cluster, node, &line, FILE_TIMEOUT)?;
+    let stderr_text = String::from_utf8_lossy(&result.stderr).to_lowercase();
+    Ok(match result.exit_code {
+        _ if result.timed_out => {
             Observation::Trouble(format!("{node}: {path}: reading timed out after {} s", FILE_TIMEOUT.as_secs()))
         }
-        0 => Observation::File(Some(String::from_utf8_lossy(&done.stdout).into_owned())),
+        0 => Observation::File(Some(String::from_utf8_lossy(&result.stdout).into_owned())),
         // The container may exit between the lookup and the read.
         _ if stderr_text.is_empty()
             || ["not running", "no such container"].iter().any(|gone| stderr_text.contains(gone)) =>

@@ -76,18 +76,20 @@ impl Executor<'_> {
         started: &mut dyn FnMut(&Step),
     ) -> Result<(), StartError> {
         let mut steps = before.iter().copied().chain(step);
-        if let Some(reason) = steps.find_map(|one| self.skips(&one.skip, &one.requires)).filter(|_| self.grades) {
+        if let Some(reason) =
+            steps.find_map(|earlier| self.skip_reason(&earlier.skip, &earlier.requires)).filter(|_| self.grades)
+        {
             return Err(StartError::Unsupported(reason));
         }
         self.saved.extend(answer::monitor_env());
         // A shorter heartbeat would show in a learner's `docker info`.
-        let mut loses_nodes =
-            self.grades && before.iter().flat_map(|one| one.commands_to_run()).any(|command| command.node == LAB_NODE);
-        for one in before {
-            started(one);
+        let mut loses_nodes = self.grades
+            && before.iter().flat_map(|earlier| earlier.commands_to_run()).any(|command| command.node == LAB_NODE);
+        for earlier in before {
+            started(earlier);
             loses_nodes = loses_nodes && !self.shorten_heartbeat();
-            if self.skips(&one.skip, &one.requires).is_none() {
-                self.redo(one)?.map_err(|cause| StartError::EarlierStep { step: one.id.clone(), cause })?;
+            if self.skip_reason(&earlier.skip, &earlier.requires).is_none() {
+                self.redo(earlier)?.map_err(|cause| StartError::EarlierStep { step: earlier.id.clone(), cause })?;
             }
         }
         step.map_or(Ok(()), |step| self.await_start(step))
@@ -95,7 +97,7 @@ impl Executor<'_> {
 
     /// Waits until a cluster that was restored after the step `last` passes that step again, and `next` can start.
     pub(super) fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), StepFailure> {
-        if let Some(last) = last.filter(|last| self.skips(&last.skip, &last.requires).is_none()) {
+        if let Some(last) = last.filter(|last| self.skip_reason(&last.skip, &last.requires).is_none()) {
             self.await_checks(&brief(last))?;
         }
         next.and_then(|step| self.await_given(step, START_WAIT)).map_or(Ok(()), |missing| Err((&missing).into()))
@@ -130,10 +132,10 @@ impl Executor<'_> {
     fn await_start(&self, step: &Step) -> Result<(), StartError> {
         let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
         // A reader takes a while to get to an exercise, and by then no node is still changing its role.
-        let end = Instant::now() + STARTING_STATE_TIMEOUT;
+        let deadline = Instant::now() + STARTING_STATE_TIMEOUT;
         while missing.is_none() && step.kind == StepKind::Exercise {
             let Some(activity) = convergence::node_activity(self.cluster) else { break };
-            missing = (Instant::now() > end).then_some(activity);
+            missing = (Instant::now() > deadline).then_some(activity);
             std::thread::sleep(POLL_INTERVAL);
         }
         missing.map_or(Ok(()), |missing| Err(StartError::NotReached(missing)))

@@ -36,8 +36,8 @@ const NODE_PREFIXES: [&str; 2] = ["manager", "worker"];
 /// Returns the reason why `step` can't run on a remote swarm, if there is one.
 pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
     let commands = step.commands_to_run().iter().map(|command| (command.node.as_str(), command.line.as_str()));
-    let asked = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));
-    for (node, line) in commands.chain(asked) {
+    let check_commands = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));
+    for (node, line) in commands.chain(check_commands) {
         if node == LAB_NODE {
             return Some("it acts on the lab's own machines and network, which a remote swarm doesn't have".to_owned());
         }
@@ -59,11 +59,11 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
             return Some("its containers would store files on machines that don't belong to the lab".to_owned());
         }
     }
-    let looks_inside = |check: &Check| match &check.kind {
+    let inspects_containers = |check: &Check| match &check.kind {
         CheckKind::Api { .. } | CheckKind::Command { .. } | CheckKind::File { source: Location::Node, .. } => false,
         CheckKind::Http { .. } | CheckKind::Dns { .. } | CheckKind::File { .. } => true,
     };
-    if step.checks.iter().any(looks_inside) {
+    if step.checks.iter().any(inspects_containers) {
         return Some("it inspects containers, which may be on any machine of a remote swarm".to_owned());
     }
     (!swarm.same_machines && counts_machines(step))
@@ -82,9 +82,9 @@ fn machine_command(line: &str) -> Option<String> {
     line.split("docker ").skip(1).find_map(|rest| {
         let mut words = rest.split_whitespace();
         let (noun, verb) = (words.next()?, words.next().unwrap_or_default());
-        let both = format!("{noun} {verb}");
-        if NODE_COMMANDS.contains(&both.as_str()) {
-            return Some(both);
+        let subcommand = format!("{noun} {verb}");
+        if NODE_COMMANDS.contains(&subcommand.as_str()) {
+            return Some(subcommand);
         }
         (!SWARM_COMMANDS.contains(&noun) && !noun.starts_with('-')).then(|| noun.to_owned())
     })
@@ -117,18 +117,19 @@ mod tests {
         let read = |path: &str| std::fs::read_to_string(format!("{root}{path}")).unwrap();
         let (chapter, file) = ("book/src/chapter-3.md", "labs/chapter-3/lab.toml");
         let lab = lab::parse(chapter, &read(chapter), file, &read(file)).unwrap();
-        let why = |id: &str, same_machines| remote_skip_reason(lab.step(id).unwrap(), ExternalSwarm { same_machines });
+        let skip_reason =
+            |id: &str, same_machines| remote_skip_reason(lab.step(id).unwrap(), ExternalSwarm { same_machines });
         for id in ["create", "ls", "inspect", "logs", "scale", "restart-never", "tidy"] {
-            assert_eq!(why(id, false), None, "{id}");
+            assert_eq!(skip_reason(id, false), None, "{id}");
         }
         for id in ["spread", "global", "ready", "pending"] {
-            assert!(why(id, false).unwrap().contains("counts or names"), "{id}");
-            assert_eq!(why(id, true), None, "{id}");
+            assert!(skip_reason(id, false).unwrap().contains("counts or names"), "{id}");
+            assert_eq!(skip_reason(id, true), None, "{id}");
         }
         for (id, reason) in
             [("kill-one", "runs on worker1"), ("kill-node", "own machines"), ("granted", "`docker node update`")]
         {
-            assert!(why(id, true).unwrap().contains(reason), "{id}");
+            assert!(skip_reason(id, true).unwrap().contains(reason), "{id}");
         }
     }
 }

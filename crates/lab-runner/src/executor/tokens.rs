@@ -13,7 +13,7 @@ use lab_cluster::engine::api;
 /// Returns the recorded tokens that are valid when `step` starts, and whether each is a manager token.
 pub fn tokens_at(lab: &Lab, step: &Step) -> Vec<(String, bool)> {
     let mut tokens: Vec<(String, bool)> = Vec::new();
-    let before = lab.steps.iter().take_while(|one| one.id != step.id);
+    let before = lab.steps.iter().take_while(|earlier| earlier.id != step.id);
     for command in before.chain([step]).flat_map(|step| &step.commands) {
         let text = command.recording.as_ref().map(|r| r.text.as_str()).unwrap_or_default();
         let for_managers = command.line.contains("join-token") && command.line.contains("manager");
@@ -32,11 +32,11 @@ impl Executor<'_> {
     /// Maps the recorded tokens that are valid at `step` to the swarm's current tokens. A token that the chapter has
     /// already rotated stays unmapped, because the step may demonstrate that it's invalid.
     pub fn bind_join_tokens(&mut self, lab: &Lab, step: &Step) {
-        let answers = self.cluster.nodes().iter().filter_map(|node| {
+        let responses = self.cluster.nodes().iter().filter_map(|node| {
             let socket = self.cluster.socket(&node.name).ok()?;
             api::call(&socket, "GET", "/swarm", None, TIMEOUT).ok()
         });
-        let Some(swarm) = answers.into_iter().next() else { return };
+        let Some(swarm) = responses.into_iter().next() else { return };
         let token = |role: &str| Some(swarm.pointer(&format!("/JoinTokens/{role}"))?.as_str()?.to_owned());
         let (Some(worker), Some(manager)) = (token("Worker"), token("Manager")) else { return };
         for (recorded, for_managers) in tokens_at(lab, step) {
@@ -72,8 +72,8 @@ mod tests {
         let steps = ["first", "managers", "rotate", "refused"].map(|id| format!("[[step]]\nid = \"{id}\"\n")).concat();
         let text = format!("format_version = 1\ntitle = \"T\"\n[cluster]\nmanagers = 1\n{steps}");
         let lab = lab::parse("c.md", &chapter.concat(), "labs/t/lab.toml", &text).unwrap();
-        let good = |id: &str| tokens_at(&lab, lab.step(id).unwrap());
-        assert_eq!(good("managers"), [(old, false), (of_managers.clone(), true)]);
-        assert_eq!(good("refused"), [(of_managers, true), (new, false)]);
+        let valid = |id: &str| tokens_at(&lab, lab.step(id).unwrap());
+        assert_eq!(valid("managers"), [(old, false), (of_managers.clone(), true)]);
+        assert_eq!(valid("refused"), [(of_managers, true), (new, false)]);
     }
 }

@@ -72,31 +72,32 @@ struct EarlyPassDetector {
 }
 
 impl EarlyPassDetector {
-    /// Examines every remaining exercise just before the step `now` starts.
-    fn before(&mut self, executor: &Executor<'_>, lab: &Lab, now: &Step) -> Vec<Proof> {
+    /// Examines every remaining exercise just before the step `current` starts.
+    fn before(&mut self, executor: &Executor<'_>, lab: &Lab, current: &Step) -> Vec<Proof> {
         let mut proofs = Vec::new();
-        for step in lab.steps.iter().filter(|s| s.number >= now.number && s.kind == StepKind::Exercise) {
-            let is_there = || match step.id == now.id {
+        for step in lab.steps.iter().filter(|s| s.number >= current.number && s.kind == StepKind::Exercise) {
+            let is_ready = || match step.id == current.id {
                 // The starting state may take time to appear, for example until the managers mark a node as down.
                 true => executor.await_given(step, WaitPolicy::Timeouts).is_none(),
                 false => executor.first_failing(&step.given).is_none(),
             };
-            if !self.begun.contains(&step.id) && is_there() {
+            if !self.begun.contains(&step.id) && is_ready() {
                 self.begun.insert(step.id.clone());
             }
-            let why = if !self.begun.contains(&step.id) {
-                (step.id == now.id).then(|| "its starting state (`given`) isn't met when it starts".to_owned())
+            let reason = if !self.begun.contains(&step.id) {
+                (step.id == current.id).then(|| "its starting state (`given`) isn't met when it starts".to_owned())
             } else if !self.reported.contains(&step.id) && passes(executor, step) {
-                let done = if now.number == 1 { "on a fresh lab".to_owned() } else { format!("before `{}`", now.id) };
+                let when =
+                    if current.number == 1 { "on a fresh lab".to_owned() } else { format!("before `{}`", current.id) };
                 Some(format!(
-                    "it counts as solved {done}, without any work; describe its starting state in [[step.given]]"
+                    "it counts as solved {when}, without any work; describe its starting state in [[step.given]]"
                 ))
             } else {
                 None
             };
-            if let Some(why) = why {
+            if let Some(reason) = reason {
                 self.reported.insert(step.id.clone());
-                proofs.push(problem_row(step, "not solved in advance", Status::Fail, why));
+                proofs.push(problem_row(step, "not solved in advance", Status::Fail, reason));
             }
         }
         proofs
@@ -115,30 +116,30 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     let stable_for = |check: &Check| check.eventually.map(|eventually| eventually.stable_for).unwrap_or_default();
     let before: Vec<Status> = step.checks.iter().map(|c| until_it_fails(executor, c, stable_for(c))).collect();
     let report = executor.step(step, listen);
-    let again: Vec<Status> =
+    let repeated: Vec<Status> =
         executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).checks.iter().map(|c| c.status).collect();
     let mut proofs: Vec<Proof> = Vec::new();
-    for (at, check) in step.checks.iter().enumerate() {
+    for (index, check) in step.checks.iter().enumerate() {
         let after = report.checks.iter().find(|r| r.id == check.id).map_or(Status::Skip, |r| r.status);
         proofs.push(Proof {
             step: step.id.clone(),
             check: check.words.clone(),
-            before: before.get(at).copied().unwrap_or(Status::Skip),
+            before: before.get(index).copied().unwrap_or(Status::Skip),
             after,
-            again: again.get(at).copied().unwrap_or(Status::Skip),
+            again: repeated.get(index).copied().unwrap_or(Status::Skip),
             reset: None,
             always: check.always.clone(),
             wrong: None,
         });
     }
     if step.checks.is_empty() || report.status != Status::Pass {
-        proofs.extend(whole_step(step, &report));
+        proofs.extend(step_summary_row(step, &report));
     }
     if !step.reset.is_empty()
         && report.status == Status::Pass
-        && let Err(why) = undo_and_redo(executor, step, &mut proofs)
+        && let Err(reason) = undo_and_redo(executor, step, &mut proofs)
     {
-        proofs.push(problem_row(step, "reset", report.status, why.to_string()));
+        proofs.push(problem_row(step, "reset", report.status, reason.to_string()));
     }
     let retried = report
         .checks
@@ -150,14 +151,14 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
         proofs.push(Proof { wrong: None, ..problem_row(step, &what, Status::Skip, String::new()) });
     }
     for proof in &mut proofs {
-        proof.wrong = proof.wrong.take().or_else(|| objection(proof));
+        proof.wrong = proof.wrong.take().or_else(|| find_problem(proof));
     }
     listen(Event::StepDone(&report));
     proofs
 }
 
 /// Summarizes the exit codes and recordings in one row, for a step that has no checks or that failed.
-fn whole_step(step: &Step, report: &lab::report::StepReport) -> Option<Proof> {
+fn step_summary_row(step: &Step, report: &lab::report::StepReport) -> Option<Proof> {
     let failed = report.checks.iter().find(|c| !matches!(c.status, Status::Pass | Status::Skip));
     let wrong = match (report.status, failed) {
         (Status::Pass | Status::Skip, _) => None,
@@ -169,7 +170,7 @@ fn whole_step(step: &Step, report: &lab::report::StepReport) -> Option<Proof> {
     Some(proof)
 }
 
-fn problem_row(step: &Step, what: &str, status: Status, why: String) -> Proof {
+fn problem_row(step: &Step, what: &str, status: Status, reason: String) -> Proof {
     Proof {
         step: step.id.clone(),
         check: what.to_owned(),
@@ -178,7 +179,7 @@ fn problem_row(step: &Step, what: &str, status: Status, why: String) -> Proof {
         again: status,
         reset: None,
         always: Some(String::new()),
-        wrong: Some(why),
+        wrong: Some(reason),
     }
 }
 
@@ -229,7 +230,7 @@ fn until_it_fails(executor: &Executor<'_>, check: &Check, timeout: Duration) -> 
     }
 }
 
-fn objection(proof: &Proof) -> Option<String> {
+fn find_problem(proof: &Proof) -> Option<String> {
     if [proof.before, proof.after, proof.again].contains(&Status::Error) || proof.reset == Some(Status::Error) {
         return Some("the check could not be run".to_owned());
     }

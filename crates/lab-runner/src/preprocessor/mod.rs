@@ -23,16 +23,16 @@ impl Preprocessor for Swarmlab {
     }
 
     fn run(&self, context: &PreprocessorContext, mut book: Book) -> Result<Book> {
-        let mut wrong: Vec<String> = Vec::new();
+        let mut errors: Vec<String> = Vec::new();
         book.for_each_chapter_mut(|chapter| {
             if lab::has_steps(&chapter.content) {
                 match lab_of(&context.root, &context.config.book.src, chapter) {
                     Ok(lab) => chapter.content = render::chapter(&chapter.content, &lab),
-                    Err(error) => wrong.push(error.to_string()),
+                    Err(error) => errors.push(error.to_string()),
                 }
             }
         });
-        if wrong.is_empty() { Ok(book) } else { Err(Error::msg(wrong.join("\n"))) }
+        if errors.is_empty() { Ok(book) } else { Err(Error::msg(errors.join("\n"))) }
     }
 
     fn supports_renderer(&self, renderer: &str) -> Result<bool> {

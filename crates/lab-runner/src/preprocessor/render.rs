@@ -10,16 +10,16 @@ use pulldown_cmark::{Event, Parser, Tag, TagEnd};
 /// Returns the chapter's text with each step's block replaced by HTML.
 pub fn chapter(text: &str, lab: &Lab) -> String {
     let mut out = String::with_capacity(text.len() * 2);
-    let mut at = 0;
+    let mut offset = 0;
     for (number, step) in lab.steps.iter().enumerate() {
-        out.push_str(text.get(at..step.block.start).unwrap_or_default());
+        out.push_str(text.get(offset..step.block.start).unwrap_or_default());
         out.push_str(&match step.kind {
             StepKind::Demo => demo(lab, step, number + 1),
             StepKind::Exercise => exercise(lab, step, number + 1),
         });
-        at = step.block.end;
+        offset = step.block.end;
     }
-    out.push_str(text.get(at..).unwrap_or_default());
+    out.push_str(text.get(offset..).unwrap_or_default());
     out
 }
 
@@ -40,9 +40,9 @@ fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
                 ", solve the exercise, then run " code { "swarmlab check" }
             }
             (checks(step))
-            @for (at, hint) in step.hints.iter().enumerate() {
+            @for (index, hint) in step.hints.iter().enumerate() {
                 details.lab-hint {
-                    summary { "Hint" @if step.hints.len() > 1 { " " (at + 1) " of " (step.hints.len()) } }
+                    summary { "Hint" @if step.hints.len() > 1 { " " (index + 1) " of " (step.hints.len()) } }
                     p { (inline(hint)) }
                 }
             }
@@ -100,13 +100,13 @@ fn terminal(commands: &[Command]) -> Markup {
 /// Renders recorded output, showing wildcards as ellipses.
 fn elided(output: &str) -> Markup {
     html! {
-        @for (at, line) in output.lines().enumerate() {
-            @if at > 0 { "\n" }
+        @for (index, line) in output.lines().enumerate() {
+            @if index > 0 { "\n" }
             @if line.trim() == lab::recording::ANY_LINES {
                 span.lab-any { "⋮" }
             } @else {
-                @for (at, part) in line.split("[..]").enumerate() {
-                    @if at > 0 { span.lab-any title="varies between runs" { "…" } }
+                @for (index, part) in line.split("[..]").enumerate() {
+                    @if index > 0 { span.lab-any title="varies between runs" { "…" } }
                     (part)
                 }
             }

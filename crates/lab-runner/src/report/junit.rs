@@ -43,7 +43,7 @@ fn status(step: &StepReport) -> TestCaseStatus {
         Status::Error => NonSuccessKind::Error,
     };
     let mut status = TestCaseStatus::non_success(kind);
-    let wrong: Vec<String> = step
+    let failures: Vec<String> = step
         .checks
         .iter()
         .filter(|c| matches!(c.status, Status::Fail | Status::Error))
@@ -51,6 +51,6 @@ fn status(step: &StepReport) -> TestCaseStatus {
         .collect();
     let first = step.checks.iter().find(|c| matches!(c.status, Status::Fail | Status::Error)).map(|c| c.words.clone());
     status.set_message(step.reason.clone().or(first).unwrap_or_default());
-    status.set_description(wrong.join("\n\n"));
+    status.set_description(failures.join("\n\n"));
     status
 }

@@ -74,9 +74,9 @@ impl Live {
         }
     }
 
-    fn set_activity(&self, what: &str) {
+    fn set_activity(&self, activity: &str) {
         if let Some(bar) = &self.spinner {
-            bar.set_message(what.replace('\n', " "));
+            bar.set_message(activity.replace('\n', " "));
         }
     }
 
@@ -183,9 +183,10 @@ impl Live {
                 if !self.brief {
                     self.line(&format!("          asked     {}", check.command));
                 }
-                let (wanted, now) = if self.brief { ("wanted  ", "now     ") } else { ("expected", "seen    ") };
-                self.line(&format!("          {wanted}  {}", check.expected));
-                self.line(&format!("          {now}  {}", check.seen.replace('\n', "\n            ")));
+                let (expected_label, actual_label) =
+                    if self.brief { ("wanted  ", "now     ") } else { ("expected", "seen    ") };
+                self.line(&format!("          {expected_label}  {}", check.expected));
+                self.line(&format!("          {actual_label}  {}", check.seen.replace('\n', "\n            ")));
                 let hint = lab::HintParts::of(check.hint.as_deref().unwrap_or_default());
                 for (label, text) in [("why ", hint.advice), ("look", hint.command)] {
                     if let Some(text) = text {
@@ -217,13 +218,13 @@ impl Live {
             bar.finish_and_clear();
         }
         self.spinner = None;
-        let of = |status: Status| report.steps.iter().filter(|s| s.status == status).count();
+        let count_with = |status: Status| report.steps.iter().filter(|s| s.status == status).count();
         let checks: usize =
             report.steps.iter().map(|s| s.checks.iter().filter(|c| c.status == Status::Pass).count()).sum();
-        let mut text = vec![format!("{} of {} passed", of(Status::Pass), count(report.steps.len(), "step"))];
+        let mut text = vec![format!("{} of {} passed", count_with(Status::Pass), count(report.steps.len(), "step"))];
         for (status, word) in [(Status::Fail, "failed"), (Status::Error, "with errors"), (Status::Skip, "skipped")] {
-            if of(status) > 0 {
-                text.push(format!("{} {word}", of(status)));
+            if count_with(status) > 0 {
+                text.push(format!("{} {word}", count_with(status)));
             }
         }
         text.push(format!("{} passed", count(checks, "check")));

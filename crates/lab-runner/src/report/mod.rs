@@ -55,15 +55,15 @@ pub fn document(format: Format, reports: Reports, many: bool) -> io::Result<()> 
 
 fn json(mut reports: Reports, many: bool) -> io::Result<String> {
     let text = match (many, reports.chapters.len()) {
-        (false, 1) => reports.chapters.pop().map(|one: Report| serde_json::to_string_pretty(&one)),
+        (false, 1) => reports.chapters.pop().map(|item: Report| serde_json::to_string_pretty(&item)),
         _ => Some(serde_json::to_string_pretty(&reports)),
     };
     Ok(text.transpose()?.unwrap_or_default())
 }
 
 /// Formats a number with a singular or plural noun, such as `1 step` or `3 steps`.
-pub fn count(number: usize, one: &str) -> String {
-    if number == 1 { format!("1 {one}") } else { format!("{number} {one}s") }
+pub fn count(number: usize, item: &str) -> String {
+    if number == 1 { format!("1 {item}") } else { format!("{number} {item}s") }
 }
 
 /// Formats milliseconds as `850 ms` or `12.3 s`.

@@ -32,8 +32,9 @@ pub fn trials<'e>(source: &Source, lab: &Lab, exercises: &'e [Exercise], selecti
         if selection.mutants {
             answers.extend(listed.mutants(exercise.step(), &lab.cluster.nodes()));
         }
-        answers
-            .retain(|one| selection.only.is_none_or(|text| one.kind.name().contains(text) || one.name.contains(text)));
+        answers.retain(|answer| {
+            selection.only.is_none_or(|text| answer.kind.name().contains(text) || answer.name.contains(text))
+        });
         trials.extend(answers.into_iter().map(|example| Trial { exercise, fixtures: None, example }));
     }
     trials

@@ -24,26 +24,26 @@ pub enum System {
 }
 
 /// Writes the autograder for `system` to `out`, and returns instructions for the teacher.
-pub fn make(system: System, home: &Path, out: &Path) -> Result<String, CliError> {
-    let assignment = folder::read(home)?;
+pub fn generate(system: System, assignment_dir: &Path, out: &Path) -> Result<String, CliError> {
+    let assignment = folder::read(assignment_dir)?;
     let program = fs::read("/proc/self/exe").map_err(CliError::io("cannot read the swarmlab binary"))?;
-    let mut own = Files::new();
+    let mut files = Files::new();
     let mut add = |path: &str, text: &str| {
-        own.add("", path, text.as_bytes().to_vec()).map_err(|found| CliError::usage(found.to_string()))
+        files.add("", path, text.as_bytes().to_vec()).map_err(|diagnostic| CliError::usage(diagnostic.to_string()))
     };
     if system == System::Gradescope {
         add("setup.sh", include_str!("ci/setup.sh"))?;
         add("run_autograder", include_str!("ci/run_autograder"))?;
         for (path, content) in assignment.iter() {
             let path = format!("assignment/{path}");
-            own.add("", &path, content.to_vec()).map_err(|found| CliError::usage(found.to_string()))?;
+            files.add("", &path, content.to_vec()).map_err(|diagnostic| CliError::usage(diagnostic.to_string()))?;
         }
         let zip = out.join("autograder.zip");
-        let packed = archive::pack_with("", &own, &[("swarmlab", &program)]);
+        let packed = archive::pack_with("", &files, &[("swarmlab", &program)]);
         replace(&zip, &packed).map_err(CliError::io("cannot write autograder.zip"))?;
         return Ok(format!("{}: upload it as the assignment's autograder", zip.display()));
     }
-    let done = match system {
+    let instructions = match system {
         System::Github => {
             add(".github/workflows/grade.yml", include_str!("ci/github.yml"))?;
             "push it to a private repository, then configure the two settings described in .github/workflows/grade.yml"
@@ -54,7 +54,7 @@ pub fn make(system: System, home: &Path, out: &Path) -> Result<String, CliError>
         }
     };
     add("grade.sh", include_str!("ci/grade.sh"))?;
-    write_files(&own, out)?;
+    write_files(&files, out)?;
     write_files(&assignment, out)?;
     // `Files` is meant for students' files, which don't include `.gitignore`, so write it directly.
     fs::write(out.join(".gitignore"), "grades/\nsubmissions/\n").map_err(CliError::io("cannot write .gitignore"))?;
@@ -62,5 +62,5 @@ pub fn make(system: System, home: &Path, out: &Path) -> Result<String, CliError>
     replace(&to, &program).map_err(CliError::io("cannot copy the swarmlab binary"))?;
     fs::set_permissions(&to, fs::Permissions::from_mode(0o755))
         .map_err(CliError::io("cannot make the copy of swarmlab executable"))?;
-    Ok(format!("{}: {done}", out.display()))
+    Ok(format!("{}: {instructions}", out.display()))
 }

@@ -59,10 +59,10 @@ pub fn run(
     worker_pool::run_parallel(
         jobs,
         &order,
-        |at| grade(replayer, &trials[*at]),
-        |at, outcome| {
+        |index| grade(replayer, &trials[*index]),
+        |index, outcome| {
             done(&outcome);
-            match &mut outcomes[*at] {
+            match &mut outcomes[*index] {
                 Some(first) if first.objection.is_none() && outcome.objection.is_none() => {
                     first.objection = difference(&first.checks, &outcome.checks);
                 }
@@ -76,9 +76,9 @@ pub fn run(
 
 /// Describes the first check whose status differs between two replays. Points depend on each check, so all must be
 /// reproducible.
-fn difference(first: &[CheckReport], again: &[CheckReport]) -> Option<String> {
-    let (first, again) = first.iter().zip(again).find(|(first, again)| first.status != again.status)?;
-    Some(format!("two replays differ in `{}`: {} and {}", first.id, first.seen, again.seen))
+fn difference(first: &[CheckReport], second: &[CheckReport]) -> Option<String> {
+    let (first, second) = first.iter().zip(second).find(|(first, second)| first.status != second.status)?;
+    Some(format!("two replays differ in `{}`: {} and {}", first.id, first.seen, second.seen))
 }
 
 /// Grades one trial once.
@@ -115,8 +115,8 @@ pub fn lines(outcome: &Outcome) -> String {
         }
         lab::ExampleKind::Mutant { .. } => {}
         _ => {
-            for (at, check) in checks.iter().enumerate() {
-                check.hint.iter().for_each(|hint| add(&format!("check {}: {hint}", at + 1)));
+            for (index, check) in checks.iter().enumerate() {
+                check.hint.iter().for_each(|hint| add(&format!("check {}: {hint}", index + 1)));
             }
         }
     }
@@ -130,11 +130,12 @@ pub fn lines(outcome: &Outcome) -> String {
 /// Returns a summary such as `4 wrong answers, 2 alternatives, 9 mutants, 1 survivor`.
 pub fn summary(outcomes: &[Outcome]) -> String {
     use lab_runner::report::count;
-    let of = |kind: &'static str| outcomes.iter().filter(move |outcome| outcome.example.kind.name() == kind);
-    let mut parts = vec![count(of("wrong").count(), "wrong answer"), count(of("alternative").count(), "alternative")];
-    if of("mutant").next().is_some() {
-        let survivors = of("mutant").filter(|outcome| outcome.status() == Status::Pass);
-        parts.extend([count(of("mutant").count(), "mutant"), count(survivors.count(), "survivor")]);
+    let of_kind = |kind: &'static str| outcomes.iter().filter(move |outcome| outcome.example.kind.name() == kind);
+    let mut parts =
+        vec![count(of_kind("wrong").count(), "wrong answer"), count(of_kind("alternative").count(), "alternative")];
+    if of_kind("mutant").next().is_some() {
+        let survivors = of_kind("mutant").filter(|outcome| outcome.status() == Status::Pass);
+        parts.extend([count(of_kind("mutant").count(), "mutant"), count(survivors.count(), "survivor")]);
     }
     parts.join(", ")
 }

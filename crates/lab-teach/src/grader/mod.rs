@@ -79,24 +79,24 @@ pub fn grade(
     content: &Content,
 ) -> Result<Graded, CliError> {
     let Class { assignment, any, roster, notes } = class;
-    let wrong =
-        |found: Vec<Diagnostic>| CliError::usage(found.iter().map(|one| format!("{one}\n")).collect::<String>());
+    let to_error =
+        |found: Vec<Diagnostic>| CliError::usage(found.iter().map(|item| format!("{item}\n")).collect::<String>());
     let unread = folder::list_submissions(&options.folder, options.one, options.student.as_deref())?;
     let submissions = collect(assignment, any, roster, unread.into_iter().map(folder::UnreadSubmission::read));
-    let counting: Vec<&Submission> = submissions.iter().filter(|submission| submission.counts).collect();
+    let counted: Vec<&Submission> = submissions.iter().filter(|submission| submission.counts).collect();
     let editions: Result<Vec<Edition>, _> =
-        counting.iter().map(|submission| assignment.edition_of(&submission.student.id)).collect();
-    let editions = editions.map_err(wrong)?;
+        counted.iter().map(|submission| assignment.edition_of(&submission.student.id)).collect();
+    let editions = editions.map_err(to_error)?;
     let io = CliError::io("cannot create the replay cache");
     let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
     // Tasks are keyed so that identical answers are replayed once. Exercises late in a chapter take longest, so they go
     // first.
     let mut labs = LabHashes::default();
-    let mut own: Vec<Vec<Task<'_>>> = Vec::new();
+    let mut tasks_by_student: Vec<Vec<Task<'_>>> = Vec::new();
     let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
-    let mut waiting: BTreeSet<String> = BTreeSet::new();
+    let mut pending: BTreeSet<String> = BTreeSet::new();
     let mut left_out = 0;
-    for (submission, edition) in counting.iter().zip(&editions) {
+    for (submission, edition) in counted.iter().zip(&editions) {
         let mut tasks = Vec::new();
         for exercise in &edition.exercises {
             let commands = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
@@ -106,18 +106,18 @@ pub fn grade(
             let key = labs.key(&answer);
             let chosen = options.student.as_ref().is_none_or(|id| submission.student.id.eq_ignore_ascii_case(id))
                 && options.exercise.as_ref().is_none_or(|id| exercise.id == *id);
-            let known = if options.again && chosen { None } else { cache.get(&key) };
-            match known {
+            let cached = if options.again && chosen { None } else { cache.get(&key) };
+            match cached {
                 Some(replay) => drop(replays.insert(key.clone(), replay)),
-                None if chosen => drop(waiting.insert(key.clone())),
+                None if chosen => drop(pending.insert(key.clone())),
                 None => left_out += 1,
             }
             tasks.push(Task { answer, key });
         }
-        own.push(tasks);
+        tasks_by_student.push(tasks);
     }
     let mut todo: Vec<&Task<'_>> = Vec::new();
-    todo.extend(own.iter().flatten().filter(|task| waiting.remove(&task.key)));
+    todo.extend(tasks_by_student.iter().flatten().filter(|task| pending.remove(&task.key)));
     todo.sort_by_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
     if !todo.is_empty() {
         let mut replayer =
@@ -142,7 +142,7 @@ pub fn grade(
     }
     let variants = assignment.variants(roster);
     let mut grades: Vec<Grade> = Vec::new();
-    for ((submission, edition), tasks) in counting.iter().zip(&editions).zip(&own) {
+    for ((submission, edition), tasks) in counted.iter().zip(&editions).zip(&tasks_by_student) {
         let found = tasks.iter().filter_map(|task| {
             let replay = replays.get(&task.key)?.clone();
             Some(adapt_to_sheet(replay, &task.answer.exercise.id, task.answer.commands))
@@ -199,7 +199,7 @@ fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
     let line = |command: &Command| {
         let mut line = command.line.clone();
         for (class, value) in recording::values(&command.line) {
-            let number = known.iter().position(|one| *one == value).unwrap_or_else(|| {
+            let number = known.iter().position(|item| *item == value).unwrap_or_else(|| {
                 known.push(value.clone());
                 known.len() - 1
             });
@@ -230,12 +230,12 @@ mod tests {
             recording: None,
         };
         let numbered = |lines: &[&str]| with_numbered_ids(&lines.iter().map(|line| command(line)).collect::<Vec<_>>());
-        let (one, other) = ("x6m2rkqz1c7dnvg0t8wlbe4fy", "p3a9sjh5u0ko2mtx7qyd6wvc1");
+        let (item, other) = ("x6m2rkqz1c7dnvg0t8wlbe4fy", "p3a9sjh5u0ko2mtx7qyd6wvc1");
         let answer = |first: &str, second: &str| {
             numbered(&[&format!("docker node rm {first}"), &format!("docker node inspect {second}")])
         };
-        assert_eq!(answer(one, one), answer(other, other));
-        assert_ne!(answer(one, one), answer(one, other));
+        assert_eq!(answer(item, item), answer(other, other));
+        assert_ne!(answer(item, item), answer(item, other));
         assert_ne!(numbered(&["docker node rm worker1"]), numbered(&["docker node rm worker2"]));
     }
 }

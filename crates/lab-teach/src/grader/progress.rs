@@ -17,7 +17,7 @@ const PRINT_INTERVAL: Duration = Duration::from_secs(20);
 /// Tracks and displays the progress of replays.
 pub struct Progress {
     bar: Option<ProgressBar>,
-    all: usize,
+    total: usize,
     done: usize,
     jobs: Jobs,
     began: Instant,
@@ -27,19 +27,19 @@ pub struct Progress {
 }
 
 impl Progress {
-    /// Starts tracking `all` answers.
-    pub fn new(all: usize, jobs: Jobs) -> Self {
-        let or_more = if jobs.max > jobs.base && all > jobs.base { " or more" } else { "" };
-        eprintln!("Replaying {}, {}{or_more} at a time.", count(all, "answer"), jobs.base.min(all));
+    /// Starts tracking `total` answers.
+    pub fn new(total: usize, jobs: Jobs) -> Self {
+        let or_more = if jobs.max > jobs.base && total > jobs.base { " or more" } else { "" };
+        eprintln!("Replaying {}, {}{or_more} at a time.", count(total, "answer"), jobs.base.min(total));
         let bar = std::io::stderr().is_terminal().then(|| {
-            let bar = ProgressBar::with_draw_target(u64::try_from(all).ok(), ProgressDrawTarget::stderr());
+            let bar = ProgressBar::with_draw_target(u64::try_from(total).ok(), ProgressDrawTarget::stderr());
             if let Ok(style) = ProgressStyle::with_template("  {bar:30} {pos} of {len}  {wide_msg}") {
                 bar.set_style(style);
             }
             bar.enable_steady_tick(Duration::from_millis(200));
             bar
         });
-        Self { bar, all, done: 0, jobs, began: Instant::now(), last_printed: Instant::now(), took: BTreeMap::new() }
+        Self { bar, total, done: 0, jobs, began: Instant::now(), last_printed: Instant::now(), took: BTreeMap::new() }
     }
 
     /// Records a finished replay of an answer to `exercise`.
@@ -55,7 +55,7 @@ impl Progress {
             }
             None if self.last_printed.elapsed() >= PRINT_INTERVAL => {
                 self.last_printed = Instant::now();
-                eprintln!("  {} of {}, {left}", self.done, self.all);
+                eprintln!("  {} of {}, {left}", self.done, self.total);
             }
             None => {}
         }
@@ -65,10 +65,10 @@ impl Progress {
     /// misleading, because the longest replays start first.
     fn left(&self) -> String {
         let (count, sum) = self.took.values().fold((0, Duration::ZERO), |(n, sum), (m, took)| (n + m, sum + took.all));
-        let each = sum / count.max(1);
-        let rest = u32::try_from(self.all - self.done).unwrap_or(u32::MAX);
-        let at_a_time = sum.as_secs_f64() / self.began.elapsed().as_secs_f64().max(0.1);
-        match (each * rest).div_f64(at_a_time.max(self.jobs.base as f64).max(1.0)).as_secs() {
+        let average = sum / count.max(1);
+        let remaining = u32::try_from(self.total - self.done).unwrap_or(u32::MAX);
+        let concurrency = sum.as_secs_f64() / self.began.elapsed().as_secs_f64().max(0.1);
+        match (average * remaining).div_f64(concurrency.max(self.jobs.base as f64).max(1.0)).as_secs() {
             0..=9 => "a few seconds left".to_owned(),
             seconds @ 10..=89 => format!("{} s left", seconds.div_ceil(10) * 10),
             seconds => format!("{} min left", seconds.div_ceil(60)),
@@ -83,8 +83,8 @@ impl Progress {
         eprintln!("  Replayed {} in {:.0} s. Average time per answer:", self.done, self.began.elapsed().as_secs_f32());
         let width = self.took.keys().map(String::len).max().unwrap_or(0);
         for (exercise, (count, took)) in &self.took {
-            let each = |sum: Duration| (sum / (*count).max(1)).as_secs_f32();
-            let (start, all) = (each(took.start), each(took.all));
+            let average = |sum: Duration| (sum / (*count).max(1)).as_secs_f32();
+            let (start, all) = (average(took.start), average(took.all));
             eprintln!("    {exercise:width$}  {all:5.1} s, including {start:.1} s of setup");
         }
     }

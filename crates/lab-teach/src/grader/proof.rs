@@ -40,25 +40,26 @@ pub fn prove(
     content: &Content,
     mut done: impl FnMut(&Proved),
 ) -> Result<(Vec<Proved>, Vec<Diagnostic>), CliError> {
-    let wrong =
-        |found: Vec<Diagnostic>| CliError::usage(found.iter().map(|one| format!("{one}\n")).collect::<String>());
+    let to_error = |found: Vec<Diagnostic>| {
+        CliError::usage(found.iter().map(|diagnostic| format!("{diagnostic}\n")).collect::<String>())
+    };
     let editions: Result<Vec<Edition>, _> = variants.iter().map(|id| class.assignment.edition_of(id)).collect();
-    let editions = editions.map_err(wrong)?;
+    let editions = editions.map_err(to_error)?;
     let mut leaks = Vec::new();
-    let (mut labs, mut seen, nothing) = (LabHashes::default(), BTreeSet::new(), Files::new());
+    let (mut labs, mut seen, no_files) = (LabHashes::default(), BTreeSet::new(), Files::new());
     let mut todo = Vec::new();
     for edition in &editions {
         leaks.extend(class.assignment.handout(edition, Some(&edition.student)).1);
         for exercise in &edition.exercises {
             let fixtures = (!exercise.of_book).then(|| edition.fixtures.get(&exercise.lab.id)).flatten();
             // An exercise that is the same in several variants is verified only once.
-            if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &nothing })) {
+            if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &no_files })) {
                 todo.push((edition, exercise, fixtures));
             }
         }
     }
     let replayer = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
-    let mut all = Vec::new();
+    let mut results = Vec::new();
     worker_pool::run_parallel(
         jobs,
         &todo,
@@ -72,11 +73,11 @@ pub fn prove(
         |(edition, exercise, _), (proofs, answers)| {
             let proved = Proved { variant: edition.student.clone(), exercise: exercise.id.clone(), proofs, answers };
             done(&proved);
-            all.push(proved);
+            results.push(proved);
         },
     );
     let position = |proved: &Proved| class.assignment.exercises().position(|id| id == proved.exercise);
-    all.sort_by_key(|proved| (position(proved), proved.variant.clone()));
+    results.sort_by_key(|proved| (position(proved), proved.variant.clone()));
     leaks.dedup();
-    Ok((all, leaks))
+    Ok((results, leaks))
 }

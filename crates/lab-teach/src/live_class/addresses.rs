@@ -11,7 +11,7 @@ const VIRTUAL_PREFIXES: [&str; 8] = ["docker", "br-", "veth", "virbr", "vnet", "
 /// Returns this machine's IPv4 addresses, starting with that of the default route. The list is empty if the machine is
 /// offline.
 pub fn local_addresses() -> Vec<IpAddr> {
-    let mut all: Vec<IpAddr> = first().into_iter().collect();
+    let mut all: Vec<IpAddr> = default_route_address().into_iter().collect();
     for interface in getifaddrs().into_iter().flatten() {
         let is_virtual = VIRTUAL_PREFIXES.iter().any(|start| interface.interface_name.starts_with(start));
         let address =
@@ -28,7 +28,7 @@ pub fn local_addresses() -> Vec<IpAddr> {
 }
 
 /// Returns the source address of the default route. Connecting a UDP socket sends no packets.
-fn first() -> Option<IpAddr> {
+fn default_route_address() -> Option<IpAddr> {
     let socket = UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).ok()?;
     // This address is reserved for documentation (RFC 5737).
     socket.connect((Ipv4Addr::new(192, 0, 2, 1), 9)).ok()?;

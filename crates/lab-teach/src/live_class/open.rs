@@ -42,23 +42,23 @@ pub struct Opened {
     pub resumed: bool,
 }
 
-/// Returns the steps that a class works on. `what` names chapters, or one assignment's directory.
-pub fn plan(what: &[String], content: &Content) -> Result<Plan, CliError> {
-    let named = match what {
-        [one] if Path::new(one).is_dir() => Some(PathBuf::from(one)),
+/// Returns the steps that a class works on. `targets` names chapters, or one assignment's directory.
+pub fn plan(targets: &[String], content: &Content) -> Result<Plan, CliError> {
+    let named = match targets {
+        [only] if Path::new(only).is_dir() => Some(PathBuf::from(only)),
         _ => None,
     };
-    if named.is_none() && !what.is_empty() {
-        let labs = what.iter().map(|name| content.lab(name).map(|(_, lab)| lab)).collect::<Result<Vec<_>, _>>()?;
+    if named.is_none() && !targets.is_empty() {
+        let labs = targets.iter().map(|name| content.lab(name).map(|(_, lab)| lab)).collect::<Result<Vec<_>, _>>()?;
         return Ok(Plan::of_chapters(&labs));
     }
-    let home = folder::assignment(named.as_deref(), &[Path::new(".")]).map_err(|error| match named {
+    let assignment_dir = folder::assignment(named.as_deref(), &[Path::new(".")]).map_err(|error| match named {
         Some(_) => error,
         None => CliError::usage(
             "no chapter or assignment given; pass a chapter, as in `swarmlab class open 2`, or an assignment folder",
         ),
     })?;
-    let class = Class::read(&home, content)?;
+    let class = Class::read(&assignment_dir, content)?;
     Ok(Plan::of_assignment(&class.assignment.title, &class.any.exercises))
 }
 
@@ -68,10 +68,10 @@ pub fn run(plan: Plan, listen: Option<SocketAddr>, fresh: bool, announce: &dyn F
     let store = ClassStore::open()?;
     let last = store.last()?.filter(|last| !fresh && last.room.plan == plan);
     let resumed = last.is_some();
-    let everywhere = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), PORT);
+    let any_address = SocketAddr::new(Ipv4Addr::UNSPECIFIED.into(), PORT);
     let mut saved = match last {
         Some(last) => last,
-        None => SavedClass::new(Room::new(plan), everywhere)?,
+        None => SavedClass::new(Room::new(plan), any_address)?,
     };
     saved.listen = listen.unwrap_or(saved.listen);
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
@@ -84,21 +84,21 @@ async fn run_server(
     resumed: bool,
     announce: &dyn Fn(&Opened),
 ) -> Result<(), CliError> {
-    let wanted = saved.listen;
-    let refused = |error| {
+    let requested = saved.listen;
+    let bind_error = |error| {
         CliError::usage(format!(
-            "cannot listen on {wanted}: {error}; choose another port or local address with `--listen`"
+            "cannot listen on {requested}: {error}; choose another port or local address with `--listen`"
         ))
     };
-    let listener = TcpListener::bind(wanted).await.map_err(refused)?;
-    saved.listen = listener.local_addr().map_err(refused)?;
-    let (at, port) = (saved.listen.ip(), saved.listen.port());
+    let listener = TcpListener::bind(requested).await.map_err(bind_error)?;
+    saved.listen = listener.local_addr().map_err(bind_error)?;
+    let (ip, port) = (saved.listen.ip(), saved.listen.port());
     // The teacher's page is served without TLS only on the loopback address, so listen there too.
-    let own = match at.is_unspecified() || at.is_loopback() {
+    let loopback = match ip.is_unspecified() || ip.is_loopback() {
         true => None,
-        false => Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(refused)?),
+        false => Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(bind_error)?),
     };
-    let mut reached = if at.is_unspecified() { addresses::local_addresses() } else { vec![at] };
+    let mut reached = if ip.is_unspecified() { addresses::local_addresses() } else { vec![ip] };
     if reached.is_empty() {
         eprintln!("This machine isn't connected to a network, so only labs on this machine can join.");
         reached.push(Ipv4Addr::LOCALHOST.into());
@@ -110,21 +110,21 @@ async fn run_server(
     let join = format!("swarmlab start --class {class}");
     let tls = TlsAcceptor::from(saved.identity.server().map_err(CliError::io("cannot load the class certificate"))?);
     let open = Arc::new(server::Class::new(saved.room.clone(), code, saved.page.clone(), join.clone()));
-    for listener in [Some(listener), own].into_iter().flatten() {
+    for listener in [Some(listener), loopback].into_iter().flatten() {
         tokio::spawn(serve(listener, tls.clone(), open.clone()));
     }
     store.save(&saved)?;
     let page = format!("http://127.0.0.1:{port}/{}", saved.page);
     let remote_page = format!("https://{first}/{}", saved.page);
     announce(&Opened { title: saved.room.plan.title.clone(), class, join, page, remote_page, reached, resumed });
-    let mut end = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
+    let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
     loop {
-        let over = tokio::select! {
-            () = end.recv() => true,
+        let closing = tokio::select! {
+            () = shutdown.recv() => true,
             () = tokio::time::sleep(SAVE_INTERVAL) => false,
         };
         let room = open.room().clone();
-        if over || room.version() != saved.room.version() {
+        if closing || room.version() != saved.room.version() {
             (saved.room, saved.at) = (room, now());
             // Write on another thread, so that a slow disk doesn't delay responses to students.
             let saving = tokio::task::spawn_blocking(move || {
@@ -136,7 +136,7 @@ async fn run_server(
             });
             (store, saved) = saving.await.map_err(CliError::io("cannot save the class"))?;
         }
-        if over {
+        if closing {
             eprintln!("\nThe class is closed. Run the same command within 12 hours to reopen it with the same code.");
             return Ok(());
         }

@@ -66,19 +66,19 @@ impl Class {
     /// Returns whether the request contains the class's secret. Comparing digests keeps the timing from leaking the
     /// secret.
     fn is_student(&self, request: &Request<Incoming>) -> bool {
-        let shown = request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
-        shown.is_some_and(|shown| <[u8; 32]>::from(Sha256::digest(shown)) == self.secret)
+        let token = request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
+        token.is_some_and(|token| <[u8; 32]>::from(Sha256::digest(token)) == self.secret)
     }
 }
 
 /// Serves connections forever.
 pub async fn serve(listener: TcpListener, tls: TlsAcceptor, class: Arc<Class>) {
-    let one = |stream, from| {
+    let on_connection = |stream, from| {
         let (tls, class) = (tls.clone(), class.clone());
         // A client that disconnects or times out affects nobody else, so ignore the error.
         async move { drop(timeout(MAX_CONNECTION_AGE, connection(stream, from, tls, class)).await) }
     };
-    listener::connections(listener, MAX_CONNECTIONS, one).await;
+    listener::connections(listener, MAX_CONNECTIONS, on_connection).await;
 }
 
 async fn connection(mut stream: TcpStream, from: SocketAddr, tls: TlsAcceptor, class: Arc<Class>) -> io::Result<()> {
@@ -92,9 +92,9 @@ async fn connection(mut stream: TcpStream, from: SocketAddr, tls: TlsAcceptor, c
     if from.ip().to_canonical().is_loopback() {
         return serve_http(stream, class, false).await;
     }
-    let words = "Use https:// to open this page from another machine.\n";
+    let message = "Use https:// to open this page from another machine.\n";
     let head = "HTTP/1.1 400 Bad Request\r\nContent-Type: text/plain\r\nConnection: close\r\nContent-Length:";
-    stream.write_all(format!("{head} {}\r\n\r\n{words}", words.len()).as_bytes()).await
+    stream.write_all(format!("{head} {}\r\n\r\n{message}", message.len()).as_bytes()).await
 }
 
 async fn serve_http(
@@ -139,7 +139,7 @@ async fn student(class: &Class, request: Request<Incoming>) -> HttpResponse {
         return text(StatusCode::PAYLOAD_TOO_LARGE, "the request is too large or timed out");
     };
     match serde_json::from_slice::<ClientMessage>(&body.to_bytes()) {
-        Ok(word) => match class.room().handle_message(&word, now()) {
+        Ok(message) => match class.room().handle_message(&message, now()) {
             Ok(reply) => json(&reply),
             Err(why) => text(StatusCode::CONFLICT, &why),
         },
@@ -157,11 +157,11 @@ fn teacher(class: &Class, request: &Request<Incoming>, path: &[&str]) -> HttpRes
     match (request.method(), path) {
         (&Method::GET, []) => {
             // Redirect to add a trailing slash, because the page uses relative URLs.
-            let mut answer = text(StatusCode::PERMANENT_REDIRECT, "");
+            let mut response = text(StatusCode::PERMANENT_REDIRECT, "");
             if let Ok(page) = HeaderValue::from_str(&format!("/{}/", class.key)) {
-                answer.headers_mut().insert(LOCATION, page);
+                response.headers_mut().insert(LOCATION, page);
             }
-            answer
+            response
         }
         (&Method::GET, [""]) => reply(StatusCode::OK, "text/html; charset=utf-8", room.page(&class.join, now())),
         (&Method::GET, ["changes"]) => {
@@ -183,13 +183,13 @@ fn json(value: &impl serde::Serialize) -> HttpResponse {
     }
 }
 
-fn text(status: StatusCode, words: &str) -> HttpResponse {
-    reply(status, "text/plain; charset=utf-8", words.to_owned())
+fn text(status: StatusCode, message: &str) -> HttpResponse {
+    reply(status, "text/plain; charset=utf-8", message.to_owned())
 }
 
 fn reply(status: StatusCode, kind: &'static str, body: String) -> HttpResponse {
-    let mut answer = Response::new(Full::new(Bytes::from(body)));
-    *answer.status_mut() = status;
-    answer.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    answer
+    let mut response = Response::new(Full::new(Bytes::from(body)));
+    *response.status_mut() = status;
+    response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    response
 }

@@ -31,19 +31,19 @@ impl Workbook {
         let Some(step) = self.active.lab.steps.get(step).cloned() else { return };
         let Some(line) = step.commands.get(command).map(|command| command.line.clone()) else { return };
         let is_known = !line.contains("SWMTKN-");
-        self.waiting =
+        self.pending =
             Some(PendingCommand { tab: self.model.tab, line: is_known.then(|| line.clone()), keys: Vec::new() });
         if !is_known {
             self.in_background(move |active| {
-                let now = active.cluster().ok().map(|cluster| active.with_tokens(&*cluster, &step));
-                Some(Event::Command(now.and_then(|lines| lines.into_iter().nth(command)).unwrap_or(line)))
+                let resolved = active.cluster().ok().map(|cluster| active.with_tokens(&*cluster, &step));
+                Some(Event::Command(resolved.and_then(|lines| lines.into_iter().nth(command)).unwrap_or(line)))
             });
         }
     }
 
     /// Types the pending command once its shell has printed a prompt.
     pub(super) fn type_pending(&mut self) {
-        let Some(PendingCommand { tab, line: Some(line), .. }) = &self.waiting else { return };
+        let Some(PendingCommand { tab, line: Some(line), .. }) = &self.pending else { return };
         let Some(Some(shell)) = self.shells.get(*tab) else { return };
         let (ready, modes) = {
             let emulator = shell.emulator();
@@ -55,12 +55,12 @@ impl Workbook {
         if modes.alternate_screen {
             let text = "Can't type the command while a full-screen program is running. Quit it first.";
             self.model.note = Some((text.to_owned(), Tone::Alert));
-            self.waiting = None;
+            self.pending = None;
             return;
         }
         shell.send_input(key_bytes::command(line, modes));
-        if let Some(waiting) = self.waiting.take() {
-            waiting.keys.iter().for_each(|key| self.key(waiting.tab, key));
+        if let Some(pending) = self.pending.take() {
+            pending.keys.iter().for_each(|key| self.key(pending.tab, key));
         }
     }
 

@@ -140,7 +140,8 @@ mod tests {
     }
 
     fn offered(work: &Work<'_>, overwrite: bool) -> Vec<String> {
-        let text = |one: Candidate| one.commands.into_iter().map(|typed| typed.line).collect::<Vec<_>>().join(" ");
+        let text =
+            |candidate: Candidate| candidate.commands.into_iter().map(|typed| typed.line).collect::<Vec<_>>().join(" ");
         work.candidates(overwrite).into_iter().map(text).collect()
     }
 
@@ -162,8 +163,9 @@ mod tests {
 
     #[test]
     fn a_sheet_without_a_receipt_is_replaced_only_if_it_was_recorded() {
-        let (lines, look) = (attempt(1, &["a", "b"]), attempt(9, &["docker node ls"]));
-        let work = |written: &[&str]| Work { written: sheet(written), attempts: vec![&lines, &look], submitted: None };
+        let (lines, read_only) = (attempt(1, &["a", "b"]), attempt(9, &["docker node ls"]));
+        let work =
+            |written: &[&str]| Work { written: sheet(written), attempts: vec![&lines, &read_only], submitted: None };
         assert_eq!(offered(&work(&["a"]), false), ["a b"]);
         assert_eq!(offered(&work(&["mine"]), false), ["mine"]);
     }

@@ -82,10 +82,11 @@ impl Notes {
             format_version: u32,
         }
         let path = folder.join(FILE);
-        let refuse = |why: String| CliError::usage(format!("{}, the record of your commands, {why}", path.display()));
-        let damaged = |why: &dyn std::fmt::Display| {
+        let refuse =
+            |reason: String| CliError::usage(format!("{}, the record of your commands, {reason}", path.display()));
+        let damaged = |reason: &dyn std::fmt::Display| {
             refuse(format!(
-                "is damaged ({why}). Fix it, or move it away to start a new record; sheet.md keeps its answers"
+                "is damaged ({reason}). Fix it, or move it away to start a new record; sheet.md keeps its answers"
             ))
         };
         let mut bytes = Vec::new();
@@ -112,7 +113,8 @@ impl Notes {
     /// Modifies the file under a lock, because the lab daemon writes it too.
     pub fn edit<T>(folder: &Path, change: impl FnOnce(&mut Self) -> T) -> Result<T, CliError> {
         let path = folder.join(FILE);
-        let failed = |why: &dyn std::fmt::Display| CliError::usage(format!("can't write {}: {why}", path.display()));
+        let failed =
+            |reason: &dyn std::fmt::Display| CliError::usage(format!("can't write {}: {reason}", path.display()));
         let lock = Flock::lock(File::open(folder).map_err(|error| failed(&error))?, FlockArg::LockExclusive);
         let _lock = lock.map_err(|(_, errno)| failed(&errno))?;
         let before = Self::read(folder)?;
@@ -148,18 +150,18 @@ impl Notes {
 
     /// Adds a line to the current attempt.
     pub(super) fn push(&mut self, line: Line) {
-        if let Some(now) = &self.now {
-            self.typed.entry(now.clone()).or_default().push(line);
+        if let Some(exercise) = &self.now {
+            self.typed.entry(exercise.clone()).or_default().push(line);
         }
     }
 
     /// Collects what happened on the nodes since the last call. The first call on fresh nodes enables their journals.
     pub fn follow(&mut self, cluster: &dyn Cluster) {
-        let Some(now) = self.now.clone().filter(|_| self.owns_open_lab()) else { return };
+        let Some(exercise) = self.now.clone().filter(|_| self.owns_open_lab()) else { return };
         let down = cluster.broken().unwrap_or_default().nodes;
         // A node that is off or frozen keeps its journal, which is read once it runs again.
         for node in cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name)) {
-            while self.read_journal(cluster, &node.name, &now) {}
+            while self.read_journal(cluster, &node.name, &exercise) {}
         }
     }
 
@@ -216,8 +218,8 @@ impl Notes {
         match event {
             Event::Begin { at, shell, line: text } => lines.push(Line { shell: Some(shell), ..line(at, text) }),
             Event::End { began, at, status, with_input } => {
-                let is_it = |line: &&mut Line| line.node == node && line.at == Some(began) && line.file.is_none();
-                if let Some(command) = lines.iter_mut().rev().find(is_it) {
+                let is_match = |line: &&mut Line| line.node == node && line.at == Some(began) && line.file.is_none();
+                if let Some(command) = lines.iter_mut().rev().find(is_match) {
                     (command.ended, command.status) = (Some(at), Some(status));
                     command.line = with_input.unwrap_or_else(|| std::mem::take(&mut command.line));
                 }
@@ -258,7 +260,7 @@ mod tests {
     #[test]
     fn a_damaged_or_newer_file_is_refused_by_name_and_left_untouched() {
         let folder = tempfile::tempdir().unwrap();
-        for (text, says) in [
+        for (text, expected) in [
             ("", "is damaged"),
             (r#"{"format_version":1,"typed":{"a":[{"no"#, "is damaged"),
             (r#"{"format_version":1,"typed":7}"#, "is damaged"),
@@ -266,7 +268,7 @@ mod tests {
         ] {
             std::fs::write(folder.path().join(FILE), text).unwrap();
             let error = Notes::edit(folder.path(), |notes| notes.begin("a")).unwrap_err().to_string();
-            assert!(error.contains(FILE) && error.contains(says), "{error}");
+            assert!(error.contains(FILE) && error.contains(expected), "{error}");
             assert_eq!(std::fs::read_to_string(folder.path().join(FILE)).unwrap(), text);
         }
     }
@@ -276,12 +278,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let old = r#"{"format_version":1,"now":"a","seen":{"manager1":1},"typed":{"a":[{"node":"manager1","line":"docker swarm init"}]}}"#;
         std::fs::write(folder.path().join(FILE), old).unwrap();
-        let look = |notes: &mut Notes| {
+        let reopen = |notes: &mut Notes| {
             notes.begin("a");
             notes.push(Line { node: "manager1".into(), line: "docker node ls".into(), ..Line::default() });
         };
-        Notes::edit(folder.path(), look).unwrap();
-        Notes::edit(folder.path(), look).unwrap();
+        Notes::edit(folder.path(), reopen).unwrap();
+        Notes::edit(folder.path(), reopen).unwrap();
         let notes = Notes::read(folder.path()).unwrap();
         let first_lines: Vec<&str> = notes.attempts("a").iter().map(|lines| lines[0].line.as_str()).collect();
         assert_eq!(first_lines, ["docker swarm init", "docker node ls"]);

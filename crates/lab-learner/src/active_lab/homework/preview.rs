@@ -43,26 +43,26 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
         let exercise = choice.exercise;
         let fixtures = homework.class.any.fixtures.get(&exercise.lab.id).filter(|_| !exercise.of_book);
         let mut best: Option<(usize, Replay)> = None;
-        for (at, candidate) in choice.candidates.iter().enumerate() {
+        for (index, candidate) in choice.candidates.iter().enumerate() {
             let commands = as_graded(homework, exercise, candidate);
             let (replay, _) = replayer.replay(&Answer { exercise, fixtures, commands: &commands, files });
-            let last = replay.trouble.is_some() || replay.checks.iter().all(|check| check.status != Status::Fail);
+            let is_final = replay.trouble.is_some() || replay.checks.iter().all(|check| check.status != Status::Fail);
             if best.as_ref().is_none_or(|(_, best)| passed(&replay) > passed(best)) {
-                best = Some((at, replay));
+                best = Some((index, replay));
             }
-            if last {
+            if is_final {
                 break;
             }
         }
         best
     };
     let mut results = Vec::new();
-    worker_pool::run_parallel(Jobs::of(None), &todo, best, |(at, _), best| {
-        results.extend(best.map(|best| (*at, best)))
+    worker_pool::run_parallel(Jobs::of(None), &todo, best, |(index, _), best| {
+        results.extend(best.map(|best| (*index, best)))
     });
-    for (at, (best, replay)) in results {
-        choices[at].candidates[..=best].rotate_right(1);
-        choices[at].replay = Some(replay);
+    for (index, (best, replay)) in results {
+        choices[index].candidates[..=best].rotate_right(1);
+        choices[index].replay = Some(replay);
     }
     Ok(())
 }

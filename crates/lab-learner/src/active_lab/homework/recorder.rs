@@ -32,13 +32,13 @@ impl Recorder {
 
     /// Collects what was done on the nodes so far. Call it before a node or the whole lab goes away.
     pub fn collect(&self) -> Result<(), CliError> {
-        self.then(|_| {})
+        self.collect_then(|_| {})
     }
 
     /// Records a `swarmlab` command that began at `at`, see [`journal::now`].
     pub fn lab_command(&self, at: u64, line: String) -> Result<(), CliError> {
         let (at, ended) = (Some(at), Some(journal::now()));
-        self.then(|notes| {
+        self.collect_then(|notes| {
             notes.push(Line { node: LAB_NODE.into(), line, at, ended, status: Some(0), ..Line::default() })
         })
     }
@@ -46,7 +46,7 @@ impl Recorder {
     /// Records the commands with which `swarmlab reset` undid a step. Files and other objects survive such a reset, so the commands
     /// before it remain part of the answer. On fresh machines the attempt is empty and needs no undoing.
     pub fn reset(&self, commands: &[Command]) -> Result<(), CliError> {
-        self.then(|notes| {
+        self.collect_then(|notes| {
             let attempts = notes.now.as_deref().map(|now| notes.attempts(now)).unwrap_or_default();
             if attempts.last().is_some_and(|lines| !lines.is_empty()) {
                 for Command { node, line, .. } in commands {
@@ -57,7 +57,7 @@ impl Recorder {
         })
     }
 
-    fn then(&self, change: impl FnOnce(&mut Notes)) -> Result<(), CliError> {
+    fn collect_then(&self, change: impl FnOnce(&mut Notes)) -> Result<(), CliError> {
         Notes::edit(&self.folder, |notes| {
             notes.follow(&*self.cluster);
             change(notes);
@@ -67,7 +67,7 @@ impl Recorder {
 
 /// Runs `record` if the open lab belongs to an assignment. A failure is only a warning: the lab must stay usable and stoppable.
 pub fn record_or_warn(record: impl FnOnce(&Recorder) -> Result<(), CliError>) {
-    if let Some(Err(failure)) = Recorder::of_open_lab().as_ref().map(record) {
-        eprintln!("swarmlab: warning: {failure}");
+    if let Some(Err(error)) = Recorder::of_open_lab().as_ref().map(record) {
+        eprintln!("swarmlab: warning: {error}");
     }
 }

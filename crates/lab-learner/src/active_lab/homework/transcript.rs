@@ -88,7 +88,7 @@ pub fn answer(lines: &[Line]) -> Vec<Entry> {
     let mut shells: BTreeMap<&str, Shells<'_>> = BTreeMap::new();
     let mut entries = Vec::new();
     let mut last_change: Option<&Line> = None;
-    for (at, (source, line)) in replayed.iter().enumerate() {
+    for (index, (source, line)) in replayed.iter().enumerate() {
         let mut push = |text: String, succeeded: bool| {
             entries.push(Entry { typed: Typed { node: line.node.clone(), line: text }, source: *source, succeeded });
         };
@@ -98,8 +98,8 @@ pub fn answer(lines: &[Line]) -> Vec<Entry> {
         let succeeded = line.status == Some(0);
         let text = if succeeded && line.line == "docker swarm unlock" { UNLOCK } else { line.line.trim() };
         let text = &without_control_characters(text);
-        let next = replayed.get(at + 1).map(|(_, next)| next);
-        push(annotate(line, last_change, next).map_or_else(|| text.to_owned(), |one| one.append_to(text)), succeeded);
+        let next = replayed.get(index + 1).map(|(_, next)| next);
+        push(annotate(line, last_change, next).map_or_else(|| text.to_owned(), |note| note.append_to(text)), succeeded);
         if line.file.is_none() && !classify::only_reads(&line.line) {
             last_change = Some(line);
         }
@@ -127,9 +127,9 @@ fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Opt
     {
         return Some(Annotation::Interrupted(between(began, next).min(UNFINISHED)));
     }
-    let before = last_change?;
-    let pause = between(before.ended.or(before.at)?, began);
-    let needed = before.node == LAB_NODE || classify::needs_time(&line.line);
+    let previous = last_change?;
+    let pause = between(previous.ended.or(previous.at)?, began);
+    let needed = previous.node == LAB_NODE || classify::needs_time(&line.line);
     (needed && line.status == Some(0) && pause >= NOTICEABLE).then_some(Annotation::Waited(pause))
 }
 
@@ -145,11 +145,11 @@ impl<'a> Shells<'a> {
     /// Returns the shell to switch to before this line, if it isn't the current one.
     fn switch_for(&mut self, line: &'a Line) -> Option<usize> {
         let terminal = line.shell.as_deref()?;
-        let wanted = self.owners.iter().position(|owner| *owner == terminal).unwrap_or(self.owners.len());
-        if wanted == self.owners.len() && classify::changes_shell(&line.line) {
+        let index = self.owners.iter().position(|owner| *owner == terminal).unwrap_or(self.owners.len());
+        if index == self.owners.len() && classify::changes_shell(&line.line) {
             self.owners.push(terminal);
         }
-        (std::mem::replace(&mut self.current, wanted) != wanted).then_some(wanted + 1)
+        (std::mem::replace(&mut self.current, index) != index).then_some(index + 1)
     }
 }
 
@@ -160,7 +160,7 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
     for (source, line) in join_history(lines) {
         // A line from the shell history has no timestamp, so it stays after the line recorded before it.
         time = line.at.unwrap_or(time);
-        let parts = if line.file.is_some() || line.node == LAB_NODE { vec![line] } else { around_editors(line) };
+        let parts = if line.file.is_some() || line.node == LAB_NODE { vec![line] } else { split_at_editors(line) };
         timed.extend(parts.into_iter().filter(is_replayed).map(|part| (part.at.unwrap_or(time), source, part)));
     }
     timed.sort_by_key(|(time, ..)| *time);
@@ -186,7 +186,7 @@ fn is_replayed(line: &Line) -> bool {
 
 /// Splits a line such as `cd app && vi a.yml && docker stack deploy ...` into the parts before and after its editors.
 /// The edited files were recorded when the line ended, so the second part is ordered after that time.
-fn around_editors(line: Line) -> Vec<Line> {
+fn split_at_editors(line: Line) -> Vec<Line> {
     let editors: Vec<_> = shell::calls(&line.line).into_iter().filter(classify::edits).collect();
     let (Some(first), Some(last)) = (editors.first(), editors.last()) else { return vec![line] };
     let without_editors = |range: std::ops::Range<usize>| {
