@@ -108,7 +108,7 @@ fn assert_well_formed(html: &str) {
         "strong",
         "em",
     ];
-    let mut rest = html.strip_prefix("<!doctype html>").unwrap();
+    let mut rest = html.strip_prefix("<!DOCTYPE html>").unwrap();
     while let Some((_, after)) = rest.split_once('<') {
         let (tag, more) = after.split_once('>').unwrap();
         let name = tag.trim_start_matches('/').split([' ', '\n']).next().unwrap();

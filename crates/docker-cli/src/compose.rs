@@ -44,7 +44,7 @@ pub struct File {
 }
 
 /// The environment in which a Compose file is loaded.
-pub struct Surroundings<'a> {
+pub struct LoadOptions<'a> {
     /// Looks up an environment variable.
     pub variable: &'a dyn Fn(&str) -> Option<String>,
     /// The base directory for relative paths.
@@ -55,7 +55,11 @@ pub struct Surroundings<'a> {
     pub warn: &'a dyn Fn(&str),
 }
 
-impl Surroundings<'_> {
+/// The former name of `LoadOptions`.
+#[deprecated(since = "0.2.0", note = "renamed to `LoadOptions`")]
+pub type Surroundings<'a> = LoadOptions<'a>;
+
+impl LoadOptions<'_> {
     /// Makes a path from the Compose file absolute.
     fn absolute(&self, path: &str) -> String {
         match path.starts_with('/') {

@@ -33,7 +33,11 @@ pub use handlers::system::ENGINE_VERSION;
 pub use reply::Answer;
 pub use route::answer;
 pub use swarm_gossip::view::NetworkStatus;
-pub use swarm_side::{Asked, Swarm};
+pub use swarm_side::{Swarm, SwarmReply};
+
+/// The former name of `SwarmReply`.
+#[deprecated(since = "0.2.0", note = "renamed to `SwarmReply`")]
+pub type Asked<'a, T> = SwarmReply<'a, T>;
 
 /// The state shared by all handlers.
 pub struct Api {

@@ -15,24 +15,24 @@ use swarm_types::{
 use tokio::sync::{broadcast, mpsc};
 
 /// The future of a fallible swarm request. The error's kind determines the HTTP status.
-pub type Asked<'a, T> = BoxFuture<'a, Result<T, ControlError>>;
+pub type SwarmReply<'a, T> = BoxFuture<'a, Result<T, ControlError>>;
 
 /// The swarm backend of the API.
 pub trait Swarm: Send + Sync + 'static {
     /// Sends a control API request to the current leader.
-    fn control(&self, request: ControlRequest) -> Asked<'_, ControlResponse>;
+    fn control(&self, request: ControlRequest) -> SwarmReply<'_, ControlResponse>;
 
     /// Creates a swarm with this node as its first manager.
-    fn init(&self, options: InitOptions) -> Asked<'_, NodeId>;
+    fn init(&self, options: InitOptions) -> SwarmReply<'_, NodeId>;
 
     /// Joins a swarm.
-    fn join(&self, options: JoinOptions) -> Asked<'_, NodeId>;
+    fn join(&self, options: JoinOptions) -> SwarmReply<'_, NodeId>;
 
     /// Leaves the swarm.
-    fn leave(&self, force: bool) -> Asked<'_, ()>;
+    fn leave(&self, force: bool) -> SwarmReply<'_, ()>;
 
     /// Unlocks a locked manager with its unlock key (`SWMKEY-1-...`).
-    fn unlock(&self, key: SecretString) -> Asked<'_, ()>;
+    fn unlock(&self, key: SecretString) -> SwarmReply<'_, ()>;
 
     /// Returns the node's swarm status.
     fn info(&self) -> BoxFuture<'_, SwarmInfo>;
@@ -44,7 +44,7 @@ pub trait Swarm: Send + Sync + 'static {
     fn events(&self) -> broadcast::Receiver<SwarmEvent>;
 
     /// Streams task logs from all nodes. The channel closes when the logs end. Drop the receiver to stop following.
-    fn logs(&self, request: LogRequest) -> Asked<'_, mpsc::Receiver<LogMessage>>;
+    fn logs(&self, request: LogRequest) -> SwarmReply<'_, mpsc::Receiver<LogMessage>>;
 
     /// Returns the swarm networks that the managers have sent to this node.
     fn networks(&self) -> BoxFuture<'_, Vec<Arc<Network>>>;

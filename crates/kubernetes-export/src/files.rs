@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use docker_cli::compose::{LoadError, Surroundings, read};
+use docker_cli::compose::{LoadError, LoadOptions, read};
 
 use crate::{ExportError, manifests};
 
@@ -18,7 +18,7 @@ pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
     let folder = first.parent().unwrap_or(Path::new("/")).to_string_lossy().into_owned();
     let variable = |name: &str| std::env::var(name).ok();
     let load_context =
-        Surroundings { variable: &variable, folder: &folder, raw: false, warn: &|text| eprintln!("swarmlab: {text}") };
+        LoadOptions { variable: &variable, folder: &folder, raw: false, warn: &|text| eprintln!("swarmlab: {text}") };
     let open = |path: &str| text(Path::new(path)).map_err(|error| error.to_string());
     let file = read(&texts, &load_context, &open)
         .map_err(|(LoadError::Said(text) | LoadError::Forbidden(text))| ExportError::Compose(text))?;

@@ -1,13 +1,13 @@
 //! Tests that convert Compose files and check the manifests.
 #![allow(clippy::unwrap_used)]
 
-use docker_cli::compose::{Surroundings, read};
+use docker_cli::compose::{LoadOptions, read};
 
 use crate::*;
 
 /// Converts a file and returns the notes and the objects, keyed by `KIND/NAME`.
 fn export(compose: &str) -> (Vec<String>, Map<String, Value>) {
-    let load_context = Surroundings { variable: &|_| None, folder: "/lab", raw: false, warn: &|_| {} };
+    let load_context = LoadOptions { variable: &|_| None, folder: "/lab", raw: false, warn: &|_| {} };
     let file = read(&[compose.to_owned()], &load_context, &|_| Err("no file".into())).unwrap();
     let text = manifests(&file, &|path| Ok(format!("content of {path}").into_bytes())).unwrap();
     let (notes, objects) = text.split_once("---\n").unwrap_or((&text, ""));

@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use crate::overlay::{
-    self, BRIDGE, INGRESS, IngressLink, OverlayNetwork, OverlayPort, RemotePort, Surroundings, VXLAN, conflicts_with,
+    self, BRIDGE, INGRESS, IngressLink, OverlayNetwork, OverlayPort, RemotePort, RemoteState, VXLAN, conflicts_with,
     veth_name,
 };
 use crate::rules::{OverlayRules, VirtualService};
@@ -49,7 +49,7 @@ impl DesiredOverlay {
             .services
             .as_ref()
             .map(|all| all.iter().flat_map(|service| service.virtual_ips.iter().copied()).collect());
-        let surroundings = Surroundings {
+        let surroundings = RemoteState {
             data_path: underlay.data_path,
             port: underlay.port,
             peers: self.peers.as_ref(),

@@ -145,7 +145,7 @@ pub fn ingress_veth_name(network: &str) -> String {
 /// This node's view of the rest of the network. A field is `None` while it is still unknown, in which case the existing
 /// kernel state is kept.
 #[derive(Debug, Clone, Copy)]
-pub struct Surroundings<'a> {
+pub struct RemoteState<'a> {
     /// This node's address in the underlay.
     pub data_path: IpAddr,
     /// UDP port of VXLAN packets.
@@ -156,10 +156,14 @@ pub struct Surroundings<'a> {
     pub virtual_ips: Option<&'a BTreeSet<IpAddr>>,
 }
 
+/// The former name of `RemoteState`.
+#[deprecated(since = "0.2.0", note = "renamed to `RemoteState`")]
+pub type Surroundings<'a> = RemoteState<'a>;
+
 /// Returns the plan for the network's namespace, without the containers' veth pairs.
 pub fn namespace<'a>(
     network: &OverlayNetwork,
-    surroundings: Surroundings<'_>,
+    surroundings: RemoteState<'_>,
     ports: impl IntoIterator<Item = &'a OverlayPort>,
 ) -> NetPlan {
     let mut bridge = LinkPlan::new(BRIDGE, LinkKind::Bridge);
@@ -433,7 +437,7 @@ mod tests {
 
     fn planned(peers: &[RemotePort], ports: &[OverlayPort]) -> NetPlan {
         let peers = peers.iter().cloned().collect();
-        let surroundings = Surroundings { data_path: node(1), port: 4789, peers: Some(&peers), virtual_ips: None };
+        let surroundings = RemoteState { data_path: node(1), port: 4789, peers: Some(&peers), virtual_ips: None };
         namespace(&network(), surroundings, ports)
     }
 
@@ -486,7 +490,7 @@ mod tests {
 
     #[test]
     fn existing_state_is_kept_while_peers_and_services_are_unknown() {
-        let surroundings = Surroundings { data_path: node(1), port: 4789, peers: None, virtual_ips: None };
+        let surroundings = RemoteState { data_path: node(1), port: 4789, peers: None, virtual_ips: None };
         let plan = namespace(&network(), surroundings, []);
         assert!(plan.neighbors.is_empty() && plan.forwarding.is_empty());
         assert!(!plan.links[1].only_these_addresses);
@@ -495,8 +499,7 @@ mod tests {
     #[test]
     fn the_bridge_has_gateway_balancer_and_virtual_addresses_and_the_balancers_mac() {
         let virtual_ips = BTreeSet::from([ip(7), Ipv4Addr::new(10, 9, 9, 9).into()]);
-        let surroundings =
-            Surroundings { data_path: node(1), port: 4789, peers: None, virtual_ips: Some(&virtual_ips) };
+        let surroundings = RemoteState { data_path: node(1), port: 4789, peers: None, virtual_ips: Some(&virtual_ips) };
         let plan = namespace(&network(), surroundings, []);
         let bridge = &plan.links[1];
         let addresses: Vec<String> = bridge.addresses.iter().map(ToString::to_string).collect();

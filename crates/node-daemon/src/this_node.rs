@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use engine_api::{Asked, NetworkStatus, Swarm};
+use engine_api::{NetworkStatus, Swarm, SwarmReply};
 use futures_util::FutureExt;
 use futures_util::future::BoxFuture;
 use swarm_manager::control_api::{ControlRequest, ControlResponse};
@@ -24,23 +24,23 @@ pub struct ThisNode {
 }
 
 impl Swarm for ThisNode {
-    fn control(&self, request: ControlRequest) -> Asked<'_, ControlResponse> {
+    fn control(&self, request: ControlRequest) -> SwarmReply<'_, ControlResponse> {
         self.node.control(request).boxed()
     }
 
-    fn init(&self, options: InitOptions) -> Asked<'_, NodeId> {
+    fn init(&self, options: InitOptions) -> SwarmReply<'_, NodeId> {
         self.node.swarm_init(options).boxed()
     }
 
-    fn join(&self, options: JoinOptions) -> Asked<'_, NodeId> {
+    fn join(&self, options: JoinOptions) -> SwarmReply<'_, NodeId> {
         self.node.swarm_join(options).boxed()
     }
 
-    fn leave(&self, force: bool) -> Asked<'_, ()> {
+    fn leave(&self, force: bool) -> SwarmReply<'_, ()> {
         self.node.swarm_leave(force).boxed()
     }
 
-    fn unlock(&self, key: SecretString) -> Asked<'_, ()> {
+    fn unlock(&self, key: SecretString) -> SwarmReply<'_, ()> {
         self.node.swarm_unlock(key).boxed()
     }
 
@@ -56,7 +56,7 @@ impl Swarm for ThisNode {
         self.node.subscribe()
     }
 
-    fn logs(&self, request: LogRequest) -> Asked<'_, mpsc::Receiver<LogMessage>> {
+    fn logs(&self, request: LogRequest) -> SwarmReply<'_, mpsc::Receiver<LogMessage>> {
         self.node.logs(request).boxed()
     }
 

@@ -8,7 +8,7 @@ mod rm;
 mod services;
 
 use crate::command::Command;
-use crate::compose::{File, LoadError, STACK, Surroundings, read};
+use crate::compose::{File, LoadError, LoadOptions, STACK, read};
 use crate::context::Context;
 use crate::error::{CliError, Result};
 use docker_api::Filters;
@@ -72,7 +72,7 @@ async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::re
     };
     let variable = |name: &str| host.env(name);
     let warn = |text: &str| context.warn(format!("level=warning msg={text:?}"));
-    let env = Surroundings { variable: &variable, folder: &folder, raw, warn: &warn };
+    let env = LoadOptions { variable: &variable, folder: &folder, raw, warn: &warn };
     let open = |path: &str| {
         let bytes = host.read_file(path, MAX_FILE_SIZE).map_err(|error| format!("open {path}: {error}"))?;
         String::from_utf8(bytes).map_err(|_| format!("env file {path} contains invalid utf8 bytes"))

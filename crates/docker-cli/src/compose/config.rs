@@ -1,6 +1,6 @@
 //! Parses Compose files into a [`File`], and renders it for `docker stack config`.
 
-use super::{File, Surroundings, is_external, shape};
+use super::{File, LoadOptions, is_external, shape};
 use crate::spec::values::env_file;
 use serde_json::{Map, Value, json};
 
@@ -72,7 +72,7 @@ impl From<String> for LoadError {
 /// Loads and merges Compose files. Later files override earlier ones. `open` reads an `env_file`.
 pub fn read(
     texts: &[String],
-    env: &Surroundings<'_>,
+    env: &LoadOptions<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<File, LoadError> {
     let parsed: Vec<Value> = texts.iter().map(|text| parse(text)).collect::<Result<_, _>>()?;
@@ -120,7 +120,7 @@ fn yaml_error(text: &str, error: &serde_saphyr::Error) -> String {
 
 fn load_file(
     value: &Value,
-    env: &Surroundings<'_>,
+    env: &LoadOptions<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<File, LoadError> {
     let version = match &value["version"] {
@@ -188,7 +188,7 @@ fn section(
     value: &Value,
     name: &str,
     fields: shape::Fields,
-    env: &Surroundings<'_>,
+    env: &LoadOptions<'_>,
 ) -> Result<Map<String, Value>, String> {
     let map = match &value[name] {
         Value::Null => return Ok(Map::new()),
@@ -210,7 +210,7 @@ fn section(
 /// taken from the caller's environment.
 fn environment(
     service: &mut Value,
-    env: &Surroundings<'_>,
+    env: &LoadOptions<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<(), String> {
     let mut all = Map::new();
@@ -333,7 +333,7 @@ mod tests {
     fn file(texts: &[&str]) -> Result<File, LoadError> {
         let texts: Vec<String> = texts.iter().map(|text| (*text).to_owned()).collect();
         let variable = |name: &str| (name == "REPLICAS").then(|| "3".to_owned());
-        let env = Surroundings { variable: &variable, folder: "/work/shop", raw: false, warn: &|_| {} };
+        let env = LoadOptions { variable: &variable, folder: "/work/shop", raw: false, warn: &|_| {} };
         read(&texts, &env, &|path| Err(format!("{path}: no such file")))
     }
 
@@ -370,7 +370,7 @@ configs: {menu: {file: menu.txt}}
     fn a_host_ip_in_a_port_is_ignored_with_a_warning() {
         let (variable, messages) = (|_: &str| None, std::cell::RefCell::new(Vec::new()));
         let warn = |text: &str| messages.borrow_mut().push(text.to_owned());
-        let env = Surroundings { variable: &variable, folder: "/", raw: false, warn: &warn };
+        let env = LoadOptions { variable: &variable, folder: "/", raw: false, warn: &warn };
         let text = "services: {web: {image: a, ports: ['127.0.0.1:8080:80']}}".to_owned();
         let file = read(&[text], &env, &|_| Err(String::new())).unwrap();
         let port = json!([{"mode": "ingress", "target": 80, "published": 8080, "protocol": "tcp"}]);

@@ -2,7 +2,7 @@
 //!
 //! Error messages match Docker's and name the field, as in `services.web.ports must be a list`.
 
-use super::{Surroundings, template, volume};
+use super::{LoadOptions, template, volume};
 use crate::flags::parse_bytes;
 use crate::spec::ports::{bindings, configurations};
 use crate::spec::values::split_words;
@@ -238,7 +238,7 @@ pub const CONTENT: Fields = &[
 ];
 
 /// Validates the value at the field path `at` and expands its short syntax.
-pub fn read(shape: Shape, value: &Value, at: &str, env: &Surroundings<'_>) -> Result<Value, String> {
+pub fn read(shape: Shape, value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<Value, String> {
     let must = |what: &str| Err(format!("{at} must be a {what}"));
     let list = || value.as_array().ok_or_else(|| format!("{at} must be a list"));
     let item = |shape: Shape, (number, value): (usize, &Value)| read(shape, value, &format!("{at}.{number}"), env);
@@ -355,7 +355,7 @@ pub fn read(shape: Shape, value: &Value, at: &str, env: &Surroundings<'_>) -> Re
     })
 }
 
-fn named(shape: &Shape, value: &Value, at: &str, env: &Surroundings<'_>) -> Result<Value, String> {
+fn named(shape: &Shape, value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<Value, String> {
     let Value::Object(map) = value else { return Err(format!("{at} must be a mapping")) };
     let each = map.iter().map(|(name, value)| {
         let read = |value| read(*shape, value, &format!("{at}.{name}"), env);
@@ -365,7 +365,7 @@ fn named(shape: &Shape, value: &Value, at: &str, env: &Surroundings<'_>) -> Resu
 }
 
 /// Validates a mapping and returns its fields in schema order. Extension fields (`x-*`) are ignored.
-pub fn known(fields: Fields, value: &Value, at: &str, env: &Surroundings<'_>) -> Result<Map<String, Value>, String> {
+pub fn known(fields: Fields, value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<Map<String, Value>, String> {
     let Value::Object(map) = value else { return Err(format!("{at} must be a mapping")) };
     let unknown = |name: &&String| !name.starts_with("x-") && !fields.iter().any(|(known, _)| known == name);
     if let Some(name) = map.keys().find(unknown) {
@@ -380,7 +380,7 @@ pub fn known(fields: Fields, value: &Value, at: &str, env: &Surroundings<'_>) ->
     Ok(out)
 }
 
-fn interpolate(text: &str, at: &str, env: &Surroundings<'_>) -> Result<String, String> {
+fn interpolate(text: &str, at: &str, env: &LoadOptions<'_>) -> Result<String, String> {
     if env.raw {
         return Ok(text.to_owned());
     }
@@ -390,7 +390,7 @@ fn interpolate(text: &str, at: &str, env: &Surroundings<'_>) -> Result<String, S
 }
 
 /// Parses a number that came from interpolation. A literal string is rejected even if it looks like a number.
-fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, env: &Surroundings<'_>) -> Result<T, String> {
+fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, env: &LoadOptions<'_>) -> Result<T, String> {
     let interpolated = interpolate(text, at, env)?;
     if interpolated == text {
         return Err(format!("{at} must be a {what}"));
@@ -403,7 +403,7 @@ fn cast_error(at: &str, reason: &str) -> String {
 }
 
 /// Returns a string, number or boolean as a string.
-fn scalar(value: &Value, at: &str, env: &Surroundings<'_>) -> Result<String, String> {
+fn scalar(value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<String, String> {
     match value {
         Value::String(text) => interpolate(text, at, env),
         Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
@@ -411,7 +411,7 @@ fn scalar(value: &Value, at: &str, env: &Surroundings<'_>) -> Result<String, Str
     }
 }
 
-fn pairs(value: &Value, at: &str, env: &Surroundings<'_>, bare: bool) -> Result<Map<String, Value>, String> {
+fn pairs(value: &Value, at: &str, env: &LoadOptions<'_>, bare: bool) -> Result<Map<String, Value>, String> {
     let mut out = Map::new();
     let missing = || if bare { Value::Null } else { "".into() };
     match value {
@@ -440,7 +440,7 @@ fn pairs(value: &Value, at: &str, env: &Surroundings<'_>, bare: bool) -> Result<
     Ok(out)
 }
 
-fn hosts(value: &Value, at: &str, env: &Surroundings<'_>) -> Result<Value, String> {
+fn hosts(value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<Value, String> {
     let texts: Vec<String> = match value {
         Value::Object(map) => {
             let mut texts = map
@@ -474,7 +474,7 @@ fn mount(
     item: impl Fn(Shape, (usize, &Value)) -> Result<Value, String>,
     (number, value): (usize, &Value),
     at: &str,
-    env: &Surroundings<'_>,
+    env: &LoadOptions<'_>,
 ) -> Result<Value, String> {
     let mut mount = match value {
         Value::String(_) => volume::long_form(&scalar(value, &format!("{at}.{number}"), env)?)?,

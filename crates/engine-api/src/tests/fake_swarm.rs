@@ -14,7 +14,7 @@ use swarm_manager::store::{Proposal, ProposalId, Store, StoreAction, SwarmEvent}
 use swarm_types::*;
 use tokio::sync::{broadcast, mpsc};
 
-use crate::{Asked, NetworkStatus, Swarm};
+use crate::{NetworkStatus, Swarm, SwarmReply};
 
 /// A fake `Swarm`. The default isn't part of a swarm.
 #[derive(Default)]
@@ -58,28 +58,28 @@ fn none() -> ControlError {
     ControlError::new(ControlErrorKind::Unavailable, "not in a swarm")
 }
 
-fn refused<T: Send + 'static>() -> Asked<'static, T> {
+fn refused<T: Send + 'static>() -> SwarmReply<'static, T> {
     ready(Err(none())).boxed()
 }
 
 impl Swarm for FakeSwarm {
-    fn control(&self, request: ControlRequest) -> Asked<'_, ControlResponse> {
+    fn control(&self, request: ControlRequest) -> SwarmReply<'_, ControlResponse> {
         ready(self.ask(&request)).boxed()
     }
 
-    fn init(&self, _: InitOptions) -> Asked<'_, NodeId> {
+    fn init(&self, _: InitOptions) -> SwarmReply<'_, NodeId> {
         refused()
     }
 
-    fn join(&self, _: JoinOptions) -> Asked<'_, NodeId> {
+    fn join(&self, _: JoinOptions) -> SwarmReply<'_, NodeId> {
         refused()
     }
 
-    fn leave(&self, _: bool) -> Asked<'_, ()> {
+    fn leave(&self, _: bool) -> SwarmReply<'_, ()> {
         refused()
     }
 
-    fn unlock(&self, _: SecretString) -> Asked<'_, ()> {
+    fn unlock(&self, _: SecretString) -> SwarmReply<'_, ()> {
         refused()
     }
 
@@ -99,7 +99,7 @@ impl Swarm for FakeSwarm {
         broadcast::Sender::new(1).subscribe()
     }
 
-    fn logs(&self, _: LogRequest) -> Asked<'_, mpsc::Receiver<LogMessage>> {
+    fn logs(&self, _: LogRequest) -> SwarmReply<'_, mpsc::Receiver<LogMessage>> {
         refused()
     }
 
