@@ -54,3 +54,9 @@ fn a_seed_gives_the_same_run_twice() {
         assert_eq!(traces[0], traces[1]);
     }
 }
+
+/// A certificate renewal that a manager never answered was once completed by its successor's request with the same ID.
+#[test]
+fn a_restarted_manager_does_not_answer_its_predecessors_requests() {
+    run(&Scenario::of(2717, Duration::from_secs(90)), &mut |_| {}).unwrap();
+}

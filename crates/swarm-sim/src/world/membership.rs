@@ -32,14 +32,21 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
     /// Pending requests for a Raft ID, with the requesting host and its incarnation.
-    joins: BTreeMap<(usize, RequestId), (usize, u64)>,
+    joins: BTreeMap<RequestKey, (usize, u64)>,
     /// Pending certificate renewals, with the host, its incarnation, the role and the new credentials.
-    renewals: BTreeMap<(usize, RequestId), (usize, u64, NodeRole, Credentials)>,
+    renewals: BTreeMap<RequestKey, (usize, u64, NodeRole, Credentials)>,
     /// The replacements in progress, by host.
     replacements: BTreeMap<usize, Replacement>,
     /// Hosts that lost all of their known managers while they were not marked as down. The operator doesn't help these.
     abandoned: BTreeSet<usize>,
     replaced: u128,
+}
+
+/// Identifies a request by the manager's host, its generation and the ID. A manager that restarts reuses IDs.
+type RequestKey = (usize, u64, RequestId);
+
+fn request_key(world: &World<'_>, leader: usize, request: RequestId) -> RequestKey {
+    (leader, world.hosts[leader].manager_generation, request)
 }
 
 /// The replacement of a node by a new node on the same host.
@@ -113,13 +120,15 @@ pub(crate) fn renew(world: &mut World<'_>, host: usize, incarnation: u64) -> Res
     renewed.certificate = NodeCertificate { role, not_after: now, ..NodeCertificate::default() };
     let update = StoreAction::Update(Object::Node(Arc::new(renewed)));
     let request = manager.write(now, vec![update]).map_err(|error| format!("certificate renewal failed: {error}"))?;
-    world.membership.renewals.insert((leader, request), (host, incarnation, role, credentials));
+    world.membership.renewals.insert(request_key(world, leader, request), (host, incarnation, role, credentials));
     world.drain(leader)
 }
 
 /// Completes a certificate renewal if `request` was the write for one.
 pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) -> Result<(), String> {
-    let Some((host, incarnation, role, credentials)) = world.membership.renewals.remove(&(leader, request)) else {
+    let Some((host, incarnation, role, credentials)) =
+        world.membership.renewals.remove(&request_key(world, leader, request))
+    else {
         return Ok(());
     };
     if world.hosts[host].incarnation != incarnation {
@@ -164,7 +173,7 @@ pub(crate) fn join_group(world: &mut World<'_>, host: usize, incarnation: u64) -
     let request = manager
         .add_member(now, peer.node_id, peer.addr)
         .map_err(|error| format!("failed to join the Raft group: {error}"))?;
-    world.membership.joins.insert((leader, request), (host, incarnation));
+    world.membership.joins.insert(request_key(world, leader, request), (host, incarnation));
     world.drain(leader)
 }
 
@@ -175,7 +184,9 @@ pub(crate) fn joined_group(
     request: RequestId,
     raft_id: u64,
 ) -> Result<bool, String> {
-    let Some((host, incarnation)) = world.membership.joins.remove(&(leader, request)) else { return Ok(false) };
+    let Some((host, incarnation)) = world.membership.joins.remove(&request_key(world, leader, request)) else {
+        return Ok(false);
+    };
     let this = &world.hosts[host];
     let has = this.manager_disk.as_ref().map(|(config, _)| config.raft_id);
     if this.incarnation == incarnation && this.role == NodeRole::Manager && has != Some(raft_id) {
