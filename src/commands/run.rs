@@ -63,7 +63,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     for (source, lab) in &labs {
         let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
         let fixtures = fixtures(&content, source, scratch.path(), args.keep)?;
-        let keep = args.keep.then(|| cluster_name(lab));
+        let keep = args.keep.then(|| cluster_name(&lab.id));
         let options = Options { step: args.step.clone(), keep: keep.clone(), listen, fixtures };
         let mut live = Live::new(args.format);
         let report = run_chapter(lab, &*engine, &options, &mut |event| live.event(&event));
@@ -92,7 +92,7 @@ fn fixtures(
 
 fn open_kept_lab(content: &Content, lab: &Lab, engine: &str) -> Result<(), CliError> {
     ProgressFile::edit(|progress_file| progress_file.enter(Open::of(content, lab, engine)))?;
-    let name = cluster_name(lab);
+    let name = cluster_name(&lab.id);
     lab_learner::active_lab::restore::start_daemon(&name)?;
     eprintln!(
         "The cluster `{name}` is still running. Run `swarmlab shell` to use it, or `swarmlab stop` to shut it down."

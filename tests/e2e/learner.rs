@@ -523,6 +523,18 @@ fn interrupted_and_concurrent_starts_are_safe() {
 }
 
 #[test]
+fn stop_finds_the_cluster_of_a_lab_with_a_long_id() {
+    let learner = learners().last().unwrap();
+    let id = "week-12-rolling-updates-in-depth";
+    for path in ["book/src/chapter-7.md", "labs/chapter-7"] {
+        fs::rename(learner.home.join(path), learner.home.join(path.replace("chapter-7", id))).unwrap();
+    }
+    learner.says(&format!("start {id}"), 0);
+    contains(&learner.says("stop --discard", 0), &["Deleted the cluster"]);
+    learner.leaves_nothing();
+}
+
+#[test]
 fn run_and_verify_pass_on_a_chapter() {
     for learner in learners() {
         let printed = learner.says("run 7 --format plain", 0);

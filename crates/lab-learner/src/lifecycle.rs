@@ -64,8 +64,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     }
     let mut leaves_other_lab = false;
     if let Ok(open) = previous.open() {
-        let is_running =
-            || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == format!("lab-{}", open.chapter)));
+        let is_running = || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == cluster_name(&open.chapter)));
         leaves_other_lab = open.chapter != lab.id && is_running();
         // The exercises of one assignment can come from several labs.
         let same_assignment = exercise.is_some() && open.labs == Open::of(&content, &lab, &open.engine).labs;
@@ -83,7 +82,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         }
         (None, None) => {}
     }
-    let running = match engine::attach(&cluster_name(&lab)) {
+    let running = match engine::attach(&cluster_name(&lab.id)) {
         Ok(cluster) => Some(cluster),
         Err(EngineError::NoSuchCluster { .. }) => None,
         Err(error) => return Err(error.into()),
@@ -91,7 +90,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     // An interrupted rebuild starts over, because ids and tokens are only valid within one run.
     let unfinished = previous.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
     let wants_old_disks = running.is_none() && !request.fresh && request.at.is_none() && !unfinished;
-    if wants_old_disks && previous.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab))? {
+    if wants_old_disks && previous.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab.id))? {
         eprintln!(
             "The disks of {} are gone, and with them the files, volumes and services that you created. \
              Your progress is kept, and the lab is rebuilt on new nodes.",
@@ -128,7 +127,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     if reused.is_some() {
         say!("The cluster of {id} is still running; nothing in it was changed.");
     } else {
-        let resume = !request.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&active.lab))?;
+        let resume = !request.fresh && at.is_none() && !unfinished && engine::halted(&cluster_name(&active.lab.id))?;
         if resume {
             restore::resume(&active, request.listen)?;
             say!("Resumed {id} where you left off.");
@@ -195,7 +194,7 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
     // Resume the exercise only if the cluster that it was started on still exists.
     let same_origin = progress_file.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
     let cluster_exists =
-        || engine::attach(&cluster_name(&lab)).is_ok() || engine::halted(&cluster_name(&lab)).unwrap_or(false);
+        || engine::attach(&cluster_name(&lab.id)).is_ok() || engine::halted(&cluster_name(&lab.id)).unwrap_or(false);
     let resumes = current.as_deref() == Some(&exercise.id) && same_origin && !request.fresh && cluster_exists();
     let exercise = Some(exercise.id.clone());
     Ok(Target { content, lab, at: (!resumes).then_some(step), exercise })
@@ -206,11 +205,11 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
 pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
     record_or_warn(Recorder::collect);
     let progress_file = ProgressFile::load()?;
-    let name = |chapter: &str| format!("lab-{chapter}");
     // The disks of a lab that is already closed can still be discarded.
-    let stopped = progress_file.last().filter(|last| discard && engine::halted(&name(&last.chapter)).unwrap_or(false));
+    let stopped =
+        progress_file.last().filter(|last| discard && engine::halted(&cluster_name(&last.chapter)).unwrap_or(false));
     let chapter = stopped.map_or_else(|| progress_file.open(), Ok)?.chapter.clone();
-    let message = match engine::attach(&name(&chapter)) {
+    let message = match engine::attach(&cluster_name(&chapter)) {
         Ok(cluster) if discard => {
             cluster.shutdown()?;
             format!("Deleted the cluster of {chapter}; your progress is kept.")
@@ -226,7 +225,7 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
             format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
         }
         Err(EngineError::NoSuchCluster { .. }) if stopped.is_some() => {
-            engine::discard(&name(&chapter))?;
+            engine::discard(&cluster_name(&chapter))?;
             format!("Deleted the cluster of {chapter}; your progress is kept.")
         }
         Err(EngineError::NoSuchCluster { .. }) => format!("The cluster of {chapter} was not running."),

@@ -129,9 +129,9 @@ impl Open {
     }
 }
 
-/// Returns the name of the learner's cluster for a lab.
-pub fn cluster_name(lab: &Lab) -> String {
-    let stem: String = lab.id.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').take(20).collect();
+/// Returns the name of the learner's cluster for the lab with this id.
+pub fn cluster_name(id: &str) -> String {
+    let stem: String = id.chars().filter(|c| c.is_ascii_alphanumeric() || *c == '-').take(20).collect();
     format!("lab-{stem}")
 }
 

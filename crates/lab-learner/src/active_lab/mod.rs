@@ -68,7 +68,7 @@ impl ActiveLab {
 
     /// Attaches to the lab's cluster. Fails if it isn't running.
     pub fn cluster(&self) -> Result<Box<dyn Cluster>, CliError> {
-        engine::attach(&cluster_name(&self.lab)).map_err(|error| match error {
+        engine::attach(&cluster_name(&self.lab.id)).map_err(|error| match error {
             EngineError::NoSuchCluster { .. } | EngineError::Booting { .. } if ProgressFile::is_busy() => {
                 CliError::usage("another terminal is preparing this lab; try again in a moment")
             }

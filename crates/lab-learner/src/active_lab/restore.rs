@@ -48,7 +48,7 @@ pub fn resume(active: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError
 fn spec(active: &ActiveLab, listen: Option<IpAddr>) -> Result<ClusterSpec, CliError> {
     let lab = &active.lab;
     let fixtures = active.content.fixtures(&lab.id, &ProgressFile::fixtures_dir(&lab.id)?)?;
-    Ok(ClusterSpec { listen, ..cluster_spec(lab, cluster_name(lab), Lifetime::Detached, fixtures) })
+    Ok(ClusterSpec { listen, ..cluster_spec(lab, cluster_name(&lab.id), Lifetime::Detached, fixtures) })
 }
 
 /// Boots the lab's cluster and starts the lab daemon.

@@ -19,7 +19,7 @@ const BUILTIN_NETWORKS: [&str; 5] = ["bridge", "host", "none", "docker_gwbridge"
 /// Lists the learner's objects, such as `the service mine` or `/root/note on worker1`. For a stopped lab, returns the
 /// list that was recorded when it stopped.
 pub fn of_lab(lab: &Lab, progress_file: &ProgressFile) -> Vec<String> {
-    let name = cluster_name(lab);
+    let name = cluster_name(&lab.id);
     match engine::attach(&name) {
         Ok(cluster) => of(&*cluster, lab),
         // Only `stop` takes the inventory.

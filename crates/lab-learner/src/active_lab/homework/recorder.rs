@@ -26,7 +26,7 @@ impl Recorder {
         let open = ProgressFile::load().ok()?.open().ok()?.clone();
         let content = Content::find(Some(open.labs.as_deref()?)).ok()?;
         let Content::Assignment(folder) = &content else { return None };
-        let cluster = engine::attach(&cluster_name(&content.lab(&open.chapter).ok()?.1)).ok()?;
+        let cluster = engine::attach(&cluster_name(&content.lab(&open.chapter).ok()?.1.id)).ok()?;
         Some(Self { folder: folder.clone(), cluster })
     }
 
