@@ -2,7 +2,7 @@
 
 use std::process::ExitCode;
 
-/// Replaces musl's allocator, which used an eighth of the CPU time of the emulated machine in the online book.
+/// Replaces musl's allocator, which accounted for an eighth of the CPU time in the online book's emulated machine.
 #[cfg(target_env = "musl")]
 #[global_allocator]
 static ALLOCATOR: dlmalloc::GlobalDlmalloc = dlmalloc::GlobalDlmalloc;

@@ -81,12 +81,18 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             }
         }
         (Status::Fail, Some(activity)) => {
-            say!("\nNot yet, but the swarm is still converging: {activity}. Run `swarmlab check` again in a moment.");
+            say!(
+                "\nThe checks don't pass yet, but the swarm is still converging: {activity}. Run `swarmlab check` \
+                 again in a moment."
+            );
         }
         (Status::Fail, None) => {
             if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
                 say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
-                say!("The earlier steps set it up. Run `swarmlab reset {}` to have them done for you.", step.number);
+                say!(
+                    "Earlier steps set up this exercise. Run `swarmlab reset {}` to have them done for you.",
+                    step.number
+                );
                 return Ok(report::exit_code(status));
             }
             if active.swarm_is_gone(&*cluster, &step) {
@@ -147,6 +153,6 @@ fn credit_step(active: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Re
     };
     say!("\nThese checks pass only because the exercise isn't set up yet. It requires:");
     say!("  {missing}");
-    say!("The earlier steps set it up. Run `swarmlab reset {}` to have them done for you.", step.number);
+    say!("Earlier steps set up this exercise. Run `swarmlab reset {}` to have them done for you.", step.number);
     Ok(false)
 }

@@ -167,10 +167,11 @@ fn leave() -> Result<ExitCode, CliError> {
         ProgressFile::edit(ProgressFile::leave_class)?.ok_or_else(|| CliError::usage("you haven't joined a class"))?;
     let title = &student.title;
     match class::forget(&student, TIMEOUT) {
-        Ok(()) => say!("You left the class `{title}`, and your data was removed from it."),
+        Ok(()) => say!("You left the class `{title}`, and your data was removed from the class server."),
         Err(error) => {
             say!(
-                "You left the class `{title}`, so nothing more is sent. The request to remove your data failed: {error}"
+                "You left the class `{title}`, so your progress is no longer sent to your teacher. However, the \
+                 request to remove your data from the class server failed: {error}"
             )
         }
     }
@@ -237,7 +238,11 @@ fn print_handouts(written: usize, out: &Path) {
     match written {
         1 => say!("Wrote the handout to {}, as a folder and as a .zip", out.display()),
         many => {
-            say!("Wrote the handouts to {}: a folder and a .zip for each of {}", out.display(), count(many, "student"))
+            say!(
+                "Wrote the handouts to {}: one folder and one .zip per student ({})",
+                out.display(),
+                count(many, "student")
+            )
         }
     }
     say!(

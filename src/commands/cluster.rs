@@ -183,7 +183,7 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
 enum InvalidElectionTimeout {
     #[error("expected a number with a unit, such as 500ms")]
     Malformed,
-    #[error("must be at most {}, which is Docker's value", lab::show_duration(lab::limits::ELECTION))]
+    #[error("must be at most {}, which is Docker Engine's timeout", lab::show_duration(lab::limits::ELECTION))]
     TooLong,
 }
 

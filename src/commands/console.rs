@@ -41,7 +41,7 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: Args) -> Result<(), CliError> {
     let (name, managers) = swarm(&args)?;
     let port_prefix = args.port.map_or_else(String::new, |port| format!("port {port}: "));
-    let bind_error = |error| CliError::usage(format!("cannot listen on this machine: {port_prefix}{error}"));
+    let bind_error = |error| CliError::usage(format!("cannot listen for connections: {port_prefix}{error}"));
     let listener = listener::bind_local(args.port, PORT).map_err(bind_error)?;
     let port = listener.local_addr().map_err(bind_error)?.port();
     let key = lab_learner::access_key::load_or_create()?;

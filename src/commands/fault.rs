@@ -51,7 +51,7 @@ impl Target {
                 say!("{}", action(&*cluster)?.trim_end());
                 return Ok(());
             }
-            // Collect the journals first, because they can't be read while a node is off.
+            // Collect the nodes' command journals first, because a journal can't be read while its node is off.
             record_or_warn(Recorder::collect);
             let began = journal::now();
             say!("{}", action(&*cluster)?.trim_end());

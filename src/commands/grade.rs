@@ -125,15 +125,15 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     interrupt::set_exit_message("run the same command again to resume");
     if !args.trusted && !lab_sandbox::state::privileged() {
         return Err(CliError::usage(
-            "limiting an answer's memory and disk use requires root, and without limits a bad answer could \
-             exhaust this machine; run this with sudo, or add --trusted if you trust the students",
+            "grading needs root to limit each answer's memory and disk use, because a bad answer could otherwise \
+             exhaust this machine's resources; run this with sudo, or add --trusted if you trust the students",
         ));
     }
     let out = args.out.clone().unwrap_or_else(|| assignment_dir.join("grades"));
     let is_single = folder::is_single_submission(&args.folder, args.format.is_single() && args.student.is_none());
     if args.format.is_single() && !is_single && args.student.is_none() {
-        let text = "contains several submissions, but this format describes only one; pass a single submission or add \
-         --student ID";
+        let text = "contains several submissions, but the chosen --format can report on only one; pass a single \
+                    submission or add --student ID";
         return Err(CliError::usage(format!("{}: {text}", args.folder.display())));
     }
     let options = GradeOptions {
@@ -194,7 +194,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
 /// Returns the grade to show if a single submission or student was requested.
 fn single<'g>(grades: &'g ClassGrades, is_single: bool, args: &Args) -> Result<Option<&'g Grade>, CliError> {
     if is_single {
-        // The grades cover the whole roster, so pick the only student who has a submission.
+        // The grades include every student in the roster, so pick the one student who has a submission.
         return Ok(grades.grades.iter().find(|grade| !grade.submission.is_empty()));
     }
     if let Some(id) = &args.student {
@@ -272,7 +272,7 @@ fn summary(grades: &ClassGrades, out: &Path) {
     if of(Standing::Trouble).next().is_some() {
         say!(
             "\nSome answers weren't graded because of problems with this machine. Run the same command again to \
-         replay only those."
+         replay only those answers."
         );
     }
 }

@@ -38,7 +38,10 @@ fn execute(args: &Args) -> Result<(), CliError> {
         (Direction::Down, Ok(())) => say!("Your hand is down."),
         (direction, Err(error)) => {
             let direction = if direction == Direction::Up { "up" } else { "down" };
-            say!("Your hand is {direction}, but your teacher can't see that yet: {error}\nThe lab will keep retrying.");
+            say!(
+                "Your hand is {direction}, but your teacher can't see that yet: {error}\nswarmlab will keep retrying \
+                 in the background."
+            );
         }
     }
     Ok(())

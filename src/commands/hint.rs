@@ -19,7 +19,9 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let step = active.select_step(args.step.as_deref())?;
     let homework = active.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.hints) {
-        return Err(CliError::usage("this assignment has no hints; see the chapter that the exercise comes from"));
+        return Err(CliError::usage(
+            "this assignment has no hints; for help, read the book chapter that this exercise is taken from",
+        ));
     }
     let cluster = active.cluster()?;
     say!("{}", heading(&step));

@@ -36,7 +36,9 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: Args) -> Result<(), CliError> {
     if std::env::var_os(lab_learner::terminal::host_shell::INSIDE).is_some() {
-        return Err(CliError::usage("this shell is already running inside `swarmlab learn`"));
+        return Err(CliError::usage(
+            "this shell is already running inside `swarmlab learn`; quit with Ctrl-G q before you start it again",
+        ));
     }
     let (active, _) = lifecycle::open(&OpenRequest {
         chapter: args.chapter.as_deref(),

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use lab_cluster::engine::{Cluster, EngineError, Forward, Forwards};
 
-/// How long to wait for the forwarder's first scan of all nodes. The scan never completes while a node is off.
+/// How long to wait for the port forwarder's first scan of all nodes. The scan never completes while a node is off.
 const READY_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Prints the local address of each published port.

@@ -1,4 +1,5 @@
-//! Tests that every command line of a release is still accepted, because scripts and course material contain them.
+//! Tests that every command line that worked in an earlier release is still accepted, because scripts and course
+//! material depend on those command lines.
 
 use clap::Parser;
 use clap::error::ErrorKind;
@@ -22,7 +23,7 @@ fn every_released_command_line_is_accepted() {
     assert_eq!(rejected.collect::<Vec<_>>(), [] as [String; 0]);
 }
 
-/// The argument parser accepts any word as an engine.
+/// Engine names need their own test, because the argument parser accepts any value for `--engine`.
 #[test]
 fn every_released_engine_is_known() {
     let engines: Vec<&str> = lines().filter_map(|line| line.split_once("--engine ")?.1.split(' ').next()).collect();

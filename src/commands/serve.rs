@@ -43,7 +43,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let runtime = runtime.map_err(CliError::io("cannot start the server"))?;
     if let Some(line) = &args.line {
         let served = runtime.block_on(lab_web::serve_line(line, Source { content, named: None }));
-        return served.map_err(CliError::io("cannot serve over the serial line"));
+        return served.map_err(CliError::io("cannot serve the book over the serial line"));
     }
     let page = match &args.chapter {
         Some(chapter) => format!("{}.html", content.lab(chapter)?.1.id),
@@ -58,7 +58,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let key = access_key::load_or_create()?;
     runtime.block_on(async {
         let port_prefix = args.port.map_or_else(String::new, |port| format!("port {port}: "));
-        let bind_error = |error| CliError::usage(format!("cannot listen on this machine: {port_prefix}{error}"));
+        let bind_error = |error| CliError::usage(format!("cannot listen for connections: {port_prefix}{error}"));
         let listener = lab_web::listen(args.port).map_err(bind_error)?;
         let port = listener.local_addr().map_err(bind_error)?.port();
         say!("The book and its labs are available at:\n\n  http://127.0.0.1:{port}/{key}/{page}\n");

@@ -44,7 +44,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     // This enables the node's journal if the lab daemon hasn't done so yet.
     record_or_warn(Recorder::collect);
     let code = match args.command.is_empty() {
-        // A shell that reads a script from a pipe doesn't run the journal's hooks, so wrap it.
+        // A shell that reads a script from a pipe doesn't run the hooks that record commands, so run that shell through
+        // `swarmlab journal run`.
         true if is_homework && !std::io::stdin().is_terminal() => {
             cluster.run(&args.node, &journal::recorded(&["bash".to_owned()]))?
         }

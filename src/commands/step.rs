@@ -7,7 +7,7 @@ use lab_learner::progress_file::StepState;
 use lab_runner::report::Paint;
 use lab_runner::text::{columns, wrap};
 
-/// Prints a demo's commands or an exercise's task.
+/// Prints a demo's commands or an exercise's instructions.
 pub fn print(active: &ActiveLab, step: &Step) {
     say!("\n{}", heading(step));
     match step.kind {
@@ -65,7 +65,7 @@ pub fn print_next(active: &ActiveLab) {
     }
     let steps_in = |state: StepState| active.lab.steps.iter().filter(move |s| active.state(&s.id) == state);
     let skipped = steps_in(StepState::Skipped).count();
-    let note = if skipped > 0 { format!(", and `solve` did {skipped}") } else { String::new() };
+    let note = if skipped > 0 { format!(", and swarmlab did {skipped} for you") } else { String::new() };
     let (earned, possible) = active.points();
     say!(
         "\nThat was the last step of {}. You did {} of its {} steps{note}. You earned {earned} of {possible} points.",
@@ -76,7 +76,7 @@ pub fn print_next(active: &ActiveLab) {
     let open: Vec<usize> = steps_in(StepState::Open).map(|step| step.number).collect();
     if let Some(first) = open.first() {
         say!(
-            "Steps not done yet: {}. Run `swarmlab check {first}` to go back to the first of them.",
+            "Steps not done yet: {}. Run `swarmlab check {first}` to go back to the first unfinished step.",
             format_ranges(&open)
         );
     }

@@ -80,7 +80,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     Ok(if total_problems == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
 }
 
-/// Prints the table of checks, and returns the number of problems in it.
+/// Verifies that each check fails before its step and passes after it, prints the results as a table, and returns the
+/// number of problems.
 fn prove_checks(content: &Content, lab: &Lab, engine: &dyn Engine) -> Result<usize, CliError> {
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let options = Options { fixtures: content.fixtures(&lab.id, scratch.path())?, ..Options::default() };
@@ -94,7 +95,8 @@ fn prove_checks(content: &Content, lab: &Lab, engine: &dyn Engine) -> Result<usi
     Ok(proofs.iter().filter(|proof| proof.wrong.is_some()).count())
 }
 
-/// Prints each answer's verdict, and returns how many got the wrong one.
+/// Grades the example answers and prints each verdict. Returns the number of verdicts that differ from the expected
+/// ones.
 fn grade_answers(
     args: &Args,
     content: &Content,
@@ -112,9 +114,10 @@ fn grade_answers(
     let trials = trials(source, lab, &exercises, &selection);
     if trials.is_empty() {
         return match args.only.is_some() || !args.step.is_empty() {
-            true if args.of.chapter != "all" => {
-                Err(CliError::usage(format!("no answer of {} matches --step and --only", lab.id)))
-            }
+            true if args.of.chapter != "all" => Err(CliError::usage(format!(
+                "none of the example answers in {} match the --step and --only filters",
+                lab.id
+            ))),
             _ => Ok(0),
         };
     }

@@ -27,8 +27,9 @@ impl Consent {
         let shown = objects.iter().take(MAX_LISTED).map(|object| format!("\n  {object}")).collect::<String>();
         let more = objects.len().saturating_sub(MAX_LISTED);
         let more = if more > 0 { format!("\n  and {more} more") } else { String::new() };
-        let message =
-            format!("This needs a fresh cluster. You would lose what you created outside the steps:{shown}{more}");
+        let message = format!(
+            "The cluster has to be rebuilt. You would lose what you created outside the lab's steps:{shown}{more}"
+        );
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
             return Err(CliError::NeedsConsent(message));
         }

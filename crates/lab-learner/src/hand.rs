@@ -11,14 +11,16 @@ use crate::progress_file::ProgressFile;
 use crate::progress_file::student::{Student, now};
 use lab_runner::error::CliError;
 
-/// How long to wait for the class server to respond. After that, the lab daemon keeps retrying.
+/// How long to wait for the class server to respond. After a timeout, the lab daemon retries in the background.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Raises or lowers the hand and notifies the class server. The inner error is a failure to notify it.
+/// Raises or lowers the student's hand and notifies the class server. The inner error means that the hand was changed
+/// locally but the server couldn't be notified.
 pub fn set(up: bool) -> Result<Result<(), ClassError>, CliError> {
     let sent = send(up)?;
     let is_up = ProgressFile::load()?.student(now()).is_some_and(|student| student.hand() > 0);
-    // If the teacher had answered an earlier request, learning that just now lowered the hand. Raise it again.
+    // The server's reply may have said that the teacher answered an earlier request, which lowers the hand. In that
+    // case, raise the hand again.
     if up && sent.is_ok() && !is_up { send(up) } else { Ok(sent) }
 }
 

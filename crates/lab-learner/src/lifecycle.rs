@@ -1,5 +1,5 @@
-//! Opens and closes a learner's lab: which chapter or exercise is meant, and whether its cluster is kept, resumed or
-//! rebuilt.
+//! Opens and closes a learner's lab. Decides which chapter or exercise to open, and whether to keep, resume or rebuild
+//! its cluster.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -43,7 +43,7 @@ pub struct OpenRequest<'a> {
 /// Opens the lab and brings its cluster to the learner's position. Also returns the requested step, if any.
 pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
     let opened = prepare(request)?;
-    // This enables the journals before the student can type anything.
+    // The first collection enables the nodes' journals, so do it before the student can type anything.
     record_or_warn(Recorder::collect);
     Ok(opened)
 }
@@ -51,7 +51,7 @@ pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliE
 fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
     let class = request.join.find()?;
     let Target { content, lab, at, exercise } = resolve_target(request, class.as_ref())?;
-    // Serialize concurrent starts, so that the second one sees the first one's lab as open.
+    // Serialize concurrent `start` commands, so that the later command sees the lab that the earlier command opened.
     let _lock = restore::lock_lab()?;
     let previous = ProgressFile::load()?;
     // The open lab may be about to close, with commands that the lab daemon hasn't collected yet.
@@ -87,12 +87,13 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         Err(EngineError::NoSuchCluster { .. }) => None,
         Err(error) => return Err(error.into()),
     };
-    // An interrupted rebuild starts over, because ids and tokens are only valid within one run.
+    // An interrupted rebuild can't be continued, because the ids and tokens that its steps use are valid only within
+    // one run. It starts over instead.
     let unfinished = previous.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
     let wants_old_disks = running.is_none() && !request.fresh && request.at.is_none() && !unfinished;
     if wants_old_disks && previous.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab.id))? {
         eprintln!(
-            "The disks of {} are gone, and with them the files, volumes and services that you created. \
+            "The disks of {} are gone, so the files, volumes and services that you created are lost. \
              Your progress is kept, and the lab is rebuilt on new nodes.",
             lab.id
         );
@@ -215,8 +216,8 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
             format!("Deleted the cluster of {chapter}; your progress is kept.")
         }
         Ok(cluster) => {
-            // Record the learner's own objects now. A later rebuild asks before discarding them, and a stopped lab
-            // can't list them.
+            // Record the objects that the learner created while the cluster can still be queried. A later rebuild asks
+            // for confirmation before discarding them.
             if let Ok(active) = ActiveLab::open(None) {
                 let objects = user_objects::of_lab(&active.lab, &active.progress_file);
                 ProgressFile::edit(|progress_file| progress_file.record_user_objects(&chapter, objects))?;

@@ -89,13 +89,13 @@ pub struct ProgressFile {
     /// The step that the learner last worked on, by chapter.
     #[serde(default, rename = "places")]
     last_steps: BTreeMap<String, String>,
-    /// The last demo that was seen to pass and hasn't been announced to the learner yet, by chapter.
+    /// For each chapter, the last demo that passed in the background, if the learner hasn't been told about it yet.
     #[serde(default)]
     news: BTreeMap<String, String>,
     /// The directory that each chapter's lab was last opened from, unless it is built in.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     origins: BTreeMap<String, PathBuf>,
-    /// The step that each chapter's lab was prepared for, until that step passes.
+    /// For each chapter, the step that its lab was prepared for. The entry is removed when that step passes.
     #[serde(default)]
     set_to: BTreeMap<String, String>,
     /// The objects that the learner created outside the steps in each stopped lab, by chapter.
@@ -122,7 +122,7 @@ pub struct Open {
 }
 
 impl Open {
-    /// Describes a lab that is opened on `engine` and has no replay pending.
+    /// Creates the record for a lab that is opened on `engine` and has no steps left to replay.
     pub fn of(content: &Content, lab: &Lab, engine: &str) -> Self {
         let labs = content.folder().map(|folder| folder.canonicalize().unwrap_or_else(|_| folder.to_owned()));
         Self { chapter: lab.id.clone(), engine: engine.to_owned(), labs, unfinished: false }

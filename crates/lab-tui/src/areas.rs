@@ -30,7 +30,7 @@ pub struct Areas {
     pub footer: Rect,
 }
 
-/// Lays out the window. `step` is the number of rows that the step panel needs.
+/// Lays out the window. `step` is the number of rows needed by the panel that shows the current step.
 pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
     if Areas::too_small(window) {
         return Areas::default();

@@ -67,8 +67,8 @@ pub fn draw(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) 
 fn too_small(window: Rect, buffer: &mut Buffer) {
     let (columns, rows) = areas::MIN_SIZE;
     let text = format!(
-        "This window has {} columns and {} rows; the workbook needs {columns} and {rows}. Make it larger, or quit with \
-         Ctrl-G q. The lab keeps running.",
+        "This window has {} columns and {} rows; the workbook needs {columns} columns and {rows} rows. Enlarge the \
+         window, or quit with Ctrl-G q. The lab keeps running.",
         window.width, window.height
     );
     let pieces = [(text, theme::PLAIN)];

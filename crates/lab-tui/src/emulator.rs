@@ -22,7 +22,7 @@ use crate::key_bytes::Modes;
 
 /// The number of scrollback lines.
 const SCROLLBACK_LINES: usize = 5_000;
-/// The minimum size (rows, columns). Neither programs nor the emulator handle smaller ones.
+/// The minimum screen size (rows, columns). Neither programs nor the emulator can handle a smaller screen.
 const MIN_SIZE: (u16, u16) = (2, 10);
 
 thread_local! {
@@ -243,7 +243,7 @@ fn style(cell: &Cell) -> Style {
     style
 }
 
-/// Converts a program's colour without restricting it to the theme.
+/// Converts a colour that a program requested. The result isn't limited to the colours of the workbook's theme.
 fn colour(colour: Painted) -> Color {
     match colour {
         Painted::Named(name) if (name as usize) < 16 => Color::Indexed(name as u8),

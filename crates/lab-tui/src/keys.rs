@@ -1,5 +1,5 @@
-//! The key bindings of the book pane, and their help text. Ctrl-G moves the focus to the book. Until then, all other
-//! keys go to the shell.
+//! The key bindings of the book pane, and their help text. Ctrl-G moves the focus to the book pane. While the shell has
+//! the focus, all other keys go to the shell.
 
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 
@@ -56,15 +56,15 @@ pub const HELP: [(&str, &[HelpEntry]); 4] = [
             ("n  p", "next step, previous step"),
             ("o", "choose from a list of all steps"),
             ("h", "show a hint; press again for more"),
-            ("S", "solve it for you (counts as skipped)"),
-            ("R", "reset it, to try again"),
+            ("S", "run its solution (counts as skipped)"),
+            ("R", "reset the step to try it again"),
         ],
     ),
     ("The text", &[("Up Down PgUp PgDn", "scroll"), ("a", "show or hide the quiz answers")]),
     (
         "The shells",
         &[
-            ("Tab  1-9", "switch to the next shell, or by number"),
+            ("Tab  1-9", "go to the next shell, or to shell 1-9"),
             ("b", "scroll back through the output"),
             ("z", "zoom the focused pane in or out"),
             ("mouse", "drag to copy, middle-click to paste"),

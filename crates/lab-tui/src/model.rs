@@ -24,7 +24,7 @@ pub enum Focus {
     Scrollback,
 }
 
-/// The severity of a note, which determines its style.
+/// The severity of a message to the learner, which determines its style.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Tone {
     /// A success.
@@ -53,11 +53,11 @@ pub enum Effect {
     Key(KeyEvent),
     /// Types a command into the active shell, given the step's index and the command's index.
     Type(usize, usize),
-    /// Starts a shell for this tab, unless it has one.
+    /// Starts a shell for this tab, unless the tab already has a shell.
     Open(usize),
     /// Replaces this tab's exited shell.
     Renew(usize),
-    /// Removes this tab, which is the last one.
+    /// Removes the tab with this index, which is always the last tab.
     Close(usize),
     /// Sets the step that the watcher evaluates.
     Watch(Option<usize>),
@@ -101,7 +101,7 @@ pub struct Model {
     pub at: usize,
     /// The latest results of the current step's checks.
     pub checks: Vec<CheckReport>,
-    /// What the swarm is working on, or why it can't be observed.
+    /// A description of the work in progress in the swarm, or the reason why the swarm can't be observed.
     pub busy: Option<String>,
     /// A message for the learner.
     pub note: Option<(String, Tone)>,
@@ -109,7 +109,7 @@ pub struct Model {
     pub hint: Option<Hint>,
     /// The index of the step's next command to type.
     command: usize,
-    /// The tab that holds a typed command that hasn't been run yet.
+    /// The tab in which a command has been typed but not run yet.
     typed: Option<usize>,
     /// The shells.
     pub tabs: Vec<Tab>,
@@ -135,7 +135,7 @@ impl Model {
         let nodes = lab.cluster.nodes().into_iter().map(|node| Tab::new(Kind::Node(node)));
         let tabs: Vec<Tab> = nodes.chain([Tab::new(Kind::Host)]).collect();
         let first = progress.iter().all(|step| step.state == StepState::Open);
-        let welcome = "This is a real shell. Type the book's commands, or press Ctrl-G Enter to have them typed.";
+        let welcome = "This is a real shell. Type the book's commands, or press Ctrl-G Enter to insert them.";
         let mut model = Self {
             lab,
             progress,
@@ -182,7 +182,8 @@ impl Model {
             return self.key_in_dialog(dialog, key);
         }
         if keys::is_switch(key) {
-            // Ctrl-G isn't a toggle, so the keys that follow it always mean the same.
+            // Ctrl-G always focuses the book instead of toggling the focus, so a sequence such as Ctrl-G n always does
+            // the same thing.
             let from = std::mem::replace(&mut self.focus, Focus::Book);
             return if from == Focus::Scrollback { vec![Effect::ScrollToEnd] } else { Vec::new() };
         }
@@ -351,8 +352,8 @@ impl Model {
         tab.unwrap_or(self.tab)
     }
 
-    /// Returns the footer label for Enter, which types each command, runs it, and finally moves to the next step.
-    /// Returns `None` for an exercise.
+    /// Returns the footer text that says what pressing Enter does next: type a command, run it, or move to the next
+    /// step. Returns `None` for an exercise.
     pub fn next_command(&self) -> Option<String> {
         match self.step().commands.len() {
             _ if self.typed.is_some() => Some("runs the command".to_owned()),
@@ -383,7 +384,7 @@ impl Model {
         effects.push(Effect::Type(self.at, self.command));
         self.command += 1;
         self.typed = Some(tab);
-        self.note = Some(("Enter runs the command. You can edit it first.".to_owned(), Tone::Plain));
+        self.note = Some(("Press Enter to run the command. You can edit it first.".to_owned(), Tone::Plain));
         effects
     }
 
@@ -405,7 +406,10 @@ impl Model {
 
     fn work(&mut self, work: Work) -> Vec<Effect> {
         if self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..))) {
-            self.note = Some(("A solve or reset tab is still open. Finish that one first.".to_owned(), Tone::Plain));
+            self.note = Some((
+                "Another `solve` or `reset` is still open. When it is done, press Enter in its tab.".to_owned(),
+                Tone::Plain,
+            ));
             return Vec::new();
         }
         self.tabs.push(Tab::new(Kind::Work(work, self.at)));
@@ -453,7 +457,7 @@ impl Model {
                 let before = self.state(self.at);
                 self.progress = progress;
                 if before != StepState::Open && self.state(self.at) == StepState::Open {
-                    // The step was reset, so its note no longer applies.
+                    // The step was reset, so the message about it no longer applies.
                     self.note = None;
                 }
             }

@@ -75,8 +75,8 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
     let text = match work {
         Work::Solve => {
             format!(
-                "Solve \"{title}\" for you? It counts as skipped, and you may learn more by trying again. If it \
-                 needs a fresh cluster, you lose what you created outside the steps."
+                "Run the solution to \"{title}\"? The step will count as skipped, and you may learn more by trying \
+                 again. If the cluster has to be rebuilt, you lose what you created outside the steps."
             )
         }
         Work::Reset => {

@@ -12,8 +12,8 @@ use crate::wrap::{Pieces, wrap};
 use lab_learner::progress_file::StepState;
 use lab_learner::watcher::event::{is_satisfied, is_unseen};
 
-/// The note for a completed step whose checks no longer pass.
-const MOVED_ON: &str = "You completed this step; the lab has changed since.";
+/// The message for a completed step whose checks no longer pass.
+const MOVED_ON: &str = "You completed this step, but the lab has changed since then.";
 
 /// Formats the panel's heading, such as `Step 5 of 36: Its tasks`.
 pub fn heading(model: &Model) -> String {
@@ -87,9 +87,9 @@ fn hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
         lines.extend(prose::piece(&lead, width, symbols));
     }
     let more = match step.kind {
-        StepKind::Demo if step.hints.is_empty() => "Enter types the step's command into the shell.",
-        _ if hint.shown < step.hints.len() => "Ctrl-G h shows the next hint.",
-        _ => "Ctrl-G S solves it for you.",
+        StepKind::Demo if step.hints.is_empty() => "Press Enter to insert the step's command in the shell.",
+        _ if hint.shown < step.hints.len() => "Press Ctrl-G h for the next hint.",
+        _ => "Press Ctrl-G S to run the step's solution.",
     };
     lines.push(Line::styled(more, theme::FAINT));
     lines

@@ -35,7 +35,7 @@ struct Reader {
     at: usize,
     checks: Vec<CheckReport>,
     busy: Option<String>,
-    /// Whether `check` was entered before the first results arrived.
+    /// Whether the learner typed `check` before the watcher's first results arrived.
     check_requested: bool,
     watcher: Watcher,
 }
@@ -208,7 +208,7 @@ impl Reader {
                 }
             }
             WatchEvent::Done(at) if at == self.at => {
-                print_line(&format!("Done: {}. Type next to continue.", self.step().title))
+                print_line(&format!("Done: {}. Type `next` to continue.", self.step().title))
             }
             WatchEvent::NotSetUp(at, missing) if at == self.at && self.busy.as_ref() != Some(&missing) => {
                 print_line(&not_set_up_message(&missing));

@@ -12,7 +12,7 @@ use lab_runner::report::count;
 
 /// The maximum text width, because longer lines are hard to read.
 const MAX_WIDTH: usize = 92;
-/// The number of lines of recorded output to show. The shell shows the real output.
+/// The maximum number of lines of a command's recorded output to show. The learner sees the full output in the shell.
 const OUTPUT_LINES: usize = 10;
 
 /// The layout options.
@@ -88,7 +88,7 @@ pub fn piece(text: &str, width: usize, symbols: &Symbols) -> Vec<Line<'static>> 
     lines
 }
 
-/// Converts Markdown spans to styled text, applying `style` on top of their own.
+/// Converts Markdown spans to styled text, applying `style` on top of each span's own style.
 pub fn pieces(runs: &[Run], style: Style, symbols: &Symbols) -> Pieces {
     let text = |run: &Run| match run.style {
         TextStyle::Code => format!("{0}{1}{0}", symbols.code, run.text),

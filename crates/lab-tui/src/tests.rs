@@ -116,7 +116,7 @@ fn a_command_is_typed_on_its_own_node() {
     let mut model = model();
     assert_eq!(press(&mut model, "^G n Enter"), [Effect::Watch(Some(1)), Effect::Open(1), Effect::Type(1, 0)]);
     assert_eq!((model.tabs[model.tab].name(), model.focus), ("worker1", Focus::Shell));
-    // Pressing the same keys again runs the command instead of replacing it with the next one.
+    // Pressing Ctrl-G Enter again runs the typed command instead of replacing it with the step's next command.
     assert_eq!(press(&mut model, "^G Enter"), [Effect::Open(1), Effect::Key(KeyCode::Enter.into())]);
     // An exercise has no command to type.
     assert_eq!(press(&mut model, "^G n Enter"), [Effect::Watch(Some(2))]);

@@ -1,4 +1,4 @@
-//! Puts the learner's terminal into full-screen raw mode, and restores it however the workbook exits.
+//! Puts the learner's terminal into full-screen raw mode, and restores the terminal no matter how the workbook exits.
 
 use std::io::{self, BufWriter, Stdout, Write, stdout};
 use std::sync::Once;
@@ -116,7 +116,7 @@ impl Signals {
     }
 }
 
-/// Restores the terminal, at most once. Errors are ignored, because it may have been closed.
+/// Restores the terminal, at most once. Errors are ignored, because the terminal may have been closed.
 pub fn restore() {
     if RAW_MODE.swap(false, Ordering::SeqCst) {
         let _ = disable_raw_mode();

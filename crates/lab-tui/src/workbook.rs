@@ -43,7 +43,7 @@ enum Event {
     Watch(WatchEvent),
     /// A step's index and the number of its hints to show.
     Hint(usize, usize),
-    /// The final text of the pending command.
+    /// The text of the command that is about to be typed, with this cluster's join tokens filled in.
     Command(String),
     /// A shell printed something.
     Printed,
@@ -110,8 +110,8 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
         active,
         model,
     };
-    let signals = Signals::catch().map_err(CliError::io("install signal handlers"))?;
-    let mut window = Window::open().map_err(CliError::io("set up the terminal"))?;
+    let signals = Signals::catch().map_err(CliError::io("cannot install signal handlers"))?;
+    let mut window = Window::open().map_err(CliError::io("cannot set up the terminal"))?;
     if areas::divide(window.area().unwrap_or_default(), &workbook.model, 2).text.is_empty() {
         // If only one pane fits, start with the book.
         workbook.model.focus = Focus::Book;
@@ -120,7 +120,7 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
     workbook.act(&mut window, vec![Effect::Open(workbook.model.tab)]);
     let result = workbook.event_loop(&mut window, &receiver);
     drop(window);
-    result.map_err(CliError::io("draw on the terminal"))
+    result.map_err(CliError::io("cannot draw on the terminal"))
 }
 
 impl Workbook {
@@ -139,7 +139,7 @@ impl Workbook {
         std::thread::spawn(move || {
             signals.wait();
             let _ = events.send(Event::Stop);
-            // A terminal that has stopped reading blocks drawing, so exit anyway after a grace period.
+            // Drawing blocks if the terminal has stopped reading output, so force an exit after a grace period.
             std::thread::sleep(Duration::from_secs(1));
             window::restore();
             std::process::exit(0);

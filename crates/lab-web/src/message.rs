@@ -1,8 +1,8 @@
-//! The WebSocket protocol between pages and the server.
+//! The WebSocket protocol between browser pages and the server.
 //!
 //! Text frames are JSON. A page sends a [`ClientMessage`], and the server sends the changed entries of the
-//! [`Board`](lab_programs::Board). Binary frames carry terminal input and output after a header with the terminal's
-//! number and, for output, an offset. Integers are little-endian.
+//! [`Board`](lab_programs::Board), which is the state that pages display. Binary frames carry terminal input and output
+//! after a header with the terminal's number and, for output, an offset. Integers are little-endian.
 
 use serde::Deserialize;
 
@@ -25,7 +25,7 @@ pub enum ClientMessage {
     Close,
     /// Runs a command of a demo.
     Run {
-        /// The lab to run it in.
+        /// The lab to run the command in.
         #[serde(flatten)]
         open: Open,
         /// The step.
@@ -51,12 +51,13 @@ pub enum ClientMessage {
     },
     /// Dismisses a prompt or an error.
     Heard {
-        /// `ask` or `trouble`.
+        /// The notice to dismiss: `ask` for a prompt or `trouble` for an error.
         name: Notice,
     },
-    /// Opens a terminal on a node or on the host, replacing one that has exited.
+    /// Opens a terminal on a node or on the host. An existing terminal with that name is replaced if its shell has
+    /// exited.
     Terminal {
-        /// The node, or `lab`.
+        /// The node's name, or `lab` for the host.
         name: String,
         /// The height in rows.
         rows: u16,
@@ -108,7 +109,7 @@ pub enum Notice {
 }
 
 impl Notice {
-    /// Returns the notice's key on the board.
+    /// Returns the notice's key in the state that is sent to pages.
     pub fn name(self) -> &'static str {
         match self {
             Self::Ask => "ask",

@@ -6,12 +6,12 @@ use std::{fs, io};
 
 use crate::files::{self, LIVE, TRANSPORT_SCRIPT};
 
-/// The manifest of a machine's files.
+/// The manifest that lists the emulated machine's files.
 const LIST: &str = "machine.json";
 const MACHINE: &str = include_str!("page/machine.js");
 const TURNS: &str = include_str!("page/turns.js");
 
-/// Returns whether `folder` contains a machine built by `book/online/make`.
+/// Returns whether `folder` contains an emulated machine's image, as built by `book/online/make`.
 pub fn is_machine(folder: &Path) -> bool {
     folder.join(LIST).is_file()
 }

@@ -37,8 +37,8 @@ fn containers(cluster: &dyn Cluster, node: &str, broken: &FaultState) -> Option<
     Some(list.as_array()?.iter().filter_map(name).collect())
 }
 
-/// Builds the diagram from the lab's `nodes`, a manager's `view`, and the `containers` of engines that aren't in that
-/// view.
+/// Builds the diagram from the lab's `nodes` and a manager's `view` of the swarm. `containers` lists the containers of
+/// a node that isn't in that view.
 fn draw(nodes: &[NodePlan], view: &View, containers: &BTreeMap<String, Vec<String>>, broken: &FaultState) -> Value {
     let members: Vec<&Value> = list(&view.nodes).collect();
     let drawn: Vec<Value> = nodes

@@ -24,9 +24,10 @@ struct LabPoller {
     /// The chapter whose progress is shown.
     chapter: Option<Arc<Lab>>,
     watcher: Option<Followed>,
-    /// The state of the lab at the last poll, or an empty string before the first.
+    /// The state of the lab at the last poll, or an empty string before the first poll.
     state: &'static str,
-    /// The earliest time for the next diagram. It is most of a poll's cost, and every click triggers several polls.
+    /// The earliest time at which to rebuild the cluster diagram. Rebuilding is rate-limited because it accounts for
+    /// most of a poll's cost, and every click triggers several polls.
     next_picture: Option<Instant>,
     /// Whether the last poll skipped the diagram.
     picture_pending: bool,
@@ -43,7 +44,8 @@ struct Followed {
 /// Runs the polling loop until `woken` is closed. A message on `woken` triggers a poll immediately.
 pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
     let (mut poller, mut before) = (LabPoller::default(), 0);
-    // Load the open chapter before any page needs it. The online book's machine is snapshotted after this.
+    // Load the open chapter before any page needs it. The online book's emulated machine is snapshotted after this
+    // point, so it starts with the chapter loaded.
     drop(app.active());
     while woken.recv().is_ok() {
         let mut pace = Pace::begin();
@@ -51,7 +53,7 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
             // Coalesce pending wake-ups into one poll.
             while woken.try_recv().is_ok() {}
             poller.poll(app, &mut pace);
-            // Changes that other threads made to the board also count as activity.
+            // Changes that other threads made to the pages' state also count as activity.
             let now = app.board().now();
             pace.wait(now != before || poller.picture_pending, MAX_INTERVAL_WITH_EVENTS, |time| {
                 woken.recv_timeout(time).is_ok()
@@ -135,7 +137,7 @@ impl LabPoller {
         }
     }
 
-    /// Publishes the progress of the chapter that a page shows, whether or not its lab is running.
+    /// Publishes the learner's progress in the chapter that is open in the browser, whether or not its lab is running.
     fn progress(&mut self, app: &AppState, position: &Look, progress_file: &ProgressFile) {
         let Some(chapter) = &position.chapter else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
@@ -157,7 +159,7 @@ fn progress(lab: &Lab, state: impl Fn(&str) -> StepState) -> Value {
     json!({ "chapter": lab.id, "steps": steps, "earned": earned, "points": lab.points() })
 }
 
-/// Publishes a watcher event on the board.
+/// Publishes a watcher event to the pages.
 fn publish_event(app: &AppState, lab: &Lab, event: WatchEvent) {
     let step = |at: usize| lab.steps.get(at).map(|step| step.id.as_str()).unwrap_or_default();
     match event {

@@ -1,4 +1,5 @@
-//! Runs a chapter's command for a page, on the node that its prompt names, and streams the output.
+//! Runs a command from a chapter at a browser page's request, and streams the output. The command runs on the node
+//! named in its shell prompt.
 
 use std::io::{PipeReader, Read};
 use std::os::fd::AsFd;
@@ -10,7 +11,8 @@ use lab_cluster::engine::{Cluster, EngineError, Running};
 
 /// The maximum number of output bytes to keep. Earlier output is dropped.
 const MAX_OUTPUT_BYTES: usize = 32 * 1024;
-/// The capacity of a pipe, see pipe(7). One read of this size drains everything that an exited command has left.
+/// The capacity of a pipe; see pipe(7). One read of this size drains all the output that an exited command left in the
+/// pipe.
 const PIPE_CAPACITY: usize = 64 * 1024;
 /// The minimum interval between updates of a running command's output.
 const UPDATE_INTERVAL: Duration = Duration::from_millis(25);
@@ -51,7 +53,7 @@ impl Output {
 
 /// Starts a command on a node, with no input and with stdout and stderr on one pipe.
 pub fn begin(cluster: &dyn Cluster, node: &str, line: &str) -> Result<(Running, PipeReader), EngineError> {
-    // Append the command to the shell history, which is how demos are detected as done.
+    // Append the command to the shell history, because the watcher uses the history to detect that a demo was run.
     let wrapped = "line=$1; shift; \"$@\"; code=$?; printf '%s\\n' \"$line\" >>/root/.bash_history; exit $code";
     let recorded = lab_learner::journal::recorded(&["sh", "-c", line].map(str::to_owned));
     cluster.start(node, &[&["sh", "-c", wrapped, "sh", line].map(str::to_owned)[..], &recorded].concat())

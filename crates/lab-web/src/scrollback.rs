@@ -5,8 +5,8 @@ use std::collections::VecDeque;
 
 /// The capacity of the buffer, in bytes.
 const CAPACITY: usize = 256 * 1024;
-/// The number of unacknowledged bytes at which a program blocks, as it would on a slow terminal. Endless output
-/// therefore costs nothing while no page is connected, and none of it is lost.
+/// The number of unacknowledged bytes at which a program blocks, as it would on a slow terminal. While no page is
+/// connected, a program with endless output therefore uses no CPU, and no output is lost.
 const MAX_UNACKNOWLEDGED: u64 = 128 * 1024;
 
 /// A bounded buffer of a terminal's most recent output.
@@ -38,7 +38,8 @@ impl Scrollback {
         self.seen = self.seen.max(offset.min(self.end));
     }
 
-    /// Returns the highest acknowledged offset. Terminal queries before it have already been answered.
+    /// Returns the highest acknowledged offset. A page has already answered any terminal queries (escape sequences that
+    /// request a reply) before this offset.
     pub fn seen(&self) -> u64 {
         self.seen
     }

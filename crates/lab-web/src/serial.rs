@@ -1,4 +1,5 @@
-//! The serial line of the online book's emulated machine. The page uses the same protocol on it as with a server.
+//! The serial line of the online book's emulated machine. The browser page uses the same protocol over this line as it
+//! does with `swarmlab serve`.
 
 use std::fs::File;
 use std::io;
@@ -24,8 +25,8 @@ pub fn open(device: &Path) -> io::Result<Line> {
     Ok(tokio::io::join(Receiver::from_file_unchecked(line.try_clone()?)?, Sender::from_file_unchecked(line)?))
 }
 
-/// Waits until the page sends something. The machine is snapshotted in this state, so the page would miss anything sent
-/// earlier.
+/// Waits until the page sends something. The emulated machine is snapshotted during this wait, so the page would never
+/// receive anything that the machine sent earlier.
 pub async fn await_page(line: &Line) -> io::Result<()> {
     line.reader().readable().await
 }

@@ -29,7 +29,8 @@ use crate::state::AppState;
 use crate::terminals::Sent;
 use lab_runner::listener;
 
-/// The maximum number of concurrent connections. A browser opens six per page and keeps one for the lab.
+/// The maximum number of concurrent connections. A browser opens six to load a page, and keeps one open for the lab's
+/// WebSocket.
 const MAX_CONNECTIONS: usize = 100;
 /// The timeout for reading a request's headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);

@@ -1,5 +1,5 @@
 //! The application state. It handles the pages' requests to open labs, run commands and open terminals, and publishes
-//! the results on the board.
+//! the results on the [`Board`], which is the state that pages display.
 //!
 //! Request handling never blocks, because slow work runs on other threads. Labs are started, stopped, solved and reset
 //! by running swarmlab's own subcommands, so a page behaves exactly like the command line.
@@ -71,13 +71,14 @@ struct Activity {
     look: Look,
     /// Counts the actions that may have changed the lab.
     actions: usize,
-    /// The running commands, by their key on the board.
+    /// The running commands, by their key in the state that is sent to pages.
     running: BTreeMap<String, Arc<Running>>,
-    /// The indexes of each demo's commands that exited as expected.
+    /// For each demo, the indexes of the commands that exited as expected.
     ran: BTreeMap<String, Vec<usize>>,
     /// The number of pending `solve`, `reset` and `start` operations.
     pending_work: usize,
-    /// The queue of steps to solve or reset. Each of the two operations has one terminal, so its requests run in order.
+    /// The queue of steps to solve or reset. `solve` and `reset` each have one terminal, so requests of the same kind
+    /// run one after another.
     work_queue: Vec<(Work, String)>,
 }
 
@@ -87,7 +88,8 @@ enum SubcommandError {
     /// The process can't be started.
     #[error("swarmlab {args}: {source}")]
     Spawn { args: String, source: std::io::Error },
-    /// The subcommand would discard the objects that the text lists, so it changed nothing.
+    /// The subcommand changed nothing, because it needs confirmation to discard objects. The string lists those
+    /// objects.
     #[error("{0}")]
     NeedsConsent(String),
     /// The subcommand failed with this message.
@@ -123,17 +125,17 @@ impl AppState {
         })
     }
 
-    /// Subscribes to changes of the board and the terminals.
+    /// Subscribes to changes of the pages' state and of the terminals.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
-    /// Locks the board. Callers must not block while they hold the lock.
+    /// Locks the state that pages display. Callers must not block while they hold the lock.
     pub fn board(&self) -> MutexGuard<'_, Board> {
         lock(&self.board)
     }
 
-    /// Sets an entry on the board, and notifies the pages if it changed.
+    /// Sets an entry in the state that pages display, and notifies the pages if the entry changed.
     pub fn show(&self, name: &str, value: Value) {
         if self.board().set(name, value) {
             self.changes.send_replace(());
@@ -153,7 +155,8 @@ impl AppState {
         lock(&self.activity).pages > 0
     }
 
-    /// Returns the reader's position, the action count, and whether swarmlab itself is modifying the lab.
+    /// Returns the chapter and step that the reader is viewing, the number of actions that may have changed the lab,
+    /// and whether swarmlab itself is modifying the lab.
     pub fn position(&self) -> (Look, usize, bool) {
         let activity = lock(&self.activity);
         (activity.look.clone(), activity.actions, activity.pending_work > 0)
@@ -192,7 +195,7 @@ impl AppState {
         self.wake();
     }
 
-    /// Sends input to a terminal. Enter triggers a poll, because the command may change the lab.
+    /// Sends input to a terminal. Input that contains Enter triggers a poll, because the command may change the lab.
     pub fn send_input(&self, terminal: u32, keys: &[u8]) {
         self.terminals.send_input(terminal, keys);
         if keys.contains(&b'\r') {
@@ -324,8 +327,9 @@ impl AppState {
         }
     }
 
-    /// Starts a lab unless it is already running, and returns whether it is running. If that needs confirmation,
-    /// publishes a prompt with the request `retry`, which the page sends back to confirm.
+    /// Starts a lab unless it is already running, and returns whether it is running. If starting needs confirmation,
+    /// publishes a prompt that contains the `retry` request. The page sends that request back when the learner
+    /// confirms.
     fn ensure_open(self: &Arc<Self>, open: &Open, retry: &Value) -> bool {
         let running = self.active().ok().filter(|active| active.cluster().is_ok()).map(|active| active.lab.id.clone());
         if open.at.is_none() && running.as_ref() == Some(&open.chapter) {
@@ -342,9 +346,9 @@ impl AppState {
         if let Some(other) = running.filter(|other| *other != open.chapter) {
             if !open.instead {
                 let text = format!(
-                    "The lab of {other} is open. You can switch it off now and resume it later where you left off."
+                    "The lab for {other} is running. You can stop it now and resume it later where you left off."
                 );
-                ask(&text, &format!("Switch it off and open {}", open.chapter), "instead");
+                ask(&text, &format!("Stop that lab and open {}", open.chapter), "instead");
                 return false;
             }
             if let Err(why) = self.swarmlab(&["stop"], false) {
@@ -427,7 +431,7 @@ impl AppState {
 
     fn command(&self, active: &ActiveLab, step: &Step, at: usize, name: &str) -> Result<Ended, CliError> {
         let Some(command) = step.commands.get(at) else {
-            return Err(CliError::usage(format!("{} has no command {}; reload the page", step.id, at + 1)));
+            return Err(CliError::usage(format!("step {} has no command number {}; reload the page", step.id, at + 1)));
         };
         let cluster = active.cluster()?;
         // Substitute this cluster's join tokens and ports.
@@ -447,8 +451,9 @@ impl AppState {
         Ok(Ended { code: ended.map_err(EngineError::from)?, stopped, output })
     }
 
-    /// Records a command that exited as the book expects. Once all of a demo's commands have, the demo is evaluated
-    /// immediately, because a fast reader outpaces polling and host commands leave no shell history.
+    /// Records a command that exited as the book expects. Once all of a demo's commands have done so, the demo is
+    /// evaluated immediately, because a fast reader may move on before the next poll, and commands on the host leave no
+    /// shell history.
     fn record_success(&self, mut active: ActiveLab, step: &Step, command: usize) {
         let mut activity = lock(&self.activity);
         let ran = activity.ran.entry(format!("{}/{}", active.lab.id, step.id)).or_default();
@@ -467,7 +472,7 @@ impl AppState {
     }
 }
 
-/// Returns the board key for a step's command.
+/// Returns the key of a step's command in the state that is sent to pages.
 fn name(chapter: &str, step: &str, command: usize) -> String {
     format!("run:{chapter}/{step}/{command}")
 }

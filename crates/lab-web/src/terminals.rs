@@ -44,7 +44,7 @@ pub type Sent = BTreeMap<u32, Cursor>;
 pub struct Cursor {
     sent: u64,
     shown: u64,
-    /// Output before this offset had already been shown by a page when this one connected.
+    /// When this page connected, the output before this offset had already been shown by a page.
     old: u64,
 }
 
@@ -64,8 +64,8 @@ impl Terminals {
         self.all.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Starts a program on the terminal called `name`, replacing one that has exited. Returns `false` if a program is
-    /// still running there. `exit_message` is printed when the program exits.
+    /// Starts a program on the terminal called `name`, replacing any program that has exited. Returns `false` if a
+    /// program is still running there. `exit_message` is printed when the program exits.
     pub fn open(
         self: &Arc<Self>,
         name: &str,
@@ -98,7 +98,8 @@ impl Terminals {
                 (exited.on_change)();
             },
         );
-        // The terminal's threads can't get ahead of this, because they need the lock that is held here.
+        // The terminal's threads can't use the entry before it is complete, because they need the lock that is held
+        // here.
         if let Some(entry) = all.entries.get_mut(&number) {
             entry.terminal = Some(terminal);
         }
@@ -153,7 +154,7 @@ impl Terminals {
         self.lock().entries.retain(|_, entry| entry.ended.is_none() || except.contains(&entry.name.as_str()));
     }
 
-    /// Returns the list of terminals for the board.
+    /// Returns the list of terminals as JSON, for the pages.
     pub fn list(&self) -> Value {
         let all = self.lock();
         let to_json = |(number, entry): (&u32, &Entry)| {
@@ -174,7 +175,8 @@ impl Terminals {
                 return None;
             }
             let old = cursor.sent < cursor.old;
-            // Terminal queries must be answered only once, so replayed and new output never share a frame.
+            // A page must answer a program's terminal queries only once, so output that was already shown never shares
+            // a frame with new output.
             let max_len = if old {
                 usize::try_from(cursor.old - cursor.sent).unwrap_or(MAX_FRAME_BYTES).min(MAX_FRAME_BYTES)
             } else {

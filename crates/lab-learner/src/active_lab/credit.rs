@@ -10,11 +10,11 @@ use lab_runner::error::CliError;
 /// Whether a step that passed counts as the learner's work.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Credit {
-    /// It counts as done.
+    /// The step counts as done.
     Given,
     /// There is no evidence that the learner ran this demo.
     NotRun,
-    /// The exercise was never set up. The text is the condition of its starting state that isn't met.
+    /// The exercise was never set up. The string describes the precondition that isn't met.
     NotStarted(String),
 }
 
@@ -29,15 +29,15 @@ impl ActiveLab {
         }
         let unannounced = self.progress().unannounced.and_then(|id| self.lab.step(&id).cloned());
         self.report(ProgressEvent::Announced)?;
-        // A step that only displays something passes before the learner has run it, so it doesn't count here.
+        // A read-only step passes even before the learner has run it, so its passing is ignored here.
         let also_passes = || step.is_observable() && self.passes_now(cluster, step);
-        // The step may have stopped passing since then, in which case there is nothing to announce.
+        // The completed step may no longer pass, in which case there is nothing to announce.
         let still_passes = |done: &Step| !done.is_observable() || self.passes_now(cluster, done);
         Ok(unannounced.filter(|done| !also_passes() && still_passes(done)))
     }
 
-    /// Decides whether a step that has just passed counts. Takes the caller's `evidence` and returns it with the rest
-    /// filled in.
+    /// Decides whether a step that has just passed counts as the learner's work. Also returns the caller's `evidence`,
+    /// extended with what the preconditions and the shell histories show.
     pub fn assess(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
         let progress = self.progress();
         let is_open = self.state(&step.id) == StepState::Open;
@@ -54,9 +54,10 @@ impl ActiveLab {
         (credit, evidence)
     }
 
-    /// Reports a step that has just passed.
+    /// Records in the learner's progress that a step has just passed, and returns whether it counts as their work.
     pub fn credit(&mut self, cluster: &dyn Cluster, step: &Step, evidence: Evidence) -> Result<Credit, CliError> {
-        // The lab daemon may have seen the starting state in the meantime.
+        // The lab daemon may have seen the exercise's starting state since the progress file was loaded, so reload the
+        // file.
         self.refresh()?;
         let (credit, evidence) = self.assess(cluster, step, evidence);
         if credit == Credit::Given {
@@ -66,7 +67,8 @@ impl ActiveLab {
         Ok(credit)
     }
 
-    /// Uses the shell histories to report which of the demos that the learner moved past were actually run.
+    /// Searches the shell histories for the demos that the learner moved past, and records which of those demos were
+    /// run.
     pub fn report_typed(&mut self, cluster: &dyn Cluster) -> Result<(), CliError> {
         let (lab, progress, mut histories) = (self.lab.clone(), self.progress(), Histories::of(cluster));
         let passed_by = lab.steps.iter().filter(|step| progress.step(step).state == StepState::PassedBy);

@@ -25,8 +25,8 @@ impl ActiveLab {
         Ok(())
     }
 
-    /// Runs one round of a step's checks. Returns the step's standing, the check results and what the swarm is working
-    /// on.
+    /// Evaluates a step's checks once. Returns the step's [`Standing`], the check results, and a description of any
+    /// work in progress in the swarm.
     pub fn observe(
         &self,
         cluster: &dyn Cluster,
@@ -56,7 +56,7 @@ impl ActiveLab {
     }
 
     /// Records a hint request, and returns how many of the author's hints to show. If hints cost points, the first
-    /// request is free and shows none, so that the student learns the price first.
+    /// request is free and shows no hint, so that the student learns the cost before paying it.
     pub fn next_hint(&mut self, step: &Step) -> Result<usize, CliError> {
         let costs = self.homework(step)?.is_some_and(|homework| homework.class.assignment.hint_costs > 0);
         self.report(ProgressEvent::HintRequested { step, costs })?;

@@ -50,8 +50,8 @@ pub fn open_cluster(named: Option<&str>, labs: Option<&Path>) -> Result<Box<dyn 
 }
 
 impl ActiveLab {
-    /// Loads the open lab from `labs`, or else from where it was started. If no lab is open, the error says how to open
-    /// one.
+    /// Loads the open lab from the `labs` directory, or else from the directory that the lab was started from. If no
+    /// lab is open, the error says how to open one.
     pub fn open(labs: Option<&Path>) -> Result<Self, CliError> {
         let progress_file = ProgressFile::load()?;
         let open = progress_file.open()?.clone();
@@ -85,7 +85,10 @@ impl ActiveLab {
         match named {
             Some(name) => find_step(&self.lab, name),
             None => self.current().ok_or_else(|| {
-                CliError::usage(format!("every step of {} is done; name a step to revisit it", self.lab.id))
+                CliError::usage(format!(
+                    "every step of {} is done; to revisit a step, pass its number or id",
+                    self.lab.id
+                ))
             }),
         }
     }
@@ -95,7 +98,7 @@ impl ActiveLab {
         let step = self.step(named)?.clone();
         self.report(ProgressEvent::Selected(&step))?;
         if named.is_some() {
-            // Otherwise the next `check` would go back to the demo that was noticed before.
+            // Otherwise, the next `check` would report on an earlier demo that was completed in the background.
             self.report(ProgressEvent::Announced)?;
         }
         Ok(step)
@@ -111,8 +114,8 @@ impl ActiveLab {
         self.progress().current(&self.lab)
     }
 
-    /// Returns the step that `reset` undoes by default: the one that the learner worked on last. If that was a demo,
-    /// prefers the exercise after it, because exercises are what learners get wrong.
+    /// Returns the step that `reset` undoes by default: the step that the learner worked on last. If that step is a
+    /// demo, prefers the exercise after it, because learners are more likely to need to redo an exercise.
     pub fn last(&self) -> Option<&Step> {
         if let Some(step) = self.progress().prepared_step(&self.lab) {
             return Some(step);
@@ -134,8 +137,8 @@ impl ActiveLab {
             Some(cluster) => self.with_tokens(&**cluster, step),
             None => step.commands.iter().map(|command| command.line.clone()).collect(),
         };
-        // A token from the book remains if it has been rotated or there is no swarm. It would be rejected, so show a
-        // placeholder.
+        // A token from the book isn't replaced if it has been rotated or there is no swarm. Docker would reject that
+        // token, so show a placeholder instead.
         let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::managers_have_left(&**cluster));
         let placeholder = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
         let line = |(command, line): (&lab::Command, String)| {
@@ -146,8 +149,8 @@ impl ActiveLab {
         step.commands.iter().zip(resolved).map(line).collect()
     }
 
-    /// Returns the exercise that the learner has already solved while the demo just before it is still open. The state
-    /// that the demo shows is gone by then, so the demo can no longer pass.
+    /// If `step` is a demo and the learner has already solved the exercise just after it, returns that exercise. The
+    /// cluster state that the demo shows is gone by then, so the demo can no longer pass.
     pub fn overtaken_by(&self, cluster: &dyn Cluster, step: &Step) -> Option<&Step> {
         let next = self
             .lab
@@ -206,7 +209,8 @@ impl ActiveLab {
         engine::by_name(&self.engine).ok().and_then(|e| e.lacks(feature))
     }
 
-    /// Judges a step, with hints that name this machine's ports.
+    /// Evaluates a step's checks. Ports in the hints are rewritten to the ports that they are mapped to on this
+    /// machine.
     pub fn judge(&self, cluster: &dyn Cluster, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let lacks = |feature: &str| self.lacks(feature);
         Executor::for_learner(cluster, &lacks).judge(step, policy, &mut |event| match event {
@@ -220,7 +224,8 @@ impl ActiveLab {
     /// Returns an exercise's precondition that hasn't been met since the lab was opened. Without that starting state,
     /// the exercise's checks may pass although the learner did nothing.
     pub fn unmet_precondition<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
-        // A learner who completed all prerequisites may have moved on before the lab daemon polled.
+        // If the learner completed all prerequisites, assume that the starting state was reached, even if it changed
+        // again before the lab daemon polled.
         let before = self.lab.prerequisites(&step.id);
         let prerequisites_done = !before.is_empty() && before.iter().all(|s| self.is_completed(s));
         if prerequisites_done || self.progress_file.step(&self.lab.id, &step.id).begun {
@@ -229,8 +234,8 @@ impl ActiveLab {
         self.failing_precondition(cluster, step)
     }
 
-    /// Returns the first prerequisite of a demo that is still open. Steps that declare their own starting state are
-    /// exempt.
+    /// Returns the first of a demo's prerequisites that isn't done yet. Returns `None` for a step that declares its own
+    /// starting state.
     pub fn open_prerequisite(&self, step: &Step) -> Option<&Step> {
         let before = self.lab.prerequisites(&step.id).into_iter();
         before

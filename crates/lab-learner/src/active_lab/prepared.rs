@@ -1,6 +1,6 @@
-//! A cache of [snapshots](Snapshot), so that `start --at` and `reset` don't have to run the same steps again. Each is
-//! taken before the learner gets the cluster. An empty entry marks a snapshot that couldn't be restored. The cache can
-//! be deleted at any time.
+//! A cache of [snapshots](Snapshot), so that `start --at` and `reset` don't have to run the same steps again. Each
+//! snapshot is taken before the learner can use the cluster. An empty entry marks a snapshot that couldn't be restored.
+//! The cache can be deleted at any time.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
@@ -14,16 +14,17 @@ use lab_cluster::engine::{Cluster, EngineError};
 use lab_runner::executor::Snapshot;
 use lab_sandbox::{SandboxError, build_identity, cache_dir, state};
 
-/// The oldest entries are deleted to stay within this number.
+/// The maximum number of cache entries. The oldest entries are deleted first.
 const MAX_ENTRIES: usize = 32;
-/// Older entries aren't used, because a learner would wonder about the ages of objects.
+/// The maximum age of a usable entry. With an older snapshot, Docker would show creation times that confuse the
+/// learner.
 const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 
-/// The cache entry for one sequence of steps, whether or not it exists.
+/// The location of the cache entry for one sequence of steps. The entry may not exist yet.
 pub struct Entry(PathBuf);
 
 impl Entry {
-    /// Returns `None` if there is no cache, or nothing to save.
+    /// Returns the cache entry for `steps`, or `None` if there is no cache or nothing to save.
     pub fn of(lab: &Lab, steps: &[Step], fixtures: Option<&Path>) -> Option<Self> {
         if steps.is_empty() {
             return None;

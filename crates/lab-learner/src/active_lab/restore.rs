@@ -23,11 +23,12 @@ use lab_runner::executor::convergence;
 use lab_runner::executor::{Event, Executor, StartError, boot, cluster_spec};
 use lab_sandbox::state;
 
-/// Steps that take less time than this are simply run again, which also restores what processes had in memory.
+/// A snapshot is saved only if the steps took longer than this. Faster steps are run again, which has the advantage of
+/// also restoring the in-memory state of processes.
 const WORTH_SAVING: Duration = Duration::from_secs(3);
 /// How long the swarm may take to return to a step's starting state.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
-/// The polling interval while waiting for that state.
+/// The polling interval while waiting for a step's starting state.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Takes the lock for opening, closing or preparing the lab. Prints a notice if it has to wait.
@@ -85,7 +86,7 @@ pub fn build(
     steps: &[Step],
     next: Option<&Step>,
 ) -> Result<(), CliError> {
-    // This comes first, so that the watcher never mistakes the replayed steps for the learner's work.
+    // Mark the lab as unfinished first, so that the watcher never mistakes the replayed steps for the learner's work.
     active.edit(|progress_file, _| progress_file.set_unfinished(true))?;
     let spec = spec(active, listen)?;
     let fixtures = spec.binds.first().map(|(host_path, _)| host_path.as_path());
@@ -103,12 +104,13 @@ pub fn build(
     if let Some(entry) = entry.filter(|_| began.elapsed() > WORTH_SAVING)
         && let Err(error) = entry.save(&*active.cluster()?, steps)
     {
-        eprintln!("This state couldn't be saved for next time: {error}");
+        eprintln!("Couldn't save a snapshot of the lab to speed up the next start: {error}");
     }
     finish(active, steps)
 }
 
-/// Boots the lab from a saved state. Returns false, with no cluster running, if there is none or it doesn't work.
+/// Boots the lab from a cached snapshot. Returns `false`, with no cluster running, if there is no snapshot or it can't
+/// be restored.
 fn restore(
     active: &ActiveLab,
     spec: &ClusterSpec,
@@ -124,9 +126,9 @@ fn restore(
         Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next).map_err(CliError::other)
     };
     match attempt() {
-        Ok(()) => eprintln!("Restored the state that was prepared earlier."),
+        Ok(()) => eprintln!("Restored the state of the lab from a saved snapshot."),
         Err(reason) => {
-            eprintln!("The state that was prepared earlier can't be restored ({reason}). Running the steps instead.");
+            eprintln!("The lab's saved snapshot can't be restored ({reason}). Running the steps instead.");
             snapshot.discard();
             active.cluster().map_or(Ok(()), |cluster| cluster.shutdown())?;
             return Ok(false);
@@ -135,7 +137,7 @@ fn restore(
     Ok(true)
 }
 
-/// Hands the cluster to the learner. Those of `steps` that they hadn't done count as skipped.
+/// Marks the cluster as ready for the learner. Any of `steps` that the learner hadn't done count as skipped.
 fn finish(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     let lab = active.lab.clone();
     active.edit(|progress_file, _| {
@@ -144,7 +146,7 @@ fn finish(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     })
 }
 
-/// Runs these steps on the lab's new cluster. If one fails, the learner gets the cluster as it is.
+/// Runs `steps` on the lab's new cluster. If a step fails, the cluster is left in that state for the learner.
 fn replay(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     let cluster = active.cluster()?;
     let mut started = 0_usize;
@@ -190,7 +192,7 @@ pub fn reset_step(active: &mut ActiveLab, step: &Step, consent: Consent) -> Resu
     if undo(active, step)? {
         return active.report(ProgressEvent::Prepared(Some(step)));
     }
-    eprintln!("{} can only be reset on a fresh cluster.", super::heading(step));
+    eprintln!("{} can't be undone in place, so the cluster has to be rebuilt.", super::heading(step));
     rebuild_before(active, step, consent)
 }
 
@@ -207,9 +209,9 @@ fn undo(active: &ActiveLab, step: &Step) -> Result<bool, CliError> {
     Ok(succeeded && active.failing_precondition(&*cluster, step).is_none() && is_undone(&executor, step))
 }
 
-/// Returns whether the step is unsolved and can be solved. The `reset` commands undo the author's solution. After a
-/// different attempt the step may still pass, or something that it must keep, such as the original service, may be gone
-/// for good.
+/// Returns whether the step is unsolved and can be solved again. The `reset` commands are written to undo the author's
+/// solution. If the learner did something different, the step may still pass, or an object that the step must preserve,
+/// such as the original service, may be permanently gone.
 fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
     let (invariants, goals): (Vec<&Check>, Vec<&Check>) = step.checks.iter().partition(|check| check.always.is_some());
     let passes = |checks: &[&Check]| executor.first_failing(checks.iter().copied()).is_none();

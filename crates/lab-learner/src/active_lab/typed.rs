@@ -9,7 +9,8 @@ use lab::{LAB_NODE, Lab, Progress, Step, StepState, Typed};
 use lab_cluster::engine::{Cluster, Command, ExecOptions};
 
 const TIMEOUT: Duration = Duration::from_secs(2);
-/// The number of leading words that identify a command, as in `docker node inspect`. Learners vary the rest.
+/// The number of leading words that identify a command, as in `docker node inspect`. Later words are ignored, because
+/// learners may type them differently.
 const WORDS: usize = 3;
 
 /// The nodes' shell histories. Each is read once, when it's first needed.
@@ -50,8 +51,8 @@ pub fn note(cluster: &dyn Cluster, node: &str, command: &[String]) {
     let _ = cluster.exec(node, &Command::Argv(argv), &ExecOptions { timeout: TIMEOUT, ..ExecOptions::default() });
 }
 
-/// Matches a step's commands against the histories. A command that also appears in completed earlier steps must have
-/// been run once more than those steps account for.
+/// Matches a step's commands against the shell histories. If completed earlier steps contain the same command N times,
+/// the histories must contain it at least N + 1 times.
 fn match_history(
     lab: &Lab,
     state: &dyn Fn(&Step) -> StepState,

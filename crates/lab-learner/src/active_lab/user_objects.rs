@@ -22,7 +22,7 @@ pub fn of_lab(lab: &Lab, progress_file: &ProgressFile) -> Vec<String> {
     let name = cluster_name(&lab.id);
     match engine::attach(&name) {
         Ok(cluster) => of(&*cluster, lab),
-        // Only `stop` takes the inventory.
+        // Only `swarmlab stop` records the list, so an interrupted lab has none.
         Err(_) if engine::was_interrupted(&name) => vec!["anything you created before the lab was interrupted".into()],
         Err(_) if engine::halted(&name).unwrap_or(false) => progress_file.user_objects(&lab.id),
         Err(_) => Vec::new(),
@@ -46,7 +46,7 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
         let files = String::from_utf8_lossy(&files.stdout).into_owned();
         found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name}{location}")));
     }
-    // One manager can list all swarm objects. Without a leader none can, and each is slow to fail.
+    // Any one manager can list all swarm objects. Without a leader, no manager can, and each request is slow to fail.
     let mut managers = running_nodes().filter(|node| node.role != Role::Worker);
     let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
         return found.into_iter().collect();

@@ -23,7 +23,7 @@ const MAX_LINE_CHARS: usize = 300;
 #[derive(Debug, thiserror::Error)]
 pub enum ClassError {
     /// The server is unreachable. Holds its address and the cause.
-    #[error("can't reach the class at {0} ({1}); check that you are on the same network as your teacher")]
+    #[error("can't reach the class server at {0} ({1}); check that you are on the same network as your teacher")]
     Unreachable(String, String),
     /// The server at this address has a certificate that doesn't match the class code.
     #[error(
@@ -32,7 +32,7 @@ pub enum ClassError {
     )]
     CertificateMismatch(String),
     /// The server rejected the request, or its response is unusable.
-    #[error("the request to the class failed: {0}")]
+    #[error("the request to the class server failed: {0}")]
     Refused(String),
 }
 
@@ -54,7 +54,9 @@ impl Client {
         let mut welcome: Welcome = self.request(Method::GET, "/class", Vec::new(), timeout)?;
         welcome.title = sanitize(&welcome.title);
         if welcome.version > VERSION {
-            return Err(ClassError::Refused("your teacher runs a newer swarmlab; install the same version".to_owned()));
+            return Err(ClassError::Refused(
+                "your teacher runs a newer version of swarmlab; install that version to join the class".to_owned(),
+            ));
         }
         Ok(welcome)
     }

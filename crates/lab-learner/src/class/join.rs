@@ -31,7 +31,7 @@ pub struct Join {
     name: Option<String>,
 }
 
-/// A class whose server has responded.
+/// A class that the student is about to join, and whose server has responded.
 pub struct PendingJoin<'a> {
     join: &'a Join,
     class: &'a Invitation,

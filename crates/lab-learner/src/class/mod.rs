@@ -54,8 +54,8 @@ pub fn follow(lab: &Lab) {
     let mut client: Option<(Student, Client)> = None;
     let mut last_sent: Option<(ClientMessage, Instant)> = None;
     let (mut failures, mut not_before) = (0u32, Instant::now());
-    // The progress file's mtime when it last had no class. Most learners aren't in a class, so this avoids rereading
-    // the file.
+    // The progress file's mtime when the file was last seen to contain no class membership. Most learners aren't in a
+    // class, so this avoids rereading the file.
     let mut classless_mtime = None;
     loop {
         std::thread::sleep(POLL_INTERVAL);
@@ -73,7 +73,7 @@ pub fn follow(lab: &Lab) {
         if client.as_ref().is_none_or(|(cached, _)| cached.class != student.class) {
             match Client::new(&student.class) {
                 Ok(new) => client = Some((student.clone(), new)),
-                Err(error) => return eprintln!("can't report progress to the class: {error}"),
+                Err(error) => return eprintln!("can't report progress to the class server: {error}"),
             }
             (last_sent, failures, not_before) = (None, 0, Instant::now());
         }

@@ -27,7 +27,7 @@ pub fn main(args: &[OsString]) -> Option<ExitCode> {
     if !control_socket::allowed(&words) {
         eprintln!(
             "swarmlab: this is {node}, a node of the lab. Here you can run `swarmlab check [STEP]`, `hint [STEP]`, \
-             `status` and `hand`.\nRun `swarmlab {}` on your own machine; `exit` takes you back there.",
+             `status` and `hand`.\nRun `swarmlab {}` on your own machine; type `exit` to leave this node.",
             words.join(" ")
         );
         return Some(ExitCode::from(2));
@@ -54,6 +54,8 @@ fn forward_to_daemon(words: Vec<String>) -> std::io::Result<ExitCode> {
             Response::Exit(code) => return Ok(ExitCode::from(code)),
         }
     }
-    eprintln!("swarmlab: the lab didn't respond; try again, or run the command on your own machine");
+    eprintln!(
+        "swarmlab: the lab didn't respond; try again, or leave this node and run the command on your own machine"
+    );
     Ok(ExitCode::from(2))
 }

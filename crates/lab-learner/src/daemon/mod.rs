@@ -25,7 +25,7 @@ use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_sandbox::InitConnection;
 
-/// The entry point of the hidden mode `swarmlab attendant DIR`.
+/// The entry point of the lab daemon, which runs as the hidden mode `swarmlab attendant DIR`.
 pub fn main(args: &[OsString]) -> ExitCode {
     let Some(dir) = args.first() else {
         eprintln!("`swarmlab attendant` is internal and is started by swarmlab itself");
@@ -58,7 +58,7 @@ fn run(dir: &Path) -> Result<(), CliError> {
             eprintln!("{error}");
         }
     };
-    // Typed commands produce no events, so they have to be polled.
+    // The commands that a student types produce no cluster events, so recording them requires polling.
     let every = homework.is_some().then_some(MIN_INTERVAL);
     watcher::follow_in_background(active, Background { before_poll, every });
     Ok(())

@@ -46,7 +46,8 @@ pub fn is_editor(program: &str) -> bool {
     EDITORS.contains(&program.split('.').next().unwrap_or_default())
 }
 
-/// Returns whether a call writes files from keyboard input. A replay restores those files instead of running the call.
+/// Returns whether a program call, such as an editor, writes files from keyboard input. A replay restores those files
+/// instead of running the call.
 pub fn edits(call: &Call) -> bool {
     match call.program() {
         "cat" => !call.has_input && !call.outputs.is_empty() && call.argv().iter().skip(1).all(|word| *word == "-"),

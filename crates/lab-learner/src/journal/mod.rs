@@ -14,11 +14,12 @@ use serde::{Deserialize, Serialize};
 
 pub use writer::main;
 
-/// The hidden mode's name.
+/// The name of the hidden mode `swarmlab journal`.
 pub const MODE: &str = "journal";
-/// The journal's directory, on the node's disk. Shells record only while it exists; the first `read` creates it.
+/// The journal's directory, on the node's disk. Shells record commands only while the directory exists. The first
+/// `swarmlab journal read` creates it.
 const DIR: &str = "/root/.swarmlab";
-/// The maximum number of bytes that one `read` prints. No event is larger.
+/// The maximum number of bytes that one `swarmlab journal read` prints. Every event fits within this limit.
 pub const MAX_READ: usize = 2 << 20;
 /// The maximum size of a recorded file, in bytes.
 pub const MAX_FILE: usize = 256 << 10;
@@ -61,7 +62,7 @@ pub enum Event {
     Begin {
         /// The start time, from [`now`].
         at: u64,
-        /// The terminal or one-off shell that runs it.
+        /// The terminal or one-off shell that runs the command.
         shell: String,
         /// The command.
         line: String,

@@ -7,7 +7,8 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// Where students put files. Each walk stays on one file system, so `/` covers only directories that they created there.
+/// The directories in which students put files. Each walk stays on one file system, so the walk of `/` covers only the
+/// directories that students created there.
 const ROOTS: [&str; 5] = ["/root", "/tmp", "/home", "/var", "/"];
 /// The maximum number of directory entries that one walk visits.
 const MAX_ENTRIES: usize = 5000;

@@ -1,7 +1,7 @@
-//! The mode `swarmlab journal`, which runs inside a node.
+//! The hidden mode `swarmlab journal`, which runs inside a node.
 //!
-//! A file is recorded if it changed between two commands, or while an editor ran. A file that a command wrote is not: the
-//! replay runs that command again, and its output, a join token for example, may differ there.
+//! A file is recorded if it changed between two commands, or while an editor ran. A file that a command wrote isn't
+//! recorded, because the replay runs that command again and may get different output, such as another join token.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -35,7 +35,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
             journal.end(pid, status.parse().unwrap_or(0), None)?;
             if verb == "begin" { journal.begin(pid, without_number(history)) } else { Ok(()) }
         }),
-        _ => Err(io::Error::other(format!("`swarmlab {MODE}` is started by swarmlab itself"))),
+        _ => Err(io::Error::other(format!("`swarmlab {MODE}` is internal and is started by swarmlab itself"))),
     };
     if warn(result) { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }
@@ -108,7 +108,7 @@ fn run(argv: &[String]) -> ExitCode {
     ExitCode::from(u8::try_from(code).unwrap_or(1))
 }
 
-/// Forwards standard input to `to`, and sends a copy of its first bytes to `copy`.
+/// Forwards standard input to the writer `to`, and sends a copy of the first bytes to the channel `copy`.
 fn relay(mut to: impl Write, copy: &mpsc::Sender<Vec<u8>>) {
     let (mut bytes, mut total) = ([0; 4096], 0);
     while let Ok(count @ 1..) = io::stdin().read(&mut bytes) {
@@ -130,7 +130,7 @@ struct Pending {
     cwd: PathBuf,
 }
 
-/// The journal's file, locked against the node's other shells.
+/// The journal's file, locked so that the node's other shells can't write to it at the same time.
 struct Journal(Flock<File>);
 
 impl Journal {
@@ -155,7 +155,8 @@ impl Journal {
         let calls = shell::calls(&line);
         let by_hand =
             calls.iter().any(classify::edits) || classify::only_displays(&line) || classify::needs_keyboard(&line);
-        // A shell that read a script is replayed with that script, which recreates its files.
+        // If a shell read a script from its input, the replay runs that script, so the files that it wrote needn't be
+        // recorded.
         let by_hand = by_hand && input.is_none();
         let edited = by_hand || editor_is_open();
         let is_output =
@@ -175,8 +176,8 @@ impl Journal {
         self.append(&Event::End { began, at: now(), status, with_input })
     }
 
-    /// Records the changed files that `filter` accepts. Outside the usual directories, files count if an editor is `about_to_open`
-    /// or has `opened` them.
+    /// Records the changed files that `filter` accepts. A file outside the directories that a snapshot covers is
+    /// included only if an editor is about to open it (`about_to_open`) or has opened it (`opened`).
     fn scan(&self, about_to_open: Vec<PathBuf>, opened: Vec<PathBuf>, filter: impl Fn(&str) -> bool) -> io::Result<()> {
         let Some(mut before) = load::<Snapshot>("snapshot") else { return store("snapshot", &Snapshot::take([])) };
         about_to_open.iter().for_each(|path| before.watch(path));

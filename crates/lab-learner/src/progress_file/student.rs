@@ -147,7 +147,8 @@ mod tests {
             hands.push(student.hand());
         }
         assert_eq!(hands, [0, 1, 1, 0, 2, 0]);
-        // A student who rejoins under another name counts from zero again, but the server keeps its count.
+        // A student who rejoins under another name numbers their raised hands from zero again, but the server keeps the
+        // old count.
         student.helped(7);
         student.raise();
         assert_eq!(student.hand(), 8);

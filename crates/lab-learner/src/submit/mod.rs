@@ -1,4 +1,5 @@
-//! Updates the answer sheet from the work done in the lab, replays it, shows the result, and packs it.
+//! Implements `swarmlab submit`: updates the answer sheet from the work done in the lab, replays the answers, shows the
+//! result, and packs the submission into a `.zip` file.
 
 mod summary;
 
@@ -22,7 +23,8 @@ use lab_runner::report::count;
 use lab_runner::say;
 use versioned_file::replace;
 
-/// A copy of the sheet from before `submit` last changed it. Files whose names start with a dot aren't packed.
+/// The name of the backup that `submit` makes before it changes the answer sheet. The leading dot keeps the backup out
+/// of the `.zip` file.
 const BACKUP: &str = ".sheet.previous.md";
 
 /// What to submit, and how.
@@ -102,7 +104,8 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     }
     for node in notes.overflowing() {
         say!(
-            "\nRecording stopped on {node} because it reached its size limit. Start the exercise again with `--fresh`."
+            "\nYour commands on {node} are no longer recorded, because the recording reached its size limit. Run \
+             `swarmlab start EXERCISE --fresh` to start the exercise again."
         );
     }
     if !assignment.show_checks {
@@ -113,7 +116,8 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
         say!("\n{} without an answer.", count(empty, "exercise"));
     }
     if options.confirm && std::io::stdin().is_terminal() {
-        let answer = ask(&format!("\nPack {} as it is now? [Y/n] ", path.display())).unwrap_or_default();
+        let answer = ask(&format!("\nPack the current version of {} into the .zip to hand in? [Y/n] ", path.display()))
+            .unwrap_or_default();
         if answer.to_lowercase().starts_with('n') {
             say!("Nothing was packed. Edit {} and run `swarmlab submit` again.", path.display());
             return Ok(());
@@ -143,7 +147,9 @@ fn choose<'h>(
         let candidates = match picked.get(&exercise.id) {
             Some(number) => vec![work.attempt(*number).ok_or_else(|| {
                 let id = &exercise.id;
-                CliError::usage(format!("`{id}` has no attempt {number}; `swarmlab submit` shows how many there are"))
+                CliError::usage(format!(
+                    "`{id}` has no attempt {number}; run `swarmlab submit` to see the number of attempts"
+                ))
             })?],
             None => work.candidates(options.overwrite),
         };
@@ -207,11 +213,12 @@ fn read_sheet(path: &Path) -> Result<String, CliError> {
 }
 
 fn write_sheet(handout_dir: &Path, old: &str, new: &str) -> Result<(), CliError> {
-    // If the grader couldn't read the sheet, the student would lose every exercise, so check it first.
+    // If the grader couldn't read the new sheet, the student would get no points at all, so verify that it is readable
+    // before writing it.
     classroom::decode(sheet::FILE, new.as_bytes()).map_err(|diagnostic| {
         CliError::usage(format!(
-            "the recorded commands don't fit into a sheet ({}), so nothing was changed. Write the longest answer into sheet.md \
-             by hand, and put large files beside it",
+            "the recorded commands exceed the limits of the answer sheet ({}), so nothing was changed. Write the \
+             longest answer into sheet.md by hand, and put large files in the same folder",
             diagnostic.found
         ))
     })?;

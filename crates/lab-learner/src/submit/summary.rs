@@ -10,7 +10,7 @@ use crate::active_lab::homework::transcript;
 use lab_runner::report::Paint;
 use lab_runner::say;
 
-/// Prints an exercise. `solved` is the lab's verdict: whether `swarmlab check` has passed.
+/// Prints the summary of one exercise. `solved` is whether `swarmlab check` has passed for it in the student's lab.
 pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) {
     let paint = Paint::stdout();
     let (id, answer) = (&choice.exercise.id, &choice.candidates[0]);
@@ -29,15 +29,22 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     match answer.origin {
         Origin::Attempt(number) if attempts > 1 => {
             say!(
-                "  This is attempt {number} of {attempts}. To hand in another, run `swarmlab submit --attempt {id}=N`."
+                "  This is attempt {number} of {attempts}. To hand in a different attempt, run `swarmlab submit \
+                 --attempt {id}=N`."
             );
         }
         Origin::SheetAndNewer => {
-            say!("  Your edits in sheet.md were kept, and the commands that you typed since were added.")
+            say!(
+                "  Your edits in sheet.md were kept, and the commands that you typed after the last `submit` were \
+                 added."
+            )
         }
         Origin::Sheet if work.has_unused_work() => {
             say!("  This is the answer that you wrote in sheet.md. It leaves out commands that you typed in the lab.");
-            say!("  To hand in those instead, empty this answer in sheet.md, or run `swarmlab submit --anew`.");
+            say!(
+                "  To hand in the commands from the lab instead, clear this answer in sheet.md, or run `swarmlab \
+                 submit --anew`."
+            );
         }
         _ => {}
     }
@@ -49,12 +56,14 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     let Some(replay) = &choice.replay else { return };
     if print_replay(choice, replay) {
         if !solved {
-            say!("  `swarmlab check` hasn't passed for this exercise in your lab, but the replay is what counts.");
+            say!(
+                "  `swarmlab check` hasn't passed for this exercise in your lab, but your grade depends on the replay."
+            );
         }
     } else if solved && replay.checks.iter().any(|check| check.status == Status::Fail) {
-        say!("  Your lab counted this exercise as solved, but the replay is what counts.");
+        say!("  Your lab counted this exercise as solved, but your grade depends on the replay of your answer.");
         say!("  {}", difference(answer.origin, work, replay, !gaps.is_empty()));
-        say!("  Fix the answer in sheet.md, or solve it again after `swarmlab start {id} --fresh`.");
+        say!("  Fix the answer in sheet.md, or run `swarmlab start {id} --fresh` and solve the exercise again.");
     }
 }
 
@@ -64,7 +73,7 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     let skipped = replay.checks.iter().all(|check| check.status == Status::Skip);
     if let Some(reason) = replay.trouble.as_ref().or(replay.checks.first().filter(|_| skipped).map(|check| &check.seen))
     {
-        say!("  Replay: not possible on this machine, which doesn't affect your grade: {reason}");
+        say!("  Replay: not possible on this machine ({reason}). This doesn't affect your grade.");
         return false;
     }
     let failed: Vec<_> = replay.checks.iter().filter(|check| check.status == Status::Fail).collect();
@@ -72,7 +81,7 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     say!("  Replay: {verdict} ({} of {} visible checks pass)", preview::passed(replay), replay.checks.len());
     for check in &failed {
         say!("    fails: {}", check.words);
-        // For a riddle, the observed value would give away the answer.
+        // If the student has to discover the answer (`riddle`), showing the observed value would give it away.
         if choice.exercise.checks.iter().any(|weighed| weighed.check.id == check.id && !weighed.check.riddle) {
             say!("      found: {}", check.seen);
         }

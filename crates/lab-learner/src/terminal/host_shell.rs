@@ -49,7 +49,8 @@ pub fn subcommand(command: &str, step: &str) -> Command {
 /// Returns a command that runs `swarmlab solve` or `reset` in one of the workbook's terminals.
 pub fn work(work: Work, step: &str) -> Command {
     let mut command = subcommand(work.name(), step);
-    // The learner has already confirmed, and this command gets no keyboard input.
+    // The learner has already confirmed in the workbook, and this command can't prompt because it gets no keyboard
+    // input.
     command.env(crate::consent::AGREED, "1");
     command.envs(environment()).env(INSIDE, "1");
     command
@@ -63,7 +64,8 @@ fn path_with(tools: &Path) -> OsString {
     std::env::join_paths(all).unwrap_or(path)
 }
 
-/// Creates symlinks to this executable: `swarmlab`, which may not be installed, and `curl` if the host has none.
+/// Creates two symlinks to this executable: `swarmlab`, because it may not be on the `PATH`, and `curl`, if the host
+/// has no curl.
 fn install_tools(tools: &Path) -> std::io::Result<()> {
     std::fs::create_dir_all(tools)?;
     let exe = std::env::current_exe()?;

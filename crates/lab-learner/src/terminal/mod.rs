@@ -39,7 +39,7 @@ pub enum OpenError {
     /// The terminal's file descriptor can't be duplicated.
     #[error("can't duplicate the shell's terminal: {0}")]
     Duplicate(std::io::Error),
-    /// A book that may contain untrusted scripts asked for a shell on the host.
+    /// A page asked for a shell on the host, but its book was loaded with `--labs` and may contain untrusted scripts.
     #[error(
         "This book was loaded with `--labs`, so for safety it gets no shell on your machine.\n\
          Use your own terminal instead."

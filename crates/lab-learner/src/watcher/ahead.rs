@@ -1,5 +1,5 @@
-//! Follows the next few demos, so that a learner doesn't have to run `check` after each command, and notes which exercises have
-//! reached their starting state. [`Tracker::asks`] chooses the steps.
+//! Evaluates the next few demos in the background, so that a learner doesn't have to run `check` after each command.
+//! Also records which exercises have reached their starting state. [`Tracker::asks`] chooses the steps.
 
 use lab::{Evidence, ProgressEvent, StepKind, Tracker};
 

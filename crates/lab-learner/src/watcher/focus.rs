@@ -1,4 +1,4 @@
-//! Evaluates the step that a subscriber has on screen, one round per poll.
+//! Evaluates the step that a front end is showing, by running its checks once per poll.
 
 use std::time::{Duration, Instant};
 
@@ -39,7 +39,7 @@ impl Focus {
         self.step.number - 1
     }
 
-    /// Returns whether all checks pass, but haven't done so for long enough yet.
+    /// Returns whether all checks pass but haven't yet passed for long enough to complete the step.
     pub fn is_confirming(&self) -> bool {
         self.standing == Standing::Confirming
     }
@@ -49,7 +49,8 @@ impl Focus {
         match self.step.kind {
             _ if self.settled => MAX_INTERVAL_WITH_EVENTS,
             StepKind::Exercise => max_interval_for(&self.step.checks),
-            // A demo counts once it's in the shell history, which produces no event.
+            // A demo counts as done once its commands are in the shell history, and writing the history produces no
+            // event.
             StepKind::Demo => MAX_INTERVAL_WITHOUT_EVENTS,
         }
     }
@@ -63,7 +64,7 @@ impl Focus {
         WatchEvent::Checks(self.index(), checks, busy)
     }
 
-    /// Reports the step to the learner's progress if it has just passed.
+    /// Records the step in the learner's progress if it has just passed.
     pub fn credit(&mut self, active: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Option<WatchEvent>, CliError> {
         if self.standing != Standing::Passed || self.settled {
             return Ok(None);

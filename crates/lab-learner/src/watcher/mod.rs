@@ -32,11 +32,11 @@ struct Control {
 
 #[derive(Clone, Copy, Default)]
 struct Request {
-    /// The index of the step to judge.
+    /// The index of the step to evaluate.
     step: Option<usize>,
-    /// Counts the requests, so that a repeated one is noticed.
+    /// The number of requests so far, so that a repeated request for the same step is noticed.
     serial: usize,
-    /// Whether the next poll may be delayed after a slow one.
+    /// Whether the next poll may be delayed if the previous poll was slow.
     may_wait: bool,
     cancelled: bool,
 }
@@ -69,7 +69,7 @@ impl Watcher {
         handle
     }
 
-    /// Judges this step from now on, starting immediately. Without a step, only progress is reported.
+    /// Evaluates `step` on every poll, starting immediately. If `step` is `None`, only progress is reported.
     pub fn watch_step(&self, step: Option<usize>) {
         self.request(step, false);
     }
@@ -178,11 +178,11 @@ impl<'a> Watch<'a> {
         let chapter = &self.active.lab.id;
         match self.active.progress_file.open() {
             Ok(open) if open.chapter == *chapter && !open.unfinished => {}
-            // Nothing that happens in the cluster now is the learner's work.
+            // The lab's steps are being replayed, so changes in the cluster aren't the learner's work.
             Ok(open) if open.chapter == *chapter => return Err(CliError::usage("the lab is being prepared")),
             _ => {
                 return Err(CliError::usage(format!(
-                    "{chapter} was closed; `swarmlab learn {chapter}` opens it again"
+                    "the lab for {chapter} was closed; run `swarmlab learn {chapter}` to reopen it"
                 )));
             }
         }

@@ -20,11 +20,13 @@ pub const MAX_INTERVAL_WITHOUT_EVENTS: Duration = Duration::from_secs(2);
 
 /// The interval is at least this multiple of the last poll's duration, so that polling doesn't overload a slow machine.
 const COOLDOWN_FACTOR: u32 = 10;
-/// The cap on that minimum. A poll that takes seconds was waiting for a leader or a frozen node, not using the CPU.
+/// The upper limit on the delay that `COOLDOWN_FACTOR` imposes. A poll that takes seconds was waiting for a leader or a
+/// frozen node, not using the CPU.
 const MAX_COOLDOWN: Duration = Duration::from_secs(4);
 /// In an idle lab, the maximum interval is clamped to these multiples of the last poll's duration.
 const IDLE_FACTORS: (u32, u32) = (40, 500);
-/// The interval is the idle time divided by this number, which bounds how late a change without an event is noticed.
+/// The polling interval is the lab's idle time divided by this number. This limits the delay in noticing a change that
+/// produces no event.
 const IDLE_DIVISOR: u32 = 3;
 
 /// The timing state of one polling loop.
@@ -59,7 +61,8 @@ impl Pace {
         let total = interval(poll_duration, self.quiet_since.elapsed(), max_interval);
         let mut slice = interval(poll_duration, Duration::ZERO, max_interval);
         while !slice.is_zero() {
-            // Don't short-circuit: pending events must be consumed, because the next poll covers them.
+            // Use `|`, not `||`: pending events must always be consumed, because the next poll will see the changes
+            // that they report.
             if wait(slice) | self.happened() {
                 self.quiet_since = Instant::now();
                 break;

@@ -1,4 +1,4 @@
-//! Sends input to the shells: keys, commands that the book types, and mouse events.
+//! Sends input to the shells: key presses, mouse events, and the commands that the workbook types for the learner.
 
 use ratatui::crossterm::event::{KeyEvent, MouseButton, MouseEvent, MouseEventKind};
 
@@ -53,7 +53,7 @@ impl Workbook {
             return;
         }
         if modes.alternate_screen {
-            let text = "Can't type the command while a full-screen program is running. Quit it first.";
+            let text = "Can't type the command while a full-screen program is running. Quit that program first.";
             self.model.note = Some((text.to_owned(), Tone::Alert));
             self.pending = None;
             return;
@@ -103,7 +103,7 @@ impl Workbook {
         }
         drop(emulator);
         if let Some(text) = copied {
-            // A terminal without OSC 52 ignores this, but pasting with the middle button still works.
+            // A terminal without OSC 52 clipboard support ignores the copy request, but middle-click paste still works.
             let _ = window.copy(&text);
             self.copied = Some(text);
         }

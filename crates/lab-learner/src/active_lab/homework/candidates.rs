@@ -1,6 +1,7 @@
-//! Decides which answers `submit` may hand in for an exercise, given the sheet and the recorded attempts.
+//! Decides which answers `submit` may hand in for an exercise, given the answer sheet and the recorded attempts.
 //!
-//! Newer work wins over older work, but an answer that the student wrote or edited by hand is only ever added to.
+//! Newer work takes precedence over older work. The exception is an answer that the student wrote or edited by hand:
+//! newer commands are appended to it and don't replace it.
 
 use classroom::sheet::Typed;
 
@@ -16,9 +17,9 @@ const MAX_TRIED: usize = 5;
 pub enum Origin {
     /// The recorded attempt with this 1-based number.
     Attempt(usize),
-    /// The sheet, unchanged.
+    /// The answer in the sheet, unchanged.
     Sheet,
-    /// The sheet, followed by what was typed since the last `submit`.
+    /// The answer in the sheet, followed by the commands typed since the last `submit`.
     SheetAndNewer,
 }
 
@@ -42,8 +43,8 @@ pub struct Work<'a> {
 }
 
 impl Work<'_> {
-    /// Returns the possible answers, preferred first. There is always at least one. With `overwrite`, recorded work replaces
-    /// edits of the sheet.
+    /// Returns at least one possible answer, with the preferred answer first. With `overwrite`, recorded commands
+    /// replace the student's manual edits to the sheet.
     pub fn candidates(&self, overwrite: bool) -> Vec<Candidate> {
         let sheet = Candidate { origin: Origin::Sheet, commands: self.written.clone() };
         if overwrite || !self.is_edited() {
@@ -87,7 +88,8 @@ impl Work<'_> {
     }
 
     /// Returns the record to store after submitting `chosen`. `read_back` is that answer as parsed from the new sheet.
-    /// `None` marks it as the student's own choice, which a later `submit` doesn't replace.
+    /// If `read_back` is `None`, the answer is marked as the student's own choice, and a later `submit` doesn't replace
+    /// it.
     pub fn receipt(&self, chosen: Origin, read_back: Option<&[Typed]>) -> Option<Submitted> {
         // Keep the old record, so that the omitted commands still count as newer than the sheet.
         if chosen == Origin::Sheet && self.has_unused_work() {
@@ -110,7 +112,8 @@ impl Work<'_> {
         match self.submitted {
             _ if self.written.is_empty() => false,
             Some(submitted) => submitted.digest != Some(digest(&self.written)),
-            // Release 0.1.0 stored no receipt, but the answers that it wrote are a prefix of a recording.
+            // Release 0.1.0 stored no `Submitted` record, but any answer that it generated is a prefix of a recorded
+            // attempt.
             None => !self.attempts.iter().any(|lines| commands(lines).starts_with(&self.written)),
         }
     }

@@ -37,7 +37,8 @@ pub struct Notes {
     /// The exercise that the lab was opened for.
     #[serde(default)]
     pub now: Option<String>,
-    /// How many lines of each node's shell history were read. Only nodes that 0.1.0 started are read this way.
+    /// The number of lines already read from each node's shell history. The history is used only for nodes that were
+    /// started by release 0.1.0.
     #[serde(default)]
     seen: BTreeMap<String, usize>,
     /// The latest attempt at each exercise.
@@ -62,14 +63,15 @@ struct Cursor {
     offset: u64,
 }
 
-/// What `submit` last did for an exercise, so that the next one can tell new work from edits of the sheet.
+/// What `submit` last did for an exercise. The next `submit` uses it to distinguish new work in the lab from manual
+/// edits to the answer sheet.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Submitted {
-    /// A digest of the answer in the sheet, if it came from the recording alone.
+    /// A digest of the answer in the sheet, if that answer consists only of recorded commands.
     pub digest: Option<String>,
     /// When the latest attempt began.
     pub attempt: Option<u64>,
-    /// How many lines that attempt had.
+    /// The number of recorded lines in the latest attempt when `submit` ran.
     pub lines: usize,
 }
 
@@ -86,7 +88,8 @@ impl Notes {
             |reason: String| CliError::usage(format!("{}, the record of your commands, {reason}", path.display()));
         let damaged = |reason: &dyn std::fmt::Display| {
             refuse(format!(
-                "is damaged ({reason}). Fix it, or move it away to start a new record; sheet.md keeps its answers"
+                "is damaged ({reason}). Fix the file, or move it away to start a new record. The answers in sheet.md \
+                 aren't affected"
             ))
         };
         let mut bytes = Vec::new();
@@ -99,7 +102,7 @@ impl Notes {
             Ok(_) => {}
         }
         match serde_json::from_slice::<Version>(&bytes).map_err(|error| damaged(&error))?.format_version {
-            0 => Err(damaged(&"there is no format_version 0")),
+            0 => Err(damaged(&"0 isn't a valid format_version")),
             FORMAT_VERSION => {
                 let notes = serde_json::from_slice(&bytes).map_err(|error| damaged(&error))?;
                 Ok(Self { folder: folder.to_owned(), ..notes })
@@ -123,14 +126,16 @@ impl Notes {
         if notes != before {
             let bytes = serde_json::to_vec(&notes).map_err(|error| failed(&error))?;
             if bytes.len() > MAX_BYTES {
-                return Err(failed(&"it is full. Run `swarmlab submit`, then move the file away"));
+                return Err(failed(
+                    &"the file has reached its size limit. Run `swarmlab submit`, then move the file away",
+                ));
             }
             replace(&path, &bytes).map_err(|error| failed(&error))?;
         }
         Ok(result)
     }
 
-    /// Starts a new attempt at an exercise, on fresh machines. The attempt before it is kept if it changed anything.
+    /// Starts a new attempt at an exercise, on fresh machines. The previous attempt is kept unless it was read-only.
     pub fn begin(&mut self, exercise: &str) {
         self.now = Some(exercise.to_owned());
         self.seen.clear();
@@ -165,8 +170,8 @@ impl Notes {
         }
     }
 
-    /// Returns whether the open lab belongs to this assignment and is ready. Another assignment, or the book, may use
-    /// the same chapter.
+    /// Returns whether the open lab belongs to this assignment and is ready. The chapter alone doesn't show this,
+    /// because another assignment, or the book, may use the same chapter.
     fn owns_open_lab(&self) -> bool {
         let folder = self.folder.canonicalize().ok();
         ProgressFile::load()
@@ -180,7 +185,7 @@ impl Notes {
         let Some(result) = run(cluster, node, &["swarmlab", journal::MODE, "read", &offset.to_string()]) else {
             return false;
         };
-        // Release 0.1.0 doesn't have this mode and exits with code 2.
+        // Release 0.1.0 has no `swarmlab journal` mode, so on its nodes the command exits with code 2.
         if cursor.is_none() && (result.exit_code == 2 || self.seen.contains_key(node)) {
             self.read_history(cluster, node);
         }

@@ -1,4 +1,4 @@
-//! Replays a student's answers with the checks that they can see, as the teacher's `swarmlab grade` will.
+//! Replays a student's answers as the teacher's `swarmlab grade` will, but with only the checks that students can see.
 
 use classroom::Files;
 use classroom::assignment::Exercise;
@@ -24,8 +24,8 @@ pub struct Choice<'a> {
     pub replay: Option<Replay>,
 }
 
-/// Replays each exercise's candidates until one passes, and moves the one with the most passing checks to the front.
-/// `files` are the files next to the sheet.
+/// Replays each exercise's candidate answers until one passes, and moves the candidate with the most passing checks to
+/// the front. `files` are the files next to the answer sheet.
 pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [Choice<'_>]) -> Result<(), CliError> {
     let has_work =
         |choice: &Choice<'_>| !choice.candidates[0].commands.is_empty() && !choice.exercise.checks.is_empty();
@@ -34,11 +34,12 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
         return Ok(());
     }
     eprintln!(
-        "Replaying {} on fresh machines, as your teacher will ...",
+        "Replaying {} on fresh machines, the same way that your teacher will ...",
         lab_runner::report::count(todo.len(), "answer")
     );
     let engine = engine::by_name(engine)?;
-    let replayer = Replayer::new(&*engine, &Content::Embedded).map_err(CliError::io("create a temporary directory"))?;
+    let replayer =
+        Replayer::new(&*engine, &Content::Embedded).map_err(CliError::io("cannot create a temporary directory"))?;
     let best = |(_, choice): &(usize, &Choice<'_>)| {
         let exercise = choice.exercise;
         let fixtures = homework.class.any.fixtures.get(&exercise.lab.id).filter(|_| !exercise.of_book);
@@ -72,7 +73,7 @@ pub fn passed(replay: &Replay) -> usize {
     replay.checks.iter().filter(|check| check.status == Status::Pass).count()
 }
 
-/// Returns the commands that the teacher's parser will find in the sheet, after applying its limits.
+/// Returns the commands that the grader will read from the answer sheet, after the grader's limits are applied.
 fn as_graded(homework: &Homework, exercise: &Exercise, candidate: &Candidate) -> Vec<Command> {
     let (assignment, edition) = (&homework.class.assignment, &homework.class.any);
     let answers = [(exercise.id.clone(), candidate.commands.clone())].into();

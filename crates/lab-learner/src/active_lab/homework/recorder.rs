@@ -35,7 +35,7 @@ impl Recorder {
         self.collect_then(|_| {})
     }
 
-    /// Records a `swarmlab` command that began at `at`, see [`journal::now`].
+    /// Records a `swarmlab` command that began at time `at`, a timestamp from [`journal::now`].
     pub fn lab_command(&self, at: u64, line: String) -> Result<(), CliError> {
         let (at, ended) = (Some(at), Some(journal::now()));
         self.collect_then(|notes| {
@@ -43,8 +43,9 @@ impl Recorder {
         })
     }
 
-    /// Records the commands with which `swarmlab reset` undid a step. Files and other objects survive such a reset, so the commands
-    /// before it remain part of the answer. On fresh machines the attempt is empty and needs no undoing.
+    /// Records the commands that `swarmlab reset` ran to undo a step. Files and other objects survive such a reset, so
+    /// the student's earlier commands remain part of the answer. If the reset created fresh machines, the current
+    /// attempt is empty and there is nothing to undo.
     pub fn reset(&self, commands: &[Command]) -> Result<(), CliError> {
         self.collect_then(|notes| {
             let attempts = notes.now.as_deref().map(|now| notes.attempts(now)).unwrap_or_default();

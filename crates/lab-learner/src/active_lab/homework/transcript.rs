@@ -1,7 +1,7 @@
 //! Turns the recording of one attempt into commands that reach the same result in a replay.
 //!
-//! A replay has no keyboard, runs one command at a time and doesn't pause. So editors become the files that they wrote, and
-//! annotations stand in for Ctrl-C, for waiting, and for a second terminal.
+//! A replay has no keyboard, runs one command at a time and doesn't pause. Editor sessions are therefore replaced by
+//! commands that write the edited files, and annotations represent Ctrl-C, waiting, and the use of a second terminal.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -19,23 +19,23 @@ const INTERRUPTED: [i32; 4] = [129, 130, 131, 148];
 const NOT_FOUND: i32 = 127;
 /// How long to replay a command whose exit was never recorded, because it is still running or its terminal was closed.
 const UNFINISHED: Duration = Duration::from_secs(10);
-/// A shorter pause or overlap between two commands isn't worth an annotation.
+/// The shortest pause or overlap between two commands that gets an annotation.
 const NOTICEABLE: Duration = Duration::from_secs(1);
-/// Replaces an unlock whose key was typed at the hidden prompt. A replay substitutes the most recently printed key, as
-/// it does for any copied key.
+/// The replacement for a `docker swarm unlock` whose key was typed at the hidden prompt. A replay replaces the
+/// placeholder key with the most recently printed unlock key, as it does for any key in an answer.
 const UNLOCK: &str = "echo SWMKEY-1-the-key-that-was-printed-last | docker swarm unlock";
 
 /// A recorded command. Release 0.1.0 stored only `node` and `line`, one entry for each line of the shell history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Line {
-    /// The node, or `lab`.
+    /// The node that the command ran on, or `lab` for the host.
     pub node: String,
     /// The command; empty for a `file` that is too large to record.
     pub line: String,
-    /// When it began, see [`crate::journal::now`].
+    /// When the command began, as a timestamp from [`crate::journal::now`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<u64>,
-    /// When it ended.
+    /// When the command ended.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ended: Option<u64>,
     /// Its exit code.
@@ -44,7 +44,7 @@ pub struct Line {
     /// The terminal that it was typed in.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub shell: Option<String>,
-    /// The file that the command writes, if it replaces an editor session.
+    /// The path of the file that the command writes, if the command stands in for an editor session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
 }
@@ -54,9 +54,9 @@ pub struct Line {
 pub struct Entry {
     /// The command as it goes into the sheet.
     pub typed: Typed,
-    /// The index of the line that it comes from.
+    /// The index of the recorded line that the command comes from.
     pub source: usize,
-    /// Whether it is known to have succeeded in the lab.
+    /// Whether the command is known to have succeeded in the lab.
     pub succeeded: bool,
 }
 
@@ -69,12 +69,14 @@ pub fn changes_something(lines: &[Line]) -> bool {
 pub fn gaps(lines: &[Line]) -> Vec<String> {
     let gap = |line: &Line| match &line.file {
         Some(path) if line.line.is_empty() => Some(format!(
-            "{path} on {} is larger than {} KiB, so it wasn't recorded. Put a copy beside sheet.md.",
+            "{path} on {} is larger than {} KiB, so it wasn't recorded. Copy the file into the folder that contains \
+             sheet.md.",
             line.node,
             MAX_FILE >> 10
         )),
         None if classify::needs_keyboard(&line.line) => Some(format!(
-            "What you typed into `{}` wasn't recorded. If it matters, pass it on the command line instead.",
+            "The input that you typed into `{}` wasn't recorded. If your answer needs that input, pass it on the \
+             command line instead.",
             line.line
         )),
         _ => None,
@@ -120,8 +122,8 @@ fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Opt
     if line.status.is_some_and(|status| INTERRUPTED.contains(&status)) || classify::never_ends(&line.line) {
         return Some(Annotation::Interrupted(between(began, ended)));
     }
-    // The command waited for its tasks while another terminal fixed the cause. A replay is sequential, so it has to
-    // interrupt the command to get to that fix.
+    // The command was waiting for its tasks while the student fixed the problem in another terminal. A replay is
+    // sequential, so it has to interrupt the waiting command before it can run the fix.
     if let Some(next) =
         next.filter(|next| between(*next, ended) > NOTICEABLE && line.line.starts_with("docker service"))
     {
@@ -136,7 +138,7 @@ fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Opt
 /// The replay's shells on one node. Terminals share a shell until one of them changes its directory or variables.
 #[derive(Default)]
 struct Shells<'a> {
-    /// The terminals that have a shell of their own; shell 1 is the first.
+    /// The terminals that have a shell of their own. The first entry owns shell 1.
     owners: Vec<&'a str>,
     current: usize,
 }
@@ -178,7 +180,8 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
 }
 
 fn is_replayed(line: &Line) -> bool {
-    // A replay ignores `sudo`, so a command that failed because `sudo` is missing would take effect there.
+    // A replay ignores `sudo`, so a command that failed in the lab because `sudo` isn't installed would take effect in
+    // the replay.
     let failed_sudo = line.line.starts_with("sudo ") && line.status.is_some_and(|status| status != 0);
     let never_ran = (failed_sudo || line.status == Some(NOT_FOUND)) && shell::calls(&line.line).len() == 1;
     !line.line.is_empty() && (line.node == LAB_NODE || !never_ran && !classify::only_displays(&line.line))
@@ -192,7 +195,7 @@ fn split_at_editors(line: Line) -> Vec<Line> {
     let without_editors = |range: std::ops::Range<usize>| {
         let mut text = line.line[range.clone()].to_owned();
         for editor in editors.iter().rev().filter(|editor| range.contains(&editor.range.start)) {
-            // The range of a call in a loop starts with the loop's keyword.
+            // Inside a loop, a call's range starts at a keyword such as `do`, so find where the editor's name starts.
             let call = &line.line[editor.range.clone()];
             let start =
                 editor.range.start + editor.words.first().and_then(|word| call.find(word.as_str())).unwrap_or(0);
