@@ -1,10 +1,10 @@
 //! Finds answer sheets that are similar enough to need a teacher's review. It can't tell copying from permitted
-//! collaboration; it only reports unlikely overlap.
+//! collaboration; it only reports overlap that is unlikely to be a coincidence.
 //!
-//! Correct answers are often short and identical, so a shared line or word is weighted by its rarity in the class. One
-//! that appears in an eighth of the sheets weighs three bits, and one from the assignment's own text weighs nothing. A
-//! pair is reported when its shared weight is too high to be chance, given the number of pairs in the class. Integer
-//! arithmetic keeps the result the same on every machine.
+//! Correct answers are often short and identical, so a shared line or word is weighted by its rarity in the class. A
+//! line or word that appears in an eighth of the sheets has a weight of three bits (log2 of 8), and text from the
+//! assignment itself has no weight. Two sheets are reported when the weight that they share is too high to be chance,
+//! given the number of pairs in the class. Integer arithmetic keeps the result the same on every machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +18,7 @@ use crate::text::cut;
 /// A pair of suspiciously similar sheets.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Alike {
-    /// The ids of their students.
+    /// The ids of the two students who submitted the sheets.
     pub students: [String; 2],
     /// The percentage of the shorter sheet's distinctive content that also appears in the other.
     pub percent: u32,
@@ -26,17 +26,18 @@ pub struct Alike {
     pub lines: Vec<String>,
 }
 
-/// The minimum number of sheets needed to estimate rarity.
+/// The minimum number of sheets needed to estimate how rare a line or word is.
 const MIN_SHEETS: usize = 5;
-/// The shared weight, in bits, that a pair needs on top of log2 of the number of pairs.
+/// Two sheets are only reported if the weight that they share, in bits, is at least this value plus log2 of the number
+/// of pairs in the class.
 const MIN_EXTRA_BITS: u32 = 18;
-/// The minimum percentage of the shorter sheet that must be shared.
+/// Two sheets are only reported if at least this percentage of the shorter sheet also appears in the other.
 const MIN_PERCENT: u32 = 33;
 
 /// A line or word of a submission: whether it's a whole line, its exercise id (`""` for attached files), and its text.
 type Feature<'a> = (bool, &'a str, String);
 
-/// One student's features.
+/// The lines and words (features) of one student's submission.
 struct StudentFeatures<'a> {
     student: &'a str,
     /// The sorted indexes of the features that have a nonzero weight and also appear in other sheets.
@@ -45,8 +46,8 @@ struct StudentFeatures<'a> {
     weight: u32,
 }
 
-/// Compares the students' latest submissions pairwise, and returns the most similar pairs first. `edition` may be any
-/// student's.
+/// Compares the students' latest submissions pairwise, and returns the most similar pairs first. `edition` can be the
+/// edition of any student.
 pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submission]) -> Vec<Alike> {
     let mut last: BTreeMap<&str, &Submission> = BTreeMap::new();
     for submission in submissions.iter().filter(|submission| submission.sheet.is_some()) {
@@ -104,7 +105,8 @@ pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submissi
     found.into_iter().take(limits::ALIKE).map(|(_, alike)| alike).collect()
 }
 
-/// Returns all features in order, each with its weight in quarter bits and the number of sheets that contain it.
+/// Returns all features (lines and words) in sorted order, each with its weight in units of 1/4 bit and the number of
+/// sheets that contain it.
 fn weighted_features<'t, 'a>(sheets: &'t [(&str, BTreeSet<Feature<'a>>)]) -> Vec<(&'t Feature<'a>, u32, u64)> {
     let mut sheet_counts: BTreeMap<&Feature<'_>, u64> = BTreeMap::new();
     let mut answering: BTreeMap<&str, u64> = BTreeMap::new();
@@ -132,16 +134,17 @@ fn common<'a>(first: &'a [usize], second: &'a [usize]) -> impl Iterator<Item = u
     })
 }
 
-/// Returns `log2(total / count)` in quarter bits, rounded down.
+/// Returns `log2(total / count)` in units of 1/4 bit, rounded down.
 fn quarter_bits(total: u64, count: u64) -> u32 {
     let (total, count) = (u128::from(total.min(1 << 31)), u128::from(count.max(1)));
     (total.pow(4) / count.pow(4)).checked_ilog2().unwrap_or(0)
 }
 
-/// Returns the lines and words of a submission, with its variant's values replaced by their placeholders.
+/// Returns the lines and words of a submission. Values that are specific to the student's variant are replaced by the
+/// placeholders that they came from.
 fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feature<'a>> {
     let values = assignment.values(&submission.student.id);
-    // Short values such as `3` also occur by coincidence.
+    // Don't replace short values such as `3`, because they also occur by coincidence.
     let names: Vec<(String, &String)> =
         values.iter().filter(|(_, value)| value.len() > 2).map(|(name, value)| (format!("@{name}@"), value)).collect();
     let plain =

@@ -15,7 +15,8 @@ pub struct Row {
 
 /// Parses all non-empty rows. An unclosed quote is reported, because it swallows the remaining rows.
 pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
-    // The parser accepts an unclosed quote. This extra line reveals one, because it then doesn't come back as a row.
+    // The parser silently accepts an unclosed quote. To detect that, append this line: an unclosed quote swallows it,
+    // so it isn't returned as a row.
     const END: &str = "\nend";
     // Excel can declare the separator in a `sep=` line.
     let declared = text.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
@@ -26,7 +27,7 @@ pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
     let mut rows = Vec::new();
     // Parsing can't fail: the input is valid UTF-8 in memory, and rows may have any length.
     for record in parser.from_reader(input.as_bytes()).into_records().flatten() {
-        // A record's position is where the parser resumed, before the empty lines that it then skipped.
+        // The parser reports a record's position as the end of the previous record, so add any empty lines in between.
         let (byte, line) = record.position().map_or((0, 1), |at| (at.byte() as usize, at.line() as usize));
         let skipped = input.as_bytes().iter().skip(byte).take_while(|byte| **byte == b'\n').count();
         rows.push(Row { line: line + skipped, cells: record.iter().map(str::to_owned).collect() });
@@ -64,7 +65,7 @@ fn unpad_quotes(text: &str, separator: u8) -> String {
 fn separator(text: &str) -> u8 {
     let first = text.lines().find(|line| !line.trim().is_empty()).unwrap_or_default();
     let count = |separator: &u8| first.split('"').step_by(2).flat_map(str::bytes).filter(|c| c == separator).count();
-    // The last one wins a tie.
+    // If counts are equal, the later separator in this list wins.
     [b'\t', b';', b','].into_iter().max_by_key(count).unwrap_or(b',')
 }
 
@@ -72,7 +73,8 @@ fn separator(text: &str) -> u8 {
 /// as OWASP advises (<https://owasp.org/www-community/attacks/CSV_Injection>).
 pub fn row<'a>(cells: impl IntoIterator<Item = &'a str>) -> String {
     let cells: Vec<String> = cells.into_iter().map(defuse_formula).collect();
-    // In many locales, spreadsheets also split at `;` and tabs. Unquoted, `a;=1+1` would become a formula there.
+    // In many locales, spreadsheets also split cells at `;` and tabs. Without quotes, the second half of `a;=1+1` would
+    // become a formula.
     let fragile = cells.iter().any(|cell| cell.contains([';', '\t']) || cell.trim() != cell);
     let style = if fragile { QuoteStyle::Always } else { QuoteStyle::Necessary };
     let mut writer = WriterBuilder::new().quote_style(style).terminator(Terminator::CRLF).from_writer(Vec::new());

@@ -23,7 +23,8 @@ pub struct Due {
 pub struct LateRule {
     /// How long after the deadline a submission still counts as on time.
     pub grace: Duration,
-    /// The length of a penalty period. Every started period since the deadline counts.
+    /// The length of a penalty period. A partial period counts as a whole one, and periods are counted from the
+    /// deadline.
     pub each: Duration,
     /// The penalty per period, as a percentage of the points earned.
     pub costs: u32,
@@ -64,7 +65,7 @@ impl Due {
             Ok(day) if !text.contains('T') => day.to_datetime(Time::constant(23, 59, 59, 0)),
             _ => text.parse::<DateTime>().map_err(|_| "a date, or a date and time such as 2026-10-05T23:59")?,
         };
-        let zone = named.ok_or("a `time_zone` too, such as \"Europe/Berlin\", because `due` has no UTC offset")?;
+        let zone = named.ok_or("a `time_zone` setting, such as \"Europe/Berlin\", because `due` has no UTC offset")?;
         let at = civil.to_zoned(zone.clone()).map_err(|error| error.to_string())?.timestamp();
         Ok(Self { at, zone, zone_name })
     }
@@ -86,7 +87,8 @@ impl LateRule {
     /// Returns the lateness of a submission made at `submitted`, or `None` if it was on time.
     pub fn judge(&self, due: &Due, submitted: Timestamp) -> Option<Lateness> {
         let late = submitted.as_second().checked_sub(due.at.as_second()).and_then(|late| u64::try_from(late).ok())?;
-        // The whole minute of the deadline is on time, because nobody reads 23:59 as 23:59:00.
+        // A submission up to 59 seconds after the deadline is on time, because people take 23:59 to include that whole
+        // minute.
         if late <= self.grace.as_secs().max(59) {
             return None;
         }

@@ -1,7 +1,7 @@
 //! An in-memory folder with validated paths.
 //!
-//! Every path in [`Files`] is safe to write under any directory: it's relative, can't escape, and has no control or
-//! invisible characters.
+//! Every path in [`Files`] is safe to write under any directory: it's relative, can't point outside that directory, and
+//! has no control or invisible characters.
 
 use std::collections::BTreeMap;
 
@@ -34,7 +34,7 @@ impl Files {
         let Some(parts) = parts(path) else {
             return reject(
                 format!("the path `{shown}` is empty or points outside the folder"),
-                "files inside the folder only",
+                "a relative path that stays inside the folder",
             );
         };
         if parts.iter().any(|part| JUNK.contains(part) || part.starts_with("._")) {
@@ -56,7 +56,7 @@ impl Files {
         if content.len() > limits::FILE_BYTES {
             return reject(
                 format!("`{shown}` is larger than {} MiB", limits::FILE_BYTES >> 20),
-                "only the files written for the exercises, without images or binaries",
+                "only the files that you wrote for the exercises, without images or binaries",
             );
         }
         let before = self.all.get(&path).map_or(0, Vec::len);
@@ -131,7 +131,8 @@ impl Files {
 
 /// Splits a path into components. Returns `None` if it's empty, absolute or contains `..`.
 fn parts(path: &str) -> Option<Vec<&str>> {
-    // Archives created on Windows may use `\` as the separator, and no exercise needs one in a file name.
+    // Treat `\` as a separator, because archives created on Windows may use it, and no exercise needs a backslash in a
+    // file name.
     let rooted = path.starts_with(['/', '\\']) || path.get(1..2) == Some(":");
     let parts: Vec<&str> = path.split(['/', '\\']).filter(|part| !part.is_empty() && *part != ".").collect();
     (!rooted && !parts.is_empty() && !parts.contains(&"..")).then_some(parts)

@@ -40,7 +40,7 @@ pub struct Ran {
     pub line: usize,
     /// The node that it ran on.
     pub node: String,
-    /// The command as written.
+    /// The command as it appears in the sheet.
     pub command: String,
     /// How it ended.
     pub end: End,
@@ -72,7 +72,7 @@ pub enum Standing {
     Trouble,
     /// No answers could be parsed. The submission has no score until a person has reviewed it.
     Unreadable,
-    /// Nothing was submitted before the cutoff.
+    /// Nothing was submitted before submissions closed.
     Missing,
 }
 
@@ -95,13 +95,14 @@ pub struct Grade {
     pub submitted: Option<String>,
     /// The 1-based attempt number, or 0 if there is no submission.
     pub attempt: u32,
-    /// How late it was, if it missed the deadline.
+    /// How late the submission was, if it missed the deadline.
     pub late: Option<Lateness>,
     /// The exercises in the assignment's order.
     pub exercises: Vec<ExerciseGrade>,
     /// Problems with the submission, each with a line number and a fix.
     pub notes: Vec<Diagnostic>,
-    /// The other students whose variant the submission matches better than the submitter's.
+    /// The students whose variant matches this submission better than the submitter's own variant does, which suggests
+    /// copying.
     pub fits: Vec<String>,
 }
 
@@ -127,7 +128,7 @@ pub struct ExerciseGrade {
     pub trouble: Option<String>,
     /// The checks, hidden ones last.
     pub checks: Vec<CheckGrade>,
-    /// The commands.
+    /// The student's commands, with their output from the replay.
     pub commands: Vec<Ran>,
 }
 
@@ -138,7 +139,7 @@ pub struct CheckGrade {
     pub weight: u32,
     /// Whether the check is hidden from students.
     pub hidden: bool,
-    /// Whether the expected and observed values are hidden from students.
+    /// Whether the expected and observed values are hidden from students, because they would reveal the answer.
     pub riddle: bool,
     /// The check's report.
     #[serde(flatten)]
@@ -167,7 +168,8 @@ impl Assignment {
         notes.extend(commands.filter_map(|ran| advice_for(&submission.sheet_path, ran)));
         let late = self.lateness(submission.submitted);
         let earned: Points = exercises.iter().filter_map(|exercise| exercise.points).sum();
-        // A skipped exercise isn't the student's fault either, so it's treated like an infrastructure error.
+        // If this machine can't run an exercise's checks, that isn't the student's fault, so it's treated like an
+        // infrastructure error.
         let has_infra_error = exercises.iter().any(|exercise| exercise.points.is_none());
         let points = earned.less_percent(late.as_ref().map_or(0, |late| late.percent));
         let fits = self.fits(edition, &sheet.written(), variants);

@@ -12,7 +12,8 @@ pub const ENTRIES: usize = 5000;
 pub const PATH_BYTES: usize = 300;
 /// The maximum number of components in a path.
 pub const DEPTH: usize = 12;
-/// The maximum nesting depth of archives. A course management system may wrap a student's archive in its own.
+/// The maximum nesting depth of archives. A course management system may put a student's archive inside another
+/// archive.
 pub const NESTED: usize = 2;
 /// The maximum size of a sheet, roster or assignment file, in bytes.
 pub const TEXT_BYTES: usize = 1 << 20;
@@ -36,7 +37,7 @@ pub const SHOWN_CHARS: usize = 1500;
 pub const SHOWN_COMMANDS: usize = 30;
 /// The maximum number of examples per mistake on the teacher's page.
 pub const EXAMPLES: usize = 3;
-/// The maximum number of similar pairs to report. A teacher wouldn't review more.
+/// The maximum number of pairs of similar sheets to report. A teacher wouldn't review more.
 pub const ALIKE: usize = 100;
 /// The maximum number of problems reported per submission. A longer list wouldn't be read.
 pub const NOTES: usize = 30;

@@ -25,7 +25,7 @@ pub struct Student {
 }
 
 impl Student {
-    /// Creates a student of whom only the id is known.
+    /// Creates a student who has only an id, with no name or email address.
     pub fn unknown(id: &str) -> Self {
         Self { id: id.to_owned(), ..Self::default() }
     }
@@ -118,7 +118,12 @@ impl Roster {
         let Some(id) = field(Column::Id).or(email) else {
             let heads = text::cut(&head.cells.join("`, `"), 200);
             let expected = "a header row with `id`, and optionally `name` and `email`";
-            found.push(Diagnostic::new(file, head.line, format!("no id column among `{heads}`"), expected));
+            found.push(Diagnostic::new(
+                file,
+                head.line,
+                format!("the header row has no id column; its columns are `{heads}`"),
+                expected,
+            ));
             return (roster, found);
         };
         let (name, first, last) = (field(Column::Name), field(Column::First), field(Column::Last));
@@ -137,7 +142,7 @@ impl Roster {
             }
             let cells = [&student.id, &student.name, &student.email];
             if student.id.is_empty() {
-                let found_here = format!("no id for `{}`", text::cut(student.shown(), 60));
+                let found_here = format!("the student `{}` has no id", text::cut(student.shown(), 60));
                 found.push(Diagnostic::new(
                     file,
                     row.line,
@@ -204,8 +209,8 @@ impl Roster {
                 student.name.split_whitespace().rev().collect::<Vec<_>>().join(" "),
                 student.name.split_whitespace().rev().collect(),
             ];
-            // Ignore short numeric keys, because file names also contain participant numbers, submission numbers and
-            // dates.
+            // Don't match on short numeric ids, because file names also contain participant numbers, submission numbers
+            // and dates.
             let is_distinctive =
                 |key: &&String| key.len() > 2 && (key.len() > 4 || key.contains(|c: char| !c.is_ascii_digit()));
             let keys = keys.iter().filter(is_distinctive).map(|key| normalize_words(key));
@@ -223,7 +228,8 @@ impl Roster {
     }
 }
 
-/// Joins and surrounds the lowercased words with single spaces, so that substring search only matches whole words.
+/// Lowercases the words and puts a single space before, between and after them, so that a substring search only matches
+/// whole words.
 fn normalize_words(text: &str) -> String {
     let plain: String = text.chars().map(|c| if c.is_alphanumeric() { c } else { ' ' }).collect();
     let words: Vec<&str> = plain.split_whitespace().collect();
@@ -254,9 +260,12 @@ mod tests {
         let (roster, found) = Roster::read("roster.csv", b"id,name\na,Ada\n,Bob\nA,Eve\nc,Cy\n");
         assert_eq!(ids(&roster), ["a", "c"]);
         let lines: Vec<_> = found.iter().map(|d| (d.line, d.found.as_str())).collect();
-        assert_eq!(lines, [(3, "no id for `Bob`"), (4, "duplicate id `A` (first used on line 2)")]);
+        assert_eq!(lines, [(3, "the student `Bob` has no id"), (4, "duplicate id `A` (first used on line 2)")]);
         let (_, found) = Roster::read("roster.csv", b"colour,size\nred,1\n");
-        assert_eq!(found.first().map(|d| d.found.as_str()), Some("no id column among `colour`, `size`"));
+        assert_eq!(
+            found.first().map(|d| d.found.as_str()),
+            Some("the header row has no id column; its columns are `colour`, `size`")
+        );
     }
 
     #[test]

@@ -5,7 +5,7 @@
 use core::ops::Range;
 use std::collections::VecDeque;
 
-/// One program call: `docker ps -a > out` in `cd /tmp && docker ps -a > out`.
+/// One program call within a command line. For example, `cd /tmp && docker ps -a > out` has two calls.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Call {
@@ -78,7 +78,8 @@ enum Target {
     Other,
 }
 
-/// Shell text that is read line by line, so that finding the end of a long command takes linear time.
+/// An incremental parser for shell text. It is fed one line at a time, so finding the end of a long command takes
+/// linear time.
 #[derive(Debug, Default)]
 pub(crate) struct Script {
     calls: Vec<Call>,
@@ -86,7 +87,7 @@ pub(crate) struct Script {
     word: Option<String>,
     target: Option<Target>,
     contexts: Vec<Context>,
-    /// Open loops, conditions and groups.
+    /// The number of loops, conditions and groups that haven't been closed yet.
     compounds: usize,
     subshells: usize,
     /// The delimiters of the here-documents that haven't ended.
@@ -107,7 +108,7 @@ impl Script {
         script
     }
 
-    /// Returns whether a shell would ask for another line.
+    /// Returns whether the command is incomplete, so that a shell would prompt for another line.
     pub(crate) fn is_open(&self) -> bool {
         self.takes_next_line() || self.dangling || self.compounds + self.subshells + self.contexts.len() > 0
     }
@@ -256,7 +257,7 @@ impl Script {
         Some(length)
     }
 
-    /// Reads `<<`, `<<-` or `<<<`, and notes the delimiter that follows the first two.
+    /// Reads `<<`, `<<-` or `<<<`. For `<<` and `<<-`, also records the here-document's delimiter.
     fn here_operator(&mut self, rest: &str) -> usize {
         if rest.starts_with("<<<") {
             return 3;

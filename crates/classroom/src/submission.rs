@@ -14,7 +14,7 @@ use crate::{Files, Roster, Student, digest, limits, text};
 /// One unprocessed entry in the submissions folder: a folder, an archive or a single sheet.
 #[derive(Debug, Clone)]
 pub struct RawSubmission {
-    /// The entry's name, which course management systems derive from the student's.
+    /// The file or folder name. Course management systems derive it from the student's name.
     pub name: String,
     /// The submission time, if known. A copied file's modification time isn't reliable.
     pub submitted: Option<Timestamp>,
@@ -57,8 +57,8 @@ pub struct Submission {
     pub submitted: Option<Timestamp>,
     /// The 1-based attempt number.
     pub attempt: u32,
-    /// Whether to grade it. False if it's superseded, exceeds the attempt limit, arrived after the cutoff or is
-    /// unreadable.
+    /// Whether to grade this submission. False if a later one replaces it, it exceeds the attempt limit, it arrived
+    /// after submissions closed, or it is unreadable.
     pub counts: bool,
     /// The sheet's path for messages, including the submission's name.
     pub sheet_path: String,
@@ -72,9 +72,10 @@ pub struct Submission {
     pub fingerprint: String,
 }
 
-/// Unpacks all submissions and matches them to students. The result is in roster order, and then by attempt.
+/// Unpacks all submissions and matches them to students. The result is sorted in roster order, and then by attempt.
 ///
-/// `edition` may be any student's. The input is consumed lazily, so it doesn't need to be in memory all at once.
+/// `edition` can be the edition of any student. The input is consumed lazily, so it doesn't need to be in memory all at
+/// once.
 pub fn collect(
     assignment: &Assignment,
     edition: &Edition,
@@ -101,7 +102,8 @@ pub fn collect(
             if *claimed {
                 // Students see this note too, so it doesn't name the other submissions.
                 let what = format!(
-                    "only the sheet identifies this as `{id}`'s work, and other submissions ({others}) use the same id"
+                    "this submission is attributed to `{id}` only by the id in its sheet, \
+                     and {others} other submission(s) use the same id"
                 );
                 submission.notes.push(Diagnostic::new(&submission.name, 1, what, "a unique id for each student"));
             }
@@ -123,13 +125,13 @@ fn number_attempts<'a>(assignment: &Assignment, attempts: impl Iterator<Item = &
         let what = match late {
             _ if submission.counts => continue,
             Some(late) if late.closed => format!("submitted {} late, after submissions had closed", late.shown()),
-            _ => format!("this is submission {}, but the limit is {max_attempts}", submission.attempt),
+            _ => format!("this is attempt {}, but the assignment allows only {max_attempts}", submission.attempt),
         };
         submission.notes.push(Diagnostic::new(
             &submission.name,
             1,
             what,
-            "an earlier submission; this one is not graded",
+            "a submission within the deadline and the attempt limit; this one is not graded",
         ));
     }
     if assignment.keep == Keep::Last {
@@ -140,7 +142,8 @@ fn number_attempts<'a>(assignment: &Assignment, attempts: impl Iterator<Item = &
     }
 }
 
-/// Unpacks and parses one submission. The flag is true if only the sheet identifies the student.
+/// Unpacks and parses one submission. The returned `bool` is true if the student was identified only by the id in the
+/// sheet, not by the submission's name.
 fn parse_submission(
     assignment: &Assignment,
     edition: &Edition,
@@ -182,15 +185,26 @@ fn parse_submission(
     let named = roster.named_in(&name);
     let by_claim = claimed.as_ref().and_then(|id| roster.find(id).or_else(|| roster.named_in(id)));
     if let (Some(named), Some(claimed)) = (named, by_claim.filter(|student| Some(*student) != named)) {
-        let what = format!("submitted as `{}`, but the sheet says `{}`", named.id, claimed.id);
-        notes.push(Diagnostic::new(&name, 1, what, "the same student in both; the submission's name takes precedence"));
+        let what =
+            format!("the submission's name identifies the student `{}`, but the sheet says `{}`", named.id, claimed.id);
+        notes.push(Diagnostic::new(
+            &name,
+            1,
+            what,
+            "the same student in both places; the student in the submission's name gets the grade",
+        ));
     }
     let student = named.or(by_claim).cloned().unwrap_or_else(|| {
         let stem = name.split('.').next().filter(|stem| !stem.is_empty()).unwrap_or(&name);
         let id = text::cut(claimed.as_deref().unwrap_or(stem), limits::NAME_CHARS);
         if !roster.students.is_empty() {
             let what = format!("`{}` is not in the roster", crate::files::shown(&id));
-            notes.push(Diagnostic::new(&name, 1, what, "the student's id in the sheet, or a row for it in the roster"));
+            notes.push(Diagnostic::new(
+                &name,
+                1,
+                what,
+                "an id from the roster; correct the id in the sheet, or add the student to the roster",
+            ));
         }
         Student::unknown(&id)
     });
@@ -199,7 +213,7 @@ fn parse_submission(
         notes.truncate(limits::NOTES);
         notes.push(Diagnostic::new(&name, 1, what, "fix the problems above first"));
     }
-    // A sheet for another assignment answers different questions.
+    // Ignore a sheet that was written for another assignment, because it answers different questions.
     let other = |sheet: &Sheet| sheet.assignment.as_ref().is_some_and(|id| *id != assignment.id);
     let sheet = sheet.filter(|sheet| !other(sheet));
     let mut parts: Vec<&[u8]> = vec![assignment_digest.as_bytes(), student.id.as_bytes()];
@@ -238,7 +252,7 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
             (files, notes)
         }
     };
-    // A course management system may have wrapped the student's archive in its own.
+    // A course management system may have put the student's archive inside another archive.
     for _ in 0..limits::NESTED {
         let packed = files.iter().filter(|(_, content)| is_archive(content)).map(|(path, _)| path.to_owned());
         let packed: Vec<String> = packed.collect();

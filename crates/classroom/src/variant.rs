@@ -100,13 +100,14 @@ pub fn fill_toml(text: &str, choices: &Choices, values: &Values) -> String {
     fill(&bare, values)
 }
 
-/// Returns the students whose variant matches `written` better than the submitter's, which suggests copying.
+/// Returns the students whose variant matches the commands in `written` better than the submitter's own variant does,
+/// which suggests copying.
 ///
-/// `right` is the submitter's model solution, which determines the relevant placeholders. `others` holds the other
-/// students' variants.
+/// `right` is the model solution for the submitter's variant, and determines which placeholders are relevant. `others`
+/// holds the other students' variants.
 ///
-/// A match among few choices means little, because a mistyped 3 can be another student's 4. The odds of a chance match
-/// must therefore be at most one in 256.
+/// A match means little if a placeholder has few possible values: a student who mistypes 3 as 4 may hit another
+/// student's value. A match is therefore only reported if its odds of occurring by chance are at most one in 256.
 pub fn fits<'a>(
     choices: &Choices,
     own_values: &Values,
@@ -116,7 +117,8 @@ pub fn fits<'a>(
 ) -> Vec<&'a str> {
     let relevant: BTreeSet<&String> =
         own_values.iter().filter(|(_, value)| has_word(right, value)).map(|(name, _)| name).collect();
-    // Most values are a single word and a class has many, so a set lookup is faster than searching the text.
+    // Most values are a single word, and a class has many values to look for, so a set lookup is faster than searching
+    // the text for each.
     let words: BTreeSet<&str> = written.split(|c: char| !c.is_alphanumeric()).collect();
     let has = |value: &String| {
         words.contains(value.as_str()) || (value.contains(|c: char| !c.is_alphanumeric()) && has_word(written, value))

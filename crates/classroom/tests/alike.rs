@@ -45,7 +45,7 @@ const EXTRA_COMMANDS: &[&str] = &[
     "docker service ls -q",
 ];
 
-/// A small Lehmer generator, which makes every run deterministic.
+/// A small Lehmer random number generator, which makes every run deterministic.
 struct Rng(u64);
 
 impl Rng {

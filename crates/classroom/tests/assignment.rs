@@ -38,13 +38,17 @@ fn every_error_is_reported_with_file_and_line() {
             "assignment.toml:23: no exercise `restart-nevr` in `chapter-3`",
         ),
         ("chapter-3/restart-never", "chapter-3/scale", "assignment.toml:23: `chapter-3/scale` is a demo"),
-        ("chapter-3/restart-never", "chapter-33/x", "assignment.toml:23: no chapter `chapter-33`"),
+        ("chapter-3/restart-never", "chapter-33/x", "assignment.toml:23: the book has no chapter `chapter-33`"),
         (
             "id = \"mailer\"",
             "id = \"open\"",
             "assignment.toml:40: duplicate exercise `open` (first defined on line 27)",
         ),
-        ("weights = [1, 1, 2]", "weights = [1, 1]", "assignment.toml:27: 2 weights for the 3 checks of `mailer`"),
+        (
+            "weights = [1, 1, 2]",
+            "weights = [1, 1]",
+            "assignment.toml:27: 2 weights are listed for the 3 checks of `mailer`",
+        ),
         ("points = 5", "points = 0.001", "assignment.toml:43: `points`"),
         ("http://localhost:@port@/", "http://localhost:@prot@/", "undefined placeholder `@prot@`"),
         ("to = 8999", "to = 1", "assignment.toml:20: `port` has an empty range, from 8100 to 1"),
@@ -203,14 +207,14 @@ fn sheet_problems_are_reported_with_their_line() {
         (sheet, message)
     };
     assert_eq!(read("# Hello\n").1, ["1: the sheet contains no answers"]);
-    assert_eq!(read("# Hello\n\n```\ndocker ps\n```\n").1, ["3: this block has no exercise id"]);
+    assert_eq!(read("# Hello\n\n```\ndocker ps\n```\n").1, ["3: this code block has no exercise id"]);
     assert_eq!(
         read("- assignment: week-2\n```console {step=open}\nmanager1$ a\n```\n").1,
         ["1: this sheet is for the assignment `week-2`"]
     );
     assert_eq!(
         read("- Edition: old\n```console {step=open}\nmanager1$ a\n```\n").1,
-        ["1: this sheet is from another edition, `old`, so its tasks may differ"]
+        ["1: this sheet is from another edition of the assignment, `old`, so its exercises may differ"]
     );
     let (sheet, message) = read(
         "```console {step=opne}\nmanager1$ a\n```\n```console {step=open}\nmanager1$ b “x”\n```\n```console {step=open}\n$ c\n```\n",
@@ -237,7 +241,7 @@ fn a_missing_fence_does_not_swallow_the_next_answer() {
         "```console {step=mailer}\nmanager1$ a\n\n## 3. Open the shop\n\ntext\n\n```console {step=open}\nmanager1$ b\n";
     let (sheet, found) = Sheet::read("sheet.md", text, &assignment, &edition);
     let lines: Vec<_> = found.iter().map(|one| (one.line, one.found.as_str())).collect();
-    assert_eq!(lines, [(1, "this block is not closed"), (8, "this block is not closed")]);
+    assert_eq!(lines, [(1, "this code block is not closed"), (8, "this code block is not closed")]);
     let answers: Vec<_> =
         sheet.answers.iter().map(|(id, all)| (id.as_str(), all[0].line.as_str(), all[0].source_line)).collect();
     assert_eq!(answers, [("mailer", "a", 2), ("open", "b", 9)]);

@@ -1,4 +1,5 @@
-//! Sheets as people type and paste them: each command is read as it was meant, or gets a note with its line.
+//! Tests sheets that were typed or pasted by hand: each command is either read as intended or reported with its line
+//! number.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -13,7 +14,7 @@ use proptest::test_runner::RngSeed;
 
 static CLASS: LazyLock<(Assignment, Edition)> = LazyLock::new(|| (class::assignment(), class::edition("ada")));
 
-/// Parses a block that starts on line 2, and returns its commands and the lines that got a note.
+/// Parses a block that starts on line 2, and returns its commands and the line numbers of its diagnostics.
 fn read(block: &str) -> (Vec<String>, Vec<usize>) {
     let text = format!("```console {{step=mailer}}\n{block}\n```\n");
     let (sheet, notes) = Sheet::read("sheet.md", &text, &CLASS.0, &CLASS.1);

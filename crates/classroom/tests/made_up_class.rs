@@ -1,4 +1,5 @@
-//! Grades the synthetic class of forty without clusters, from the expected check results in its fixture.
+//! Grades the synthetic class of forty students without starting clusters, by using the expected check results from the
+//! fixture.
 #![allow(clippy::unwrap_used)]
 
 mod class;
@@ -39,7 +40,7 @@ fn every_student_gets_the_expected_grade() {
         assert_eq!(points, student.points, "{student:?}: {grade:#?}");
         assert_eq!(grade.fits, student.fits.iter().cloned().collect::<Vec<_>>(), "{student:?}");
         let message: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
-        // Notes about a command's behaviour only appear when it's really run.
+        // Notes about a command's behaviour only appear when the command is run, and this test runs no commands.
         let expected_note =
             student.says.as_ref().filter(|_| !student.form.is_empty() || student.standing.as_deref() != Some("graded"));
         assert!(expected_note.is_none_or(|says| message.contains(says)), "{student:?}: {message}");

@@ -185,7 +185,7 @@ fn the_notice_discloses_every_field_that_is_sent() {
     let state = State { hand: 1, ..tried(at("Ada", 2), 2, 1) };
     let text = notice("Services", "10.0.0.1:7788");
     let Value::Object(sent) = serde_json::to_value(&state).unwrap() else { panic!("no object") };
-    // A new field must be disclosed in the notice and then listed here.
+    // If this fails because `State` has a new field, describe the field in the privacy notice and then list it here.
     let words = [
         ("student", "A random id"),
         ("name", "your name"),

@@ -11,7 +11,7 @@ pub enum ExportError {
     /// A file exceeds the size limit.
     #[error("{}: file is larger than the limit of 4 MiB", .0.display())]
     TooLarge(PathBuf),
-    /// A file that must be text isn't.
+    /// A file that must be text isn't valid UTF-8.
     #[error("{}: not a UTF-8 text file", .0.display())]
     NotText(PathBuf),
     /// A Compose file is invalid. The text is what `docker stack deploy` would print.

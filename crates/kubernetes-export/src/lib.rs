@@ -48,7 +48,7 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError
         let object_name = kubernetes_name(name);
         let from = definition["file"].as_str().map_or("...", |path| path);
         export.notes.insert(format!(
-            "secret {name}: kubectl create secret generic {object_name} --from-file={object_name}={from}"
+            "secret {name}: create it with kubectl create secret generic {object_name} --from-file={object_name}={from}"
         ));
     }
     if file.networks.len() > 1 || file.networks.values().any(|network| network["internal"] == true) {
@@ -104,7 +104,9 @@ impl Export {
     ) -> Result<(), ExportError> {
         let object_name = kubernetes_name(name);
         let Some(path) = definition["file"].as_str() else {
-            self.notes.insert(format!("config {name}: it is external; create the ConfigMap {object_name}"));
+            self.notes.insert(format!(
+                "config {name}: this config is external, so create the ConfigMap {object_name} yourself"
+            ));
             return Ok(());
         };
         let mut object = json!({ "apiVersion": "v1", "kind": "ConfigMap", "metadata": { "name": object_name } });
@@ -119,10 +121,14 @@ impl Export {
     fn volume(&mut self, name: &str, definition: &Value) {
         let object_name = kubernetes_name(name);
         if definition["external"] == true {
-            self.notes.insert(format!("volume {name}: it is external; create the PersistentVolumeClaim {object_name}"));
+            self.notes.insert(format!(
+                "volume {name}: this volume is external, so create the PersistentVolumeClaim {object_name} yourself"
+            ));
             return;
         }
-        self.notes.insert(format!("volume {name}: set the storage size; 1Gi is a guess"));
+        self.notes.insert(format!(
+            "volume {name}: set the storage size in its PersistentVolumeClaim; 1Gi is only a placeholder"
+        ));
         self.objects.push(json!({
             "apiVersion": "v1", "kind": "PersistentVolumeClaim", "metadata": { "name": object_name },
             "spec": { "accessModes": ["ReadWriteOnce"], "resources": { "requests": { "storage": "1Gi" } } },
@@ -144,7 +150,10 @@ impl Export {
             set(&mut spec, "template", template);
             spec["template"]["spec"]["restartPolicy"] = "OnFailure".into();
             if mode == "global-job" {
-                self.note(name, "Kubernetes has no job that runs once on every node");
+                self.note(
+                    name,
+                    "mode global-job has no equivalent, because a Kubernetes Job can't run once on every node",
+                );
             }
             self.objects.push(json!({ "apiVersion": "batch/v1", "kind": "Job", "metadata": metadata, "spec": spec }));
             return Ok(());
@@ -175,7 +184,7 @@ impl Export {
             );
         }
         if time(config, "delay")?.is_some_and(|delay| !delay.is_zero()) {
-            self.note(name, "a rolling update has no delay between replicas; minReadySeconds comes close");
+            self.note(name, "update_config.delay has no equivalent; the closest Kubernetes setting is minReadySeconds");
         }
         let batch_size = match config["parallelism"].as_u64().unwrap_or(1) {
             0 => json!("100%"),
@@ -197,7 +206,13 @@ impl Export {
         for (key, value) in variables {
             let value = value.as_str().unwrap_or_default();
             if value.contains("{{") {
-                self.note(name, &format!("{key} uses a template; the downward API provides some of the same values"));
+                self.note(
+                    name,
+                    &format!(
+                        "the variable {key} uses a Swarm template, which Kubernetes doesn't expand; \
+                         its downward API provides some of the same values"
+                    ),
+                );
             }
             env.push(json!({ "name": key, "value": value }));
         }
@@ -229,11 +244,11 @@ impl Export {
         pod["terminationGracePeriodSeconds"] = grace.into();
         self.placement(name, object_name, &service["deploy"]["placement"], &mut pod);
         for (field, message) in [
-            ("stop_signal", "set its stop signal in the image"),
-            ("logging", "logging is configured for the whole cluster"),
-            ("extra_hosts", "use hostAliases for its extra hosts"),
-            ("ulimits", "ulimits can only be set on the node"),
-            ("sysctls", "sysctls need securityContext.sysctls, and the node must allow them"),
+            ("stop_signal", "stop_signal was not converted; set STOPSIGNAL in the image instead"),
+            ("logging", "logging was not converted, because Kubernetes configures logging for the whole cluster"),
+            ("extra_hosts", "extra_hosts was not converted; use hostAliases instead"),
+            ("ulimits", "ulimits was not converted; in Kubernetes, ulimits can only be set on the node"),
+            ("sysctls", "sysctls was not converted; use securityContext.sysctls, and allow them on the node"),
         ] {
             if !service[field].is_null() {
                 self.note(name, message);
@@ -248,7 +263,7 @@ impl Export {
             let (user, group) = user.split_once(':').map_or((user, None), |(user, group)| (user, Some(group)));
             match user.parse::<u32>() {
                 Ok(number) => security["runAsUser"] = number.into(),
-                Err(_) => self.note(name, "runAsUser needs a numeric ID, not a name"),
+                Err(_) => self.note(name, "the user name was not converted, because runAsUser needs a numeric ID"),
             }
             if let Some(group) = group.and_then(|group| group.parse::<u32>().ok()) {
                 security["runAsGroup"] = group.into();
@@ -278,7 +293,11 @@ impl Export {
             };
             let replicas = service["deploy"]["replicas"].as_u64().unwrap_or(1);
             if volume_source["persistentVolumeClaim"].is_object() && replicas > 1 {
-                self.note(name, "its replicas share one volume here; use a StatefulSet to give each its own");
+                self.note(
+                    name,
+                    "all replicas share one volume in these manifests; \
+                     use a StatefulSet to give each replica its own volume",
+                );
             }
             let mut volume_mount = json!({ "name": volume, "mountPath": mount["target"] });
             if mount["read_only"] == true {
@@ -298,7 +317,8 @@ impl Export {
                     "configs" => json!({ "configMap": { "name": object_name } }),
                     _ => json!({ "secret": { "secretName": object_name } }),
                 };
-                // Mount only the file, because a directory would hide the other files there.
+                // Mount only the file, because mounting a whole directory would hide the image's other files in that
+                // directory.
                 let file = if kind == "configs" { source.to_owned() } else { object_name };
                 mounts.push(json!({ "name": volume, "mountPath": target, "subPath": file, "readOnly": true }));
                 volumes.push(with_name(&volume, volume_source));
@@ -330,7 +350,7 @@ impl Export {
                 }
                 (_, Some(label)) => json!({ "key": label, "operator": operator, "values": [value] }),
                 _ => {
-                    self.note(name, &format!("the constraint {constraint} has no equivalent"));
+                    self.note(name, &format!("the placement constraint {constraint} has no equivalent in Kubernetes"));
                     continue;
                 }
             });
@@ -346,7 +366,11 @@ impl Export {
         });
         set(pod, "topologySpreadConstraints", spread.collect());
         if !placement["max_replicas_per_node"].is_null() {
-            self.note(name, "max_replicas_per_node has no equivalent; podAntiAffinity can only enforce a limit of one");
+            self.note(
+                name,
+                "max_replicas_per_node has no equivalent; \
+                 podAntiAffinity can only enforce a limit of one replica per node",
+            );
         }
     }
 }

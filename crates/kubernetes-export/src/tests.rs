@@ -53,7 +53,10 @@ fn secrets_are_named_and_never_shown() {
         "services:\n  a:\n    image: x\n    secrets: [db_key]\n    configs: [{source: menu, target: /menu.txt}]\n\
          secrets: {db_key: {file: ./key}}\nconfigs: {menu: {file: ./menu}}\n",
     );
-    assert_eq!(notes, ["secret db_key: kubectl create secret generic db-key --from-file=db-key=/lab/key"]);
+    assert_eq!(
+        notes,
+        ["secret db_key: create it with kubectl create secret generic db-key --from-file=db-key=/lab/key"]
+    );
     assert_eq!(all["ConfigMap/menu"]["data"]["menu"], "content of /lab/menu");
     assert!(!all.contains_key("Secret/db-key"));
     let pod = &all["Deployment/a"]["spec"]["template"]["spec"];

@@ -12,8 +12,8 @@ use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 
-/// Creates an assignment in the directory `name` from the exercises of `chapters`. By default it's due in a week, in this
-/// machine's time zone.
+/// Creates an assignment in the directory `name` from the exercises of `chapters`. By default it's due in a week, in
+/// this machine's time zone.
 pub fn create(
     content: &Content,
     name: &str,
@@ -82,7 +82,8 @@ pub fn write_handouts(
         None if assignment.choices.is_empty() => vec![None],
         None if class.roster.students.is_empty() => {
             return Err(CliError::usage(
-                "this assignment has a variant for each student, but roster.csv lists no students; add them first",
+                "this assignment has a variant for each student, but roster.csv lists no students; \
+                 add the students to roster.csv first",
             ));
         }
         None => class.roster.students.iter().map(Some).collect(),

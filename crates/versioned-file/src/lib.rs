@@ -1,7 +1,7 @@
 //! Reads and writes the JSON files that users keep across upgrades. `docs/formats.md` lists them.
 //!
-//! A file that is damaged or comes from a newer swarmlab is an error that names it, never an empty default: the caller would
-//! overwrite it with that default.
+//! If a file is damaged or comes from a newer swarmlab, reading it fails with an error that names the file. It never
+//! returns an empty default, because the caller would then overwrite the file with that default.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -13,11 +13,11 @@ use serde::{Deserialize, Serialize};
 /// One kind of stored file.
 #[derive(Debug, Clone, Copy)]
 pub struct FileFormat {
-    /// What users call such a file, with its article: "the saved class".
+    /// The name of this kind of file in error messages, including the article, such as "the saved class".
     pub name: &'static str,
     /// The newest `format_version` that this build reads, and the one that it writes.
     pub version: u32,
-    /// Larger files count as damaged.
+    /// The maximum file size. A larger file is reported as damaged.
     pub max_bytes: u64,
 }
 
@@ -41,7 +41,7 @@ pub enum Problem {
     #[error("is damaged: {0}")]
     Damaged(String),
     /// A newer swarmlab wrote it.
-    #[error("was written by a newer swarmlab (format version {found}; this one reads up to {supported})")]
+    #[error("was written by a newer swarmlab (format version {found}; this swarmlab reads versions up to {supported})")]
     Newer {
         /// The file's version.
         found: u32,
@@ -51,14 +51,15 @@ pub enum Problem {
 }
 
 impl FormatError {
-    /// Returns the full message for a user. `remedy` is an imperative that says how to continue without the file.
+    /// Returns the full error message for the user. `remedy` is an instruction, such as "delete it", that says how to
+    /// continue without the file.
     pub fn with_remedy(&self, remedy: &str) -> String {
         let upgrade = if matches!(self.problem, Problem::Newer { .. }) { "upgrade swarmlab, or " } else { "" };
         format!("{self}\nThe file was not changed. To continue, {upgrade}{remedy}.")
     }
 }
 
-/// Returns the version of a file that has no `format_version`.
+/// Returns the version that is assumed for a file without a `format_version`.
 pub fn first_version() -> u32 {
     1
 }
@@ -85,10 +86,10 @@ impl FileFormat {
         if read.map_err(|error| self.error(path, Problem::Unreadable(error)))? as u64 > self.max_bytes {
             return Err(self.damaged(path, format!("it is larger than {} bytes", self.max_bytes)));
         }
-        // The version is read first because a newer file may have any other shape.
+        // Read only the version first, because a newer format may have a completely different structure.
         let header: Header = serde_json::from_slice(&bytes).map_err(|error| self.damaged(path, error))?;
         match header.format_version {
-            0 => Err(self.damaged(path, "there is no format version 0")),
+            0 => Err(self.damaged(path, "its `format_version` is 0, but versions start at 1")),
             found if found > self.version => Err(self.error(path, Problem::Newer { found, supported: self.version })),
             _ => serde_json::from_slice(&bytes).map_err(|error| self.damaged(path, error)),
         }
@@ -104,7 +105,8 @@ impl FileFormat {
     }
 }
 
-/// Replaces a file with one that only its owner can read. After a power loss it holds the old or the new value.
+/// Atomically replaces a file, and makes it readable only by its owner. After a power loss, the file holds either the
+/// old or the new value.
 pub fn write(path: &Path, value: &impl Serialize) -> io::Result<()> {
     let directory = path.parent().unwrap_or(Path::new("."));
     let mut file = tempfile::NamedTempFile::new_in(directory)?;

@@ -80,11 +80,11 @@ fn gunzip(name: &str, bytes: &[u8]) -> Result<Vec<u8>, Diagnostic> {
 
 fn too_large(name: &str) -> Diagnostic {
     let found = format!("the archive unpacks to more than {} MiB", limits::FILES_BYTES >> 20);
-    Diagnostic::new(name, 1, found, "only the files written for the exercises, without images or binaries")
+    Diagnostic::new(name, 1, found, "only the files that you wrote for the exercises, without images or binaries")
 }
 
 /// Returns the diagnostic for a link, device or pipe in an archive or folder.
 pub(crate) fn not_regular_file(within: &str, path: &str, what: &str) -> Diagnostic {
     let found = format!("`{}` is {what}", shown(path));
-    Diagnostic::new(within, 1, found, "a regular file: links and devices are skipped")
+    Diagnostic::new(within, 1, found, "a regular file; links and devices are ignored")
 }

@@ -15,8 +15,8 @@ pub fn pack(top: &str, files: &Files) -> Vec<u8> {
     pack_with(top, files, &[])
 }
 
-/// Like [`pack`], but also adds files that are too large for [`Files`], such as binaries. Those are stored
-/// uncompressed. If a path repeats, the first file is kept.
+/// Like [`pack`], but also adds files that are too large for [`Files`], such as binaries. The large files are stored
+/// uncompressed. If two files have the same path, the first is kept.
 pub fn pack_with(top: &str, files: &Files, large: &[(&str, &[u8])]) -> Vec<u8> {
     let prefix = if top.is_empty() { String::new() } else { format!("{top}/") };
     let options =
@@ -32,6 +32,6 @@ pub fn pack_with(top: &str, files: &Files, large: &[(&str, &[u8])]) -> Vec<u8> {
         }
         Ok(archive.finish()?.into_inner())
     };
-    // Writing distinct paths to memory can't fail.
+    // This can't fail, because the archive is written to memory and no path is added twice.
     write().unwrap_or_default()
 }

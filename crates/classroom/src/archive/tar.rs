@@ -1,4 +1,5 @@
-//! Reads `.tar` archives. It uses the `tar` crate because there are several incompatible encodings of long names.
+//! Reads `.tar` archives. This module uses the `tar` crate because archives encode long file names in several
+//! incompatible ways.
 
 use std::io::Read;
 

@@ -1,4 +1,4 @@
-//! Reads the stored or deflated files of a `.zip` archive, within the size limits.
+//! Reads the files of a `.zip` archive, within the size limits. Files must be uncompressed or compressed with Deflate.
 
 use std::io::{Cursor, Read};
 
@@ -10,7 +10,7 @@ use super::{not_regular_file, too_large};
 use crate::files::{Files, shown};
 use crate::limits;
 
-/// The file types in a Unix mode.
+/// The bits of a Unix file mode that hold the file type, followed by the types that matter here.
 const TYPE_MASK: u32 = 0o170_000;
 const REGULAR: u32 = 0o100_000;
 const LINK: u32 = 0o120_000;
@@ -18,14 +18,21 @@ const LINK: u32 = 0o120_000;
 const VALID: &str = "a valid archive; recreate it and check that it opens";
 
 pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
-    let corrupt =
-        |_| Diagnostic::new(name, 1, "the archive is corrupt: its central directory is missing or inconsistent", VALID);
+    let corrupt = |_| {
+        Diagnostic::new(
+            name,
+            1,
+            "the archive is corrupt: its list of files (central directory) is missing or inconsistent",
+            VALID,
+        )
+    };
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(corrupt)?;
     // All decompressed bytes count towards the limit, even if the entry is discarded.
     let mut left = limits::FILES_BYTES;
     for index in 0..archive.len().min(limits::ENTRIES) {
         let entry = archive.by_index_data(index).map_err(corrupt)?;
-        // macOS writes UTF-8 names without saying so. Other unmarked names are in code page 437.
+        // macOS writes file names in UTF-8 without setting the UTF-8 flag. A name that isn't valid UTF-8 is decoded as
+        // code page 437.
         let path = match str::from_utf8(entry.name_raw()) {
             Ok(path) => path.to_owned(),
             Err(_) => entry.name().map_err(corrupt)?.into_owned(),

@@ -9,7 +9,7 @@ use crate::{Files, digest};
 /// The parameters of a new assignment.
 #[derive(Debug, Clone)]
 pub struct New<'a> {
-    /// Its id, such as `orchestration-1`, which also works as the folder name.
+    /// The assignment's id, such as `orchestration-1`, which is also a valid folder name.
     pub id: &'a str,
     /// The chapters to take exercises from.
     pub chapters: &'a [&'a Source],
@@ -17,7 +17,8 @@ pub struct New<'a> {
     pub due: &'a str,
     /// The teacher's time zone, such as `Europe/Berlin`.
     pub time_zone: &'a str,
-    /// Random bytes for the class secret. The caller supplies them because this crate has no source of entropy.
+    /// Random bytes for `secret.txt`, from which the students' variants are derived. The caller supplies them because
+    /// this crate has no source of entropy.
     pub random: [u8; 32],
 }
 
@@ -45,8 +46,8 @@ pub fn create(new: &New<'_>) -> Result<Files, Vec<Diagnostic>> {
         return Err(vec![Diagnostic::new(
             new.id,
             1,
-            "these chapters have no exercises",
-            "chapters with exercises, such as 2 and 3",
+            "the selected chapters have no exercises",
+            "at least one chapter with exercises, such as chapter 2 or 3",
         )]);
     }
     let title = new.id.replace('-', " ");

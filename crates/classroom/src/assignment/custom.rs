@@ -39,7 +39,7 @@ fn chapter(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
 }
 
 fn lab_toml(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
-    // The lab has already been validated.
+    // The fallback is unreachable, because the lab was parsed successfully above.
     let text: Table = source.lab.parse().unwrap_or_default();
     let mut out = Table::new();
     for key in ["format_version", "title", "cluster"] {
@@ -49,7 +49,7 @@ fn lab_toml(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
     let steps = steps.filter_map(|table| {
         let id = table.get("id")?.as_str().filter(|id| wanted.contains(id))?;
         let mut table = table.clone();
-        // Make `needs` explicit, because the previous step may be a different one in the copy.
+        // Write `needs` explicitly: it defaults to the previous step, which may be a different step in the copy.
         let needs = lab.step(id)?.needs.iter().map(|need| Value::from(need.as_str()));
         table.insert("needs".into(), Value::Array(needs.collect()));
         Some(Value::Table(table))

@@ -15,8 +15,8 @@ use crate::{Files, Points, limits};
 impl Assignment {
     /// Returns this student's edition of the assignment.
     ///
-    /// Any id is accepted, so that variants can be verified before there is a roster. Fails if the variant's values
-    /// make a lab invalid.
+    /// Any student id is accepted, so that variants can be verified before there is a roster. Fails if a lab is invalid
+    /// once the student's placeholder values are filled in.
     pub fn edition_of(&self, student: &str) -> Result<Edition, Vec<Diagnostic>> {
         let values = self.values(student);
         let mut found = Vec::new();
@@ -51,7 +51,8 @@ impl Assignment {
                 false => weights,
             });
             if let Some(weights) = weights.as_ref().filter(|weights| weights.len() != checks.len()) {
-                let text = format!("{} weights for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
+                let text =
+                    format!("{} weights are listed for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
                 found.push(Diagnostic::new(
                     FILE,
                     plan.line,
@@ -127,7 +128,7 @@ impl Assignment {
     }
 }
 
-/// Extends the weights of an assignment that was written for an earlier release.
+/// Adds weights for checks that didn't exist in the swarmlab release that the assignment was written for.
 ///
 /// New releases may append checks to the book's exercises. Each added check gets the smallest nonzero weight.
 fn with_added_checks(mut weights: Vec<u32>, exercise: &str, visible: usize, hidden: usize) -> Vec<u32> {

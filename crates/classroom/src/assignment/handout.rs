@@ -1,6 +1,6 @@
 //! Generates the handout: the answer sheet and the files that `swarmlab start` needs to create the student's lab.
 //!
-//! Keys are copied from an allowlist rather than filtered out, so anything that was overlooked stays private.
+//! Only the TOML keys in an allowlist are copied into the handout, so a key that was overlooked stays private.
 
 use lab::{Diagnostic, Source};
 use toml::{Table, Value};
@@ -9,7 +9,8 @@ use super::read::FILE;
 use super::{Assignment, Edition, sheet};
 use crate::Files;
 
-/// The step keys that are always handed out. Hints and checks depend on the teacher's settings.
+/// The keys of a step in `lab.toml` that are always copied into the handout. Whether hints and checks are copied
+/// depends on the teacher's settings.
 const PUBLIC_STEP_KEYS: &[&str] = &[
     "id",
     "title",
@@ -27,11 +28,11 @@ const PUBLIC_STEP_KEYS: &[&str] = &[
 ];
 
 impl Assignment {
-    /// Returns the handout for `student`, or for everyone if `student` is `None` because the assignment has no
-    /// variants.
+    /// Returns the handout for `student`. If the assignment has no variants, pass `None` to get one handout for
+    /// everyone.
     ///
-    /// The diagnostics report solutions or hidden checks that leak into it anyway, for example through the teacher's
-    /// text.
+    /// The diagnostics report any solutions or hidden checks that leak into the handout, for example through the
+    /// teacher's text.
     pub fn handout(&self, edition: &Edition, student: Option<&str>) -> (Files, Vec<Diagnostic>) {
         let mut files = Files::new();
         files.text(sheet::FILE, sheet::write(self, edition, student, &Default::default(), &Default::default()));
@@ -87,9 +88,10 @@ impl Assignment {
         out
     }
 
-    /// Returns a custom `lab.toml` without solutions, resets, comments and riddle answers.
+    /// Returns the students' copy of a custom `lab.toml`. It has no solutions, reset commands or comments, and no
+    /// checks marked `riddle`, whose expected value would reveal the answer.
     fn student_lab(&self, source: &Source) -> String {
-        // The lab has already been validated.
+        // The fallback is unreachable, because the lab was validated when the assignment was read.
         let lab: Table = source.lab.parse().unwrap_or_default();
         let mut out = Table::new();
         for key in ["format_version", "title", "slug", "cluster"] {
@@ -127,7 +129,7 @@ impl Assignment {
         toml::to_string(&out).unwrap_or_default()
     }
 
-    /// Finds the places where the handout reveals a solution, a hidden check or the secret.
+    /// Finds the places where the handout reveals a solution, a hidden check or the content of `secret.txt`.
     fn leaks(&self, edition: &Edition, files: &Files) -> Vec<Diagnostic> {
         let mut secrets: Vec<(String, String)> = Vec::new();
         for exercise in edition.exercises.iter().filter(|exercise| !exercise.of_book) {
@@ -143,7 +145,7 @@ impl Assignment {
         }
         secrets.extend(
             (!self.secret.is_empty())
-                .then(|| (String::from_utf8_lossy(&self.secret).into_owned(), "the secret".to_owned())),
+                .then(|| (String::from_utf8_lossy(&self.secret).into_owned(), "the content of secret.txt".to_owned())),
         );
         let mut found = Vec::new();
         for (path, content) in files.iter() {
@@ -155,7 +157,7 @@ impl Assignment {
                         path,
                         line,
                         format!("{what} is visible to students here"),
-                        "a handout that doesn't reveal it; change this text or the solution",
+                        "a handout that gives nothing away; change either this text or the solution",
                     ));
                 }
             }
@@ -168,8 +170,8 @@ fn is_riddle(check: &Value) -> bool {
     check.get("riddle").and_then(Value::as_bool) == Some(true)
 }
 
-/// Returns the advice of a step's wrong answers without their commands, which are often nearly the solution. Checks are
-/// renumbered because riddles aren't handed out.
+/// Returns the advice that a step gives for known wrong answers. The commands of those answers are omitted, because
+/// they are often close to the solution. Check numbers are adjusted, because the handout omits checks marked `riddle`.
 fn advice(step: &Table) -> Vec<Value> {
     let list = |key: &str| step.get(key).and_then(Value::as_array).into_iter().flatten();
     let handed_out: Vec<i64> =
@@ -188,7 +190,7 @@ fn advice(step: &Table) -> Vec<Value> {
     list("wrong").filter_map(advice).collect()
 }
 
-/// Returns the command lines of a `solution` in any of its forms, without prompts.
+/// Returns the command lines of a step's `solution` value, without prompts. Every TOML form of the value is accepted.
 fn lines(solution: Option<&Value>) -> Vec<String> {
     let entries = match solution {
         Some(Value::Array(list)) => list.iter().collect(),

@@ -45,10 +45,10 @@ pub const SCHEMA: &str = include_str!("../../schema/assignment.schema.json");
 /// Which submission counts if a student has several.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Keep {
-    /// The one with the most points after late penalties.
+    /// The submission with the most points after late penalties.
     #[default]
     Best,
-    /// The last one.
+    /// The most recent submission.
     Last,
 }
 
@@ -80,7 +80,7 @@ pub struct Assignment {
     pub book: String,
     /// A digest of the text that students see, used to detect sheets from an earlier version of the assignment.
     pub edition: String,
-    /// Whether this is a handout, which has no solutions, secret or placeholders.
+    /// Whether this is the students' copy (a handout), which has no solutions, `secret.txt` or placeholders.
     pub handed_out: bool,
     /// The student that the handout was generated for, if any.
     pub student: Option<String>,
@@ -119,7 +119,8 @@ pub struct Edition {
     pub values: Values,
     /// The exercises in order.
     pub exercises: Vec<Exercise>,
-    /// The files that nodes see in `/lab`, by custom lab id. The book's labs have their own.
+    /// The files that nodes see in `/lab`, keyed by the id of the custom lab. Labs from the book supply their own
+    /// files.
     pub fixtures: BTreeMap<String, Files>,
 }
 
@@ -130,19 +131,19 @@ pub struct Variants(Vec<(String, Values)>);
 /// One student's version of an exercise.
 #[derive(Debug, Clone)]
 pub struct Exercise {
-    /// Its id in the assignment and in sheets.
+    /// The exercise's id in the assignment and in answer sheets.
     pub id: String,
     /// Its title.
     pub title: String,
     /// The maximum points.
     pub points: Points,
-    /// The lab that it belongs to; several exercises may share one.
+    /// The lab that the exercise belongs to. Several exercises may share a lab.
     pub lab: Arc<Lab>,
     /// Whether the lab is a chapter of the book.
     pub of_book: bool,
-    /// The id of its step in that lab.
+    /// The id of the exercise's step in `lab`.
     pub step: String,
-    /// The checks to run after the answer: the step's own, followed by the hidden ones.
+    /// The checks to run after the student's commands: first the step's own checks, then the teacher's hidden checks.
     pub checks: Vec<Weighed>,
     /// The teacher's suggestion for further reading, in Markdown.
     pub read_on: Option<String>,
@@ -153,20 +154,21 @@ pub struct Exercise {
 pub struct Weighed {
     /// The check.
     pub check: Check,
-    /// Its share of the exercise's points, relative to the other checks' weights.
+    /// The check's share of the exercise's points, relative to the other checks' weights.
     pub weight: u32,
     /// Whether the check is hidden from students.
     pub hidden: bool,
 }
 
 impl Exercise {
-    /// Returns the lab step, which defines the task, starting state and timeout.
+    /// Returns the exercise's step in the lab, which defines the instructions, starting state and timeout.
     pub fn step(&self) -> &Step {
         // An edition only refers to steps that exist, so the fallback is unreachable.
         self.lab.step(&self.step).unwrap_or_else(|| &self.lab.steps[0])
     }
 
-    /// Returns the steps whose [`Step::commands_to_run`] take a fresh cluster to this exercise's starting state.
+    /// Returns the earlier steps that set up this exercise. Running their [`Step::commands_to_run`] on a fresh cluster
+    /// produces the exercise's starting state.
     pub fn before(&self) -> Vec<&Step> {
         self.lab.prerequisites(&self.step)
     }
@@ -212,13 +214,14 @@ impl Assignment {
         variant::draw(&self.choices, &self.secret, &self.id, student)
     }
 
-    /// Returns every student's variant, for detecting sheets that were written for someone else's.
+    /// Returns every student's variant, for detecting sheets that were written for another student's variant.
     pub fn variants(&self, roster: &Roster) -> Variants {
         let ids = roster.students.iter().map(|student| &student.id).filter(|_| !self.choices.is_empty());
         Variants(ids.map(|id| (id.clone(), self.values(id))).collect())
     }
 
-    /// Returns the other students whose variant matches these commands better than the submitter's. Usually empty.
+    /// Returns the students whose variant matches these commands better than the submitter's own variant does, which
+    /// suggests copying. The list is usually empty.
     pub(crate) fn fits(&self, edition: &Edition, written: &str, variants: &Variants) -> Vec<String> {
         let solutions = edition.exercises.iter().flat_map(|exercise| &exercise.step().solution);
         let right: Vec<&str> = solutions.map(|command| command.line.as_str()).collect();

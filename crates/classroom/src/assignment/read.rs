@@ -44,7 +44,7 @@ pub mod keys {
     pub const NUMBER: &[&str] = &["from", "to"];
 }
 
-/// The name of the file.
+/// The name of an assignment's settings file.
 pub(super) const FILE: &str = "assignment.toml";
 const DAY: Duration = Duration::from_secs(86_400);
 
@@ -142,7 +142,8 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         assignment.edition = edition(&assignment);
     }
     if found.is_empty() {
-        // Any value is valid anywhere in the text, so validating one variant covers them all.
+        // Placeholder values can only contain characters that are safe anywhere in the text, so if one variant is
+        // valid, all variants are.
         found.extend(assignment.edition_of("").err().into_iter().flatten());
     }
     Some(assignment)
@@ -228,7 +229,7 @@ fn choices(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Choices {
                 sink.report(
                     line,
                     format!("`{name}` has an empty range, from {from} to {to}"),
-                    "the smaller number first",
+                    "a `from` that is not greater than `to`",
                 );
                 continue;
             }
@@ -301,7 +302,7 @@ fn points(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Points> {
     points
 }
 
-/// Resolves the lab of each exercise. Custom labs take precedence over the book's.
+/// Finds the lab of each exercise. A custom lab takes precedence over a chapter of the book with the same id.
 fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) {
     let custom_texts = |lab: &str| {
         let path = |file: &str| format!("exercises/{lab}/{file}");
@@ -338,7 +339,8 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: 
                 Err(diagnostics) => found.extend(diagnostics),
             }
         } else {
-            let text = format!("no chapter `{}`, and no folder `exercises/{}`", plan.lab, plan.lab);
+            let text =
+                format!("the book has no chapter `{}`, and there is no folder `exercises/{}`", plan.lab, plan.lab);
             let diagnostic =
                 Diagnostic::new(FILE, plan.line, text, "a chapter of the book, or the folder of a custom exercise");
             found.push(diagnostic.did_you_mean(&plan.lab, book.iter().map(|source| source.id.as_str())));
@@ -358,7 +360,7 @@ fn unknown_placeholders(path: &str, text: &str, choices: &Choices, found: &mut V
     }
 }
 
-/// Returns a digest of what students see: the ids, the task text and the possible placeholder values.
+/// Returns a digest of what students see: the ids, the instructions and the possible placeholder values.
 fn edition(assignment: &Assignment) -> String {
     let mut parts = vec![assignment.id.clone(), format!("{:?}", assignment.choices)];
     for plan in &assignment.plans {
@@ -378,7 +380,9 @@ pub(super) fn validate_step(plan: &Plan, lab: &lab::Lab) -> Option<Diagnostic> {
     let exercises = || lab.steps.iter().filter(|step| step.kind == StepKind::Exercise).map(|step| step.id.as_str());
     let found = match lab.step(&plan.step) {
         Some(step) if step.kind == StepKind::Exercise => return None,
-        Some(_) => format!("`{}/{}` is a demo: there is nothing to answer", plan.lab, plan.step),
+        Some(_) => {
+            format!("`{}/{}` is a demo, not an exercise, so students have nothing to answer", plan.lab, plan.step)
+        }
         None => format!("no exercise `{}` in `{}`", plan.step, plan.lab),
     };
     let all = exercises().map(|id| format!("`{id}`")).collect::<Vec<_>>().join(", ");

@@ -41,7 +41,8 @@ pub(crate) fn render(markup: Markup) -> String {
     markup.into_string().replace(|c: char| c.is_control() && !matches!(c, '\n' | '\t'), "\u{fffd}")
 }
 
-/// Builds a standalone page. `style` and `script` must be trusted, and `body` is HTML.
+/// Builds a standalone page. `style`, `script` and `body` are inserted without escaping, so `style` and `script` must
+/// be trusted and `body` must already be HTML.
 pub fn page(title: &str, style: &str, script: &str, body: &str) -> String {
     document(title, style, script, body, "")
 }

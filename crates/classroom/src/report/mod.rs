@@ -52,7 +52,7 @@ pub struct About {
     pub id: String,
     /// Its title.
     pub title: String,
-    /// The digest of its text.
+    /// The digest of the assignment's text, which identifies its version.
     pub edition: String,
     /// The formatted deadline. Empty if there is none.
     pub due: String,
@@ -80,14 +80,15 @@ pub struct Stuck {
     pub student: String,
     /// The exercise's id.
     pub exercise: String,
-    /// The number of submissions that answered it.
+    /// The number of the student's submissions that answered this exercise.
     pub attempts: u32,
 }
 
 impl ClassGrades {
-    /// Selects the grade that counts for each student, and adds entries for students without one.
+    /// Selects the grade that counts for each student, and adds an entry for each student who has no grade.
     ///
-    /// `edition` may be any student's. `graded` holds the grades of the submissions that count, in any order.
+    /// `edition` can be the edition of any student. `graded` holds the grades of the submissions that count, in any
+    /// order.
     pub fn new(
         assignment: &Assignment,
         edition: &Edition,
@@ -156,8 +157,8 @@ impl ClassGrades {
     }
 }
 
-/// Selects the grade that counts from a student's grades, which are in attempt order. An unscored attempt could still
-/// turn out best, so it wins unless another has full points.
+/// Selects the grade that counts from a student's grades, which are in attempt order. An attempt that has no score yet
+/// could still turn out to be the best, so it is selected unless another attempt has full points.
 fn select_grade(keep: Keep, mut grades: Vec<Grade>) -> Grade {
     let last = grades.len() - 1;
     let best = || {
@@ -197,7 +198,7 @@ fn stuck_in<'a>(student: &'a str, grades: &'a [Grade]) -> impl Iterator<Item = S
 pub struct Badge {
     /// A one-character symbol.
     pub sign: &'static str,
-    /// A word, which is also the CSS class.
+    /// The outcome as one word, which is also used as the CSS class.
     pub word: &'static str,
 }
 
@@ -227,6 +228,6 @@ pub(crate) fn result(grade: &Grade) -> String {
         (Standing::Missing, _) if grade.submission.is_empty() => "nothing handed in".to_owned(),
         (Standing::Missing, _) => "not accepted".to_owned(),
         (Standing::Unreadable, _) => "not readable".to_owned(),
-        (Standing::Trouble | Standing::Graded, _) => "to be graded again".to_owned(),
+        (Standing::Trouble | Standing::Graded, _) => "needs to be graded again".to_owned(),
     }
 }

@@ -1,5 +1,6 @@
-//! The student's report: the task, the observed results, and pointers for investigating and further reading. Feedback
-//! comes before the score. It reveals no hidden checks, riddle answers or other students.
+//! The student's report: each exercise's instructions, the observed results, commands for investigating and further
+//! reading. Feedback comes before the score. The report doesn't reveal hidden checks, the expected values of checks
+//! marked `riddle`, or other students' names.
 
 use lab::Status;
 
@@ -89,7 +90,10 @@ fn exercise_section(assignment: &Assignment, definition: &Exercise, exercise: &E
     let badge = Badge::of(exercise);
     let mut out = format!("{} **{}**, {} points", badge.sign, badge.word, points(exercise));
     if exercise.hints > 0 && assignment.hint_costs > 0 {
-        out.push_str(&format!(", hints used: {} at {}% each", exercise.hints, assignment.hint_costs));
+        out.push_str(&format!(
+            ", hints used: {} (each costs {}% of the points)",
+            exercise.hints, assignment.hint_costs
+        ));
     }
     out.push_str("\n\n");
     for line in definition.step().task.trim().lines() {
@@ -148,7 +152,8 @@ fn check_item(check: &CheckGrade) -> String {
                 value(&report.expected),
                 value(&report.seen)
             );
-            // Observed output can imitate this line, so it's shown as code like the output itself.
+            // A command's output could be crafted to look like a hint, so the hint is formatted as code, like any other
+            // output.
             let hint = lab::HintParts::of(report.hint.as_deref().unwrap_or_default());
             if let Some(why) = hint.advice {
                 out.push_str(&format!("  - why: {}\n", code(why.trim())));

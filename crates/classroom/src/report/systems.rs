@@ -12,8 +12,8 @@ use super::{Badge, ClassGrades, result};
 use crate::grade::{ExerciseGrade, Grade, Standing};
 use crate::text::cut;
 
-/// The environment variables that Classroom 50's runner passes to a grader. The identity fields are checked against the
-/// repository.
+/// The environment variables that the runner of Classroom 50, a grading system, passes to a grader. The fields that
+/// identify the submission are checked against its repository.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Repository {
     /// `CLASSROOM`
@@ -119,8 +119,8 @@ pub fn exercism(grade: &Grade) -> String {
     pretty(&json!({ "version": 3, "status": status, "message": message, "tests": tests }))
 }
 
-/// Renders Classroom 50's `result.json` (`classroom50/result/v1`). It only accepts integers, so scores are in
-/// hundredths of a point.
+/// Renders the `result.json` of the Classroom 50 grading system (`classroom50/result/v1`). That format only accepts
+/// integers, so scores are in hundredths of a point.
 pub fn classroom50(grade: &Grade, repository: &Repository) -> Option<String> {
     if grade.standing == Standing::Trouble {
         return None;

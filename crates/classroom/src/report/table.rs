@@ -47,8 +47,8 @@ pub const NBGRADER: [&str; 11] = [
     "max_score",
 ];
 
-/// Renders the format of `nbgrader export`. Unscored students have no row, because its consumers can't handle an empty
-/// score.
+/// Renders the grades in the format of `nbgrader export`. Students without a score get no row, because programs that
+/// read this format can't handle an empty score.
 pub fn nbgrader(assignment: &Assignment, class: &ClassGrades) -> String {
     let moment = |moment: jiff::Timestamp| moment.strftime("%Y-%m-%d %H:%M:%S").to_string();
     let due = assignment.due.as_ref().map(|due| moment(due.at)).unwrap_or_default();

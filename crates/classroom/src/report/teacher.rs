@@ -1,7 +1,7 @@
 //! The teacher's report: a standalone HTML page that works offline.
 //!
 //! It lists the items that need attention, a grid of students and exercises, the most common mistakes, and each
-//! student's work. Symbols and words repeat everything that colours show.
+//! student's work. Anything shown by colour is also shown by a symbol and a word.
 
 use lab::{Diagnostic, Status};
 use maud::{Markup, html};
@@ -13,8 +13,8 @@ use crate::Points;
 use crate::grade::{End, ExerciseGrade, Grade, Ran, Standing};
 use crate::text::cut;
 
-/// The maximum number of characters of output per command. This page covers a whole class, and the student's own report
-/// shows more.
+/// The maximum number of characters of output shown per command. It is low because this page covers a whole class; each
+/// student's own report shows more.
 const MAX_OUTPUT_CHARS: usize = 400;
 
 /// A list of items that need attention starts collapsed if its HTML is longer than this, in bytes.
@@ -89,12 +89,12 @@ fn needs_attention(class: &ClassGrades) -> Markup {
     });
     let other_variant = per_student(&|grade| {
         let owners = grade.fits.iter().take(5).map(|id| link(id));
-        (!grade.fits.is_empty()).then(|| html! { "matches the variant of " (commas(owners)) })
+        (!grade.fits.is_empty()).then(|| html! { "the answers match the variant given to " (commas(owners)) })
     });
     let similar = class.alike.iter().map(|alike| {
         let [first, second] = &alike.students;
         html! {
-            (link(first)) " and " (link(second)) ": " (alike.percent) "% overlap in uncommon content"
+            (link(first)) " and " (link(second)) ": " (alike.percent) "% overlap in text that few other students wrote"
             details { summary { "rarest shared lines" } pre { @for line in &alike.lines { (line) "\n" } } }
         }
     });

@@ -1,9 +1,10 @@
-//! The invitation that a student types to join a class: its address and a code for mutual authentication.
+//! The invitation that a student types to join a class: the class server's address and a code for mutual
+//! authentication.
 //!
-//! As in Docker's join tokens, one part of the code pins the class's certificate and the other is a secret that admits
-//! students. It must be short enough to copy from a projector. The pin is 60 bits of a deliberately slow digest
-//! (computed by the caller) of a certificate that was created the same day. The secret is 40 bits, which can only be
-//! guessed online.
+//! As in Docker's join tokens, one part of the code pins the server's certificate and the other is a secret that admits
+//! students. The code must be short enough to copy from a projector. The pin is 60 bits of a deliberately slow digest
+//! (computed by the caller) of a certificate that was created the same day. The secret has 40 bits, and each guess at
+//! it requires a request to the server.
 
 use core::fmt;
 use core::str::FromStr;
@@ -17,13 +18,13 @@ const DIGITS: &[u8; 32] = b"0123456789ABCDEFGHJKMNPQRSTVWXYZ";
 /// The number of digits in a code: twelve for the certificate and eight for the secret.
 const LENGTH: usize = 20;
 const SECRET_BITS: u32 = 40;
-/// The default port of a class.
+/// The default port of the class server.
 pub const PORT: u16 = 7788;
 
 /// A class code, such as `K7QX-4M2P-9TRA-X2ND-8KWE`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Code {
-    /// The first 60 bits of the certificate's slow digest.
+    /// The first 60 bits of a deliberately slow digest of the class server's certificate.
     pub certificate: u64,
     /// The 40-bit secret that a student presents to join.
     pub secret: u64,

@@ -3,9 +3,9 @@
 use super::message::StepStatus;
 use super::{Position, Presence, Room, Student};
 
-/// The number of failed checks on one step after which a student seems stuck.
+/// A student is considered stuck after this many failed checks on one step.
 const STUCK_TRIES: u32 = 3;
-/// The seconds on one step after which a student seems stuck, if two thirds of the class is past it.
+/// A student is considered stuck after this many seconds on one step, if two thirds of the class is past that step.
 const STUCK_SECONDS: i64 = 10 * 60;
 
 /// A student who may need help.
@@ -22,11 +22,11 @@ pub struct Call<'r> {
 /// Why a student may need help.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Why {
-    /// They raised their hand.
+    /// The student raised their hand.
     Hand,
-    /// They failed the step's check this many times.
+    /// The student failed the step's check this many times.
     Tried(u32),
-    /// They have been on the step for a long time, and two thirds of the class is past it.
+    /// The student has been on the step for a long time, and two thirds of the class is past it.
     Long,
 }
 
@@ -34,8 +34,8 @@ impl Room {
     /// Returns the students who may need help, most urgent first.
     ///
     /// Raised hands come first, oldest first. Then come students with repeated failures, longest stuck first, and then
-    /// slow students, furthest behind first. Nobody advances during a lecture or a break, so time only counts if the
-    /// others have moved on.
+    /// slow students, furthest behind first. Nobody advances during a lecture or a break, so a student only counts as
+    /// slow if the others have moved on.
     pub fn calls(&self, now: i64) -> Vec<Call<'_>> {
         let majority_step = self.majority_step();
         let mut calls: Vec<Call<'_>> =

@@ -1,5 +1,6 @@
-//! The protocol between a student's machine and the class. [`State`] is everything that the class learns about a
-//! student, and [`notice`] discloses it to the student, so a new field must be added to both.
+//! The protocol between a student's machine and the class server. [`State`] is everything that the server learns about
+//! a student, and [`notice`] lists that data for the student, so any new field in `State` must also be described in
+//! `notice`.
 
 use std::collections::BTreeMap;
 
@@ -8,12 +9,12 @@ use serde::{Deserialize, Serialize};
 /// The protocol version. Fields may be added, but never redefined.
 pub const VERSION: u32 = 1;
 
-/// The class's description of itself, sent to anyone who has the code.
+/// The description of a class, which its server sends to anyone who has the class code.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Welcome {
     /// Always [`VERSION`].
     pub version: u32,
-    /// The display title of the class's material.
+    /// The title of the chapters or assignment that the class works on.
     pub title: String,
     /// The chapter to open, or `None` for an assignment, which students already have in a folder.
     pub chapter: Option<String>,
@@ -48,12 +49,12 @@ pub struct State {
     pub student: String,
     /// The name, as the student typed it.
     pub name: String,
-    /// The chapter.
+    /// The id of the chapter that the student has open.
     pub chapter: String,
     /// The current step, or `None` if all steps are finished.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub at: Option<String>,
-    /// The steps that have any progress.
+    /// The student's progress by step id. Steps without any progress are omitted.
     #[serde(default)]
     pub steps: BTreeMap<String, Mark>,
     /// Zero if the student's hand is down, and otherwise the number of times that it has been raised.
@@ -98,10 +99,11 @@ pub enum StepStatus {
 #[deprecated(since = "0.2.0", note = "renamed to `StepStatus`")]
 pub type Is = StepStatus;
 
-/// The class's response to a message.
+/// The class server's response to a message from a student's machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
-    /// The latest value of [`State::hand`] that the teacher has dealt with. A hand at or below it can be lowered.
+    /// The latest value of [`State::hand`] that the teacher has responded to. The student's machine can lower the hand
+    /// if its own `hand` value is no greater than this.
     #[serde(default)]
     pub helped: u32,
 }
@@ -112,8 +114,8 @@ pub fn notice(title: &str, address: &str) -> String {
         "This is the class `{title}`. While you are in it, your teacher sees:\n\n\
          - your name, as you type it now\n\
          - the chapter and step that you are on\n\
-         - for each step, whether it is open, solved, shown by `swarmlab solve` or passed by, how often its check failed, \
-         and how often you asked for a hint\n\
+         - for each step, whether it is unfinished, solved by you, solved by `swarmlab solve` or skipped, \
+         how often its check failed, and how often you asked for a hint\n\
          - whether your hand is up (`swarmlab hand`)\n\n\
          A random id is included so that you are recognised when you come back. Nothing else is sent: none of your commands, \
          none of their output, and nothing about this machine. The data is encrypted and sent only to {address}. \

@@ -21,7 +21,7 @@ use plan::Plan;
 
 /// The maximum interval between heartbeats from a student's machine, in seconds.
 pub const BEAT: i64 = 20;
-/// The seconds without a message after which a student is marked as silent, for example because their machine is asleep
+/// A student is marked as silent after this many seconds without a message, for example because their machine is asleep
 /// or offline.
 const SILENT_AFTER: i64 = 4 * BEAT;
 
@@ -35,7 +35,7 @@ pub struct Room {
     left: VecDeque<String>,
     /// The total number of students who have ever joined.
     joined: u32,
-    /// Incremented whenever something that the page shows changes.
+    /// Incremented on every change that affects the teacher's page.
     version: u64,
 }
 
@@ -48,7 +48,7 @@ pub struct Student {
     pub number: u32,
     /// The student's name, sanitized but not HTML-escaped.
     pub name: String,
-    /// The student's position in the plan.
+    /// The student's position among the steps that the class works on.
     #[serde(rename = "place")]
     pub position: Position,
     /// When the student reached that position.
@@ -69,9 +69,9 @@ pub struct Student {
 pub enum Position {
     /// On the step with this index.
     At(usize),
-    /// Finished with all steps.
+    /// The student has finished all steps.
     Through,
-    /// In a chapter outside the plan, with this id.
+    /// The student is in the chapter with this id, which isn't one that the class works on.
     Elsewhere(String),
 }
 
@@ -82,7 +82,7 @@ pub enum Presence {
     Here,
     /// No message has arrived for a while.
     Silent,
-    /// The lab was closed.
+    /// The student closed their lab.
     Gone,
 }
 
@@ -112,7 +112,7 @@ impl Room {
         Self { plan, students: Vec::new(), left: VecDeque::new(), joined: 0, version: 0 }
     }
 
-    /// Returns the description that is sent to anyone who has the code.
+    /// Returns the description of the class that is sent to anyone who has the class code.
     pub fn welcome(&self) -> Welcome {
         Welcome { version: message::VERSION, title: self.plan.title.clone(), chapter: self.plan.chapter.clone() }
     }
@@ -148,7 +148,7 @@ impl Room {
 
     fn update_student(&mut self, state: &State, now: i64) -> Result<Reply, String> {
         if !is_id(&state.student) || !is_id(&state.chapter) || state.steps.len() > limits::STEPS {
-            return Err("the message is invalid".to_owned());
+            return Err("the progress update has an invalid student or chapter id, or too many steps".to_owned());
         }
         if self.left.contains(&state.student) {
             return Err("this student has left the class".to_owned());
@@ -190,7 +190,7 @@ impl Room {
         Ok(Reply { helped: student.helped })
     }
 
-    /// Adds a student. If the room is full, the longest-absent student is evicted.
+    /// Adds a student. If the room is full, the student who has been absent longest is removed.
     fn add_student(&mut self, id: &str, now: i64) -> Result<usize, String> {
         if self.students.len() >= limits::STUDENTS {
             let absent = self.students.iter().enumerate().filter(|(_, student)| student.presence != Presence::Here);
@@ -255,7 +255,7 @@ impl Room {
             *count += 1;
             if *count == 1 { student.name.clone() } else { format!("{} ({count})", student.name) }
         };
-        // `students` is in the order in which they joined.
+        // `self.students` is in joining order, so the first student with a given name keeps it without a suffix.
         self.students.iter().map(|student| (student.number, name(student))).collect()
     }
 
@@ -295,14 +295,14 @@ fn is_id(id: &str) -> bool {
 /// The student counts for one step.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Crowd {
-    /// The number of connected students who are on it.
+    /// The number of connected students who are on the step.
     pub here: usize,
-    /// The number of students who have solved it.
+    /// The number of students who have solved the step.
     pub solved: usize,
 }
 
-/// Maps the step that a student's machine reports to a position in the plan. In an assignment, that step may lie
-/// between two exercises, and the first open exercise is used instead.
+/// Maps the step that a student's machine reports to a position in the plan. In an assignment, the reported step may
+/// not be one of the exercises. The first unfinished exercise is then used instead.
 fn position(plan: &Plan, state: &State, marks: &BTreeMap<usize, Mark>) -> Position {
     if let Some(at) = state.at.as_ref().and_then(|step| plan.find(&state.chapter, step)) {
         return Position::At(at);

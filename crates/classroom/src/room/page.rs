@@ -1,7 +1,7 @@
-//! The teacher's live page: who needs help, where the class is, and each student's progress.
+//! The teacher's live page: who needs help, which steps the class is on, and each student's progress.
 //!
-//! The page is complete when it loads, and then polls for [changes](Room::changes) every two seconds. Symbols and words
-//! repeat everything that colours show.
+//! The page is complete when it loads, and then polls for [changes](Room::changes) every two seconds. Anything shown by
+//! colour is also shown by a symbol and a word.
 
 use std::collections::BTreeMap;
 
@@ -15,15 +15,15 @@ use crate::report::html::{commas, live_page, message, render};
 
 /// The maximum number of stuck students to list. A teacher couldn't visit more.
 const MAX_STUCK_SHOWN: usize = 8;
-/// The number of busiest steps to name.
+/// How many of the steps with the most students are named in the summary.
 const MAX_BUSIEST_STEPS: usize = 3;
 const STYLE: &str = concat!(include_str!("../report/teacher.css"), include_str!("room.css"));
 const KEY: [(&str, &str, &str); 6] = [
     ("solved", "✓", "solved"),
     ("unsolved", "✗", "tried, not yet solved"),
     ("partly", "?", "used a hint"),
-    ("skipped", "○", "shown by `solve`"),
-    ("", "–", "passed by"),
+    ("skipped", "○", "solution shown by `swarmlab solve`"),
+    ("", "–", "moved on without solving"),
     ("here", "•", "current step"),
 ];
 
@@ -64,7 +64,7 @@ impl Room {
                         @for (class, sign, meaning) in KEY { span class=(class) { (sign) " " (message(meaning)) } }
                         "Steps with a bold number are exercises."
                     }
-                    details { summary { "The steps by name" } div id="steps" { (step_table(self)) } }
+                    details { summary { "Step titles" } div id="steps" { (step_table(self)) } }
                 }
             }
         };
@@ -75,7 +75,8 @@ impl Room {
     pub fn changes(&self, since: u64, now: i64) -> Value {
         let names = self.names();
         let all = self.students();
-        // A version from the future must belong to an earlier class.
+        // If the page's version is higher than the room's, the page was loaded from an earlier class, so send
+        // everything.
         let since = if since > self.version() { 0 } else { since };
         let changed = all.iter().filter(|student| student.changed > since);
         let rows: Vec<Value> =
@@ -175,10 +176,10 @@ fn busiest_steps(room: &Room) -> Markup {
     steps.truncate(MAX_BUSIEST_STEPS);
     let name = |(at, count): &(usize, usize)| html! { (room.plan.name(*at)) " (" (count) ")" };
     match steps.as_slice() {
-        [] => html! { p.quiet { "Nobody is at a step yet." } },
-        [first] => html! { p { "All are at " b { (name(first)) } "." } },
+        [] => html! { p.quiet { "No student has started a step yet." } },
+        [first] => html! { p { "All students are at " b { (name(first)) } "." } },
         [first, rest @ ..] => {
-            html! { p { "Most are at " b { (name(first)) } ", then " (commas(rest.iter().map(name))) "." } }
+            html! { p { "Most students are at " b { (name(first)) } ", then " (commas(rest.iter().map(name))) "." } }
         }
     }
 }
@@ -193,7 +194,9 @@ fn help(room: &Room, now: i64) -> Markup {
             p.quiet { "Nobody right now." }
         } @else {
             ol.calls { @for call in shown { (help_item(room, &names, call, now)) } }
-            @if stuck.len() > MAX_STUCK_SHOWN { p.quiet { (stuck.len() - MAX_STUCK_SHOWN) " more seem to be stuck." } }
+            @if stuck.len() > MAX_STUCK_SHOWN {
+                p.quiet { (stuck.len() - MAX_STUCK_SHOWN) " more students seem to be stuck." }
+            }
         }
     }
 }

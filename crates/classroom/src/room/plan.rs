@@ -1,4 +1,5 @@
-//! The steps that a class works on, in order: those of one or several chapters, or an assignment's exercises.
+//! The steps that a class works on, in order: either the steps of one or more chapters, or the exercises of an
+//! assignment.
 
 use lab::{Lab, StepKind};
 use serde::{Deserialize, Serialize};
@@ -63,7 +64,8 @@ impl Plan {
         }
     }
 
-    /// Creates a plan from an assignment's exercises, which shouldn't be specific to one student.
+    /// Creates a plan from an assignment's exercises. The whole class shares the plan, so don't pass exercises from one
+    /// student's variant.
     pub fn of_assignment(title: &str, exercises: &[Exercise]) -> Self {
         let plan_step = |(at, exercise): (usize, &Exercise)| PlanStep {
             chapter: exercise.lab.id.clone(),

@@ -32,7 +32,7 @@ const FOLDER: &[(&str, &str)] = &[
 pub struct Student {
     pub id: String,
     pub name: String,
-    /// What is special about the answers.
+    /// A description of what is special about this student's answers.
     pub why: String,
     pub once: Option<String>,
     pub mailer: Option<String>,
@@ -53,9 +53,9 @@ pub struct Student {
     pub points: Option<f64>,
     /// The expected grading status. Defaults to `graded`.
     pub standing: Option<String>,
-    /// The student whose variant the report should say it matches.
+    /// The other student whom the report should name as the owner of the variant that these answers match.
     pub fits: Option<String>,
-    /// A fragment of an expected note.
+    /// Text that one of the submission's diagnostics must contain.
     pub says: Option<String>,
 }
 

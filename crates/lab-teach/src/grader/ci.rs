@@ -1,5 +1,5 @@
-//! Generates autograders: a repository for GitHub Actions or GitLab CI, or an archive for Gradescope. Each includes
-//! this binary, so that nothing has to be installed and the same version grades all term.
+//! Generates autograders: a repository for GitHub Actions or GitLab CI, or an archive for Gradescope. Each includes a
+//! copy of the running swarmlab binary, so nothing has to be installed and the same version is used for the whole term.
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
@@ -41,22 +41,23 @@ pub fn generate(system: System, assignment_dir: &Path, out: &Path) -> Result<Str
         let zip = out.join("autograder.zip");
         let packed = archive::pack_with("", &files, &[("swarmlab", &program)]);
         replace(&zip, &packed).map_err(CliError::io("cannot write autograder.zip"))?;
-        return Ok(format!("{}: upload it as the assignment's autograder", zip.display()));
+        return Ok(format!("{}: upload this file to Gradescope as the assignment's autograder", zip.display()));
     }
     let instructions = match system {
         System::Github => {
             add(".github/workflows/grade.yml", include_str!("ci/github.yml"))?;
-            "push it to a private repository, then configure the two settings described in .github/workflows/grade.yml"
+            "push this folder to a private GitHub repository, \
+             then configure the two settings described in .github/workflows/grade.yml"
         }
         _ => {
             add(".gitlab-ci.yml", include_str!("ci/gitlab.yml"))?;
-            "push it to a private project, then set the two variables described in .gitlab-ci.yml"
+            "push this folder to a private GitLab project, then set the two variables described in .gitlab-ci.yml"
         }
     };
     add("grade.sh", include_str!("ci/grade.sh"))?;
     write_files(&files, out)?;
     write_files(&assignment, out)?;
-    // `Files` is meant for students' files, which don't include `.gitignore`, so write it directly.
+    // Write `.gitignore` directly, because `Files` is designed for submissions and skips files with that name.
     fs::write(out.join(".gitignore"), "grades/\nsubmissions/\n").map_err(CliError::io("cannot write .gitignore"))?;
     let to = out.join("swarmlab");
     replace(&to, &program).map_err(CliError::io("cannot copy the swarmlab binary"))?;

@@ -1,5 +1,5 @@
-//! Grades an exercise's example answers and mutants, for `verify` and `class verify`. They take the same code path as a
-//! student's answer, so the results also apply to real grading.
+//! Grades an exercise's example answers and mutants (slightly altered solutions), for `verify` and `class verify`. They
+//! take the same code path as a student's answer, so the results also apply to real grading.
 
 use classroom::Files;
 use classroom::assignment::Exercise;
@@ -9,8 +9,8 @@ use lab::{Example, Status};
 use lab_runner::replay::{Answer, Replayer};
 use lab_runner::worker_pool::{self, Jobs};
 
-/// The command timeout for mutants, which may block on a service that can't converge. The judge still waits afterwards
-/// for anything that is converging.
+/// The command timeout for mutants (slightly altered solutions), which may block on a service that can't converge.
+/// After the timeout, the checks still wait for any service that is making progress.
 const MUTANT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// An example answer to an exercise.
@@ -23,16 +23,16 @@ pub struct Trial<'a> {
     pub example: Example,
 }
 
-/// The result of a trial.
+/// The result of grading one example answer.
 #[derive(Debug, Clone)]
 pub struct Outcome {
     /// The exercise's id.
     pub exercise: String,
     /// The answer.
     pub example: Example,
-    /// The exercise's checks after the answer.
+    /// The results of the exercise's checks after the answer was run.
     pub checks: Vec<CheckReport>,
-    /// The reason why the verdict isn't the expected one, if it isn't.
+    /// Why the verdict differs from the expected one, or `None` if it is as expected.
     pub objection: Option<String>,
     /// Each failed command, with the last line of its output.
     pub refusals: Vec<String>,
@@ -74,11 +74,14 @@ pub fn run(
     outcomes.into_iter().flatten().collect()
 }
 
-/// Describes the first check whose status differs between two replays. Points depend on each check, so all must be
-/// reproducible.
+/// Describes the first check whose status differs between two replays of the same answer. Every check affects the
+/// points, so every check must be reproducible.
 fn difference(first: &[CheckReport], second: &[CheckReport]) -> Option<String> {
     let (first, second) = first.iter().zip(second).find(|(first, second)| first.status != second.status)?;
-    Some(format!("two replays differ in `{}`: {} and {}", first.id, first.seen, second.seen))
+    Some(format!(
+        "two replays of the same answer gave different results for the check `{}`: {} and {}",
+        first.id, first.seen, second.seen
+    ))
 }
 
 /// Grades one trial once.
@@ -94,7 +97,7 @@ pub fn grade(replayer: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
     let answer = Answer { exercise: &exercise, fixtures: *fixtures, commands: &example.commands, files: &Files::new() };
     let (replay, _) = replayer.replay(&answer);
     let objection = match replay.trouble {
-        Some(why) => Some(format!("it couldn't be graded: {why}")),
+        Some(why) => Some(format!("the answer couldn't be graded: {why}")),
         None if replay.checks.iter().all(|check| check.status == Status::Skip) => None,
         None => example.objection(&replay.checks),
     };

@@ -89,8 +89,8 @@ pub fn grade(
     let editions = editions.map_err(to_error)?;
     let io = CliError::io("cannot create the replay cache");
     let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
-    // Tasks are keyed so that identical answers are replayed once. Exercises late in a chapter take longest, so they go
-    // first.
+    // Each answer is stored under its cache key, so identical answers are replayed once. Exercises late in a chapter
+    // take longest, so they are replayed first.
     let mut labs = LabHashes::default();
     let mut tasks_by_student: Vec<Vec<Task<'_>>> = Vec::new();
     let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
@@ -155,7 +155,8 @@ pub fn grade(
     Ok(Graded { grades, left_out })
 }
 
-/// Estimates the relative cost of a replay from the steps before the exercise. Steps with faults take longest.
+/// Estimates the relative cost of a replay from the steps that must run before the exercise. Steps that inject faults
+/// take longest.
 fn weight(exercise: &Exercise) -> usize {
     let before = exercise.before();
     before.iter().map(|step| 1 + 10 * step.faults().count()).sum()
@@ -179,7 +180,8 @@ impl LabHashes {
         let checks = exercise.checks.iter().map(|weighed| lab::Check { line: 0, ..weighed.check.clone() });
         let checks = format!("{:?}", checks.collect::<Vec<_>>());
         let lines = with_numbered_ids(commands);
-        // The judge and the engine change between builds that have the same version number.
+        // The key identifies the exact build, because the checking code and the container engine can change between
+        // builds with the same version number.
         let mut parts: Vec<&[u8]> =
             vec![lab_sandbox::build_identity().as_bytes(), lab.as_bytes(), exercise.step.as_bytes()];
         parts.push(checks.as_bytes());
@@ -192,8 +194,8 @@ impl LabHashes {
     }
 }
 
-/// Returns the commands with each copied id and token replaced by a number. A replay substitutes its own values, so
-/// answers that differ only in these are equivalent.
+/// Returns the commands with every id and token that the student copied from their own cluster replaced by a number. A
+/// replay substitutes the values from its own cluster, so answers that differ only in ids and tokens are equivalent.
 fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
     let mut known: Vec<String> = Vec::new();
     let line = |command: &Command| {

@@ -61,8 +61,8 @@ impl Progress {
         }
     }
 
-    /// Estimates the remaining time from the average replay duration and the concurrency. The completion rate would be
-    /// misleading, because the longest replays start first.
+    /// Estimates the remaining time from the average replay duration and the number of parallel replays. Extrapolating
+    /// from the replays finished per second would be misleading, because the longest replays start first.
     fn left(&self) -> String {
         let (count, sum) = self.took.values().fold((0, Duration::ZERO), |(n, sum), (m, took)| (n + m, sum + took.all));
         let average = sum / count.max(1);

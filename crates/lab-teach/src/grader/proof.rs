@@ -1,5 +1,5 @@
-//! Verifies an assignment before it's handed out: every exercise can be solved, its checks fail until it is, and the
-//! handout leaks no answers. Each distinct variant is verified once.
+//! Verifies an assignment before it's handed out: every exercise can be solved, its checks fail until it is solved, and
+//! the handout leaks no answers. Each distinct variant is verified once.
 
 use std::collections::BTreeSet;
 
@@ -24,9 +24,9 @@ pub struct Proved {
     pub variant: String,
     /// The exercise's id.
     pub exercise: String,
-    /// The results for its checks, or the reason why it couldn't start.
+    /// The verification result of each check, or the reason why the exercise couldn't be set up.
     pub proofs: Result<Vec<Proof>, StartError>,
-    /// The outcomes of its wrong answers and alternatives.
+    /// The results of grading the exercise's example answers, both wrong answers and alternative solutions.
     pub answers: Vec<Outcome>,
 }
 
@@ -65,7 +65,8 @@ pub fn prove(
         &todo,
         |&(edition, exercise, fixtures)| {
             let proofs = replayer.prove(exercise, fixtures);
-            // `verify` covers the book's own answers, and a hidden check may legitimately reject their alternatives.
+            // Only grade the example answers of custom exercises. `swarmlab verify` covers those of the book, and a
+            // teacher's hidden check may legitimately reject the book's alternative solutions.
             let listed = class.assignment.examples(edition, exercise).filter(|_| proofs.is_ok()).unwrap_or_default();
             let trial = |example| examples::grade(&replayer, &Trial { exercise, fixtures, example });
             (proofs, listed.answers.into_iter().map(trial).collect())

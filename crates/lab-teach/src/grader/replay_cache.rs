@@ -33,7 +33,8 @@ impl ReplayCache {
         self.folder.join(format!("{key}.json"))
     }
 
-    /// Returns a cached replay. A damaged or newer file counts as missing, so that it can't block grading.
+    /// Returns a cached replay. A file that is damaged or was written by a newer swarmlab counts as missing, so that it
+    /// can't block grading.
     pub fn get(&self, key: &str) -> Option<Replay> {
         FORMAT.read::<File<Replay>>(&self.path(key)).ok()?.map(|file| file.replay)
     }
@@ -44,7 +45,9 @@ impl ReplayCache {
     /// Fails if a damaged or newer file exists for `key`, and leaves that file unchanged.
     pub fn put(&self, key: &str, replay: &Replay) -> io::Result<()> {
         if let Err(error) = FORMAT.read::<File<Replay>>(&self.path(key)) {
-            return Err(io::Error::other(error.with_remedy("delete it; until then its answer is replayed every time")));
+            return Err(io::Error::other(
+                error.with_remedy("delete the file; until you do, this answer is replayed on every grading run"),
+            ));
         }
         let file = File { format_version: FORMAT.version, replay };
         replace(&self.path(key), &serde_json::to_vec(&file)?)

@@ -26,7 +26,7 @@ pub fn class(assignment: &Assignment, grades: &ClassGrades, folder: &Path) -> io
     Ok(())
 }
 
-/// Writes the report of each student, or just the one for `only`.
+/// Writes a report for each student. If `only` is set, writes only that student's report.
 pub fn students(assignment: &Assignment, grades: &ClassGrades, only: Option<&str>, folder: &Path) -> io::Result<()> {
     let wanted = |id: &str| only.is_none_or(|only| only.eq_ignore_ascii_case(id));
     for grade in grades.grades.iter().filter(|grade| wanted(&grade.student.id)) {

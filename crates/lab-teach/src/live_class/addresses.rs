@@ -8,8 +8,8 @@ use nix::net::if_::InterfaceFlags;
 /// Name prefixes of the interfaces for containers and virtual machines, which students can't reach.
 const VIRTUAL_PREFIXES: [&str; 8] = ["docker", "br-", "veth", "virbr", "vnet", "lxc", "podman", "cni"];
 
-/// Returns this machine's IPv4 addresses, starting with that of the default route. The list is empty if the machine is
-/// offline.
+/// Returns this machine's IPv4 addresses, with the address of the default route first. The list is empty if the machine
+/// is offline.
 pub fn local_addresses() -> Vec<IpAddr> {
     let mut all: Vec<IpAddr> = default_route_address().into_iter().collect();
     for interface in getifaddrs().into_iter().flatten() {

@@ -24,13 +24,13 @@ use lab_runner::listener::ShutdownSignal;
 /// How often the class is saved to disk if it has changed.
 const SAVE_INTERVAL: Duration = Duration::from_secs(5);
 
-/// How to reach a class that has just opened.
+/// The addresses and URLs of a class server that has just started.
 pub struct Opened {
-    /// The title of its chapter or assignment.
+    /// The title of the chapter or assignment that the class works on.
     pub title: String,
     /// The address and code that students pass to `--class`.
     pub class: Invitation,
-    /// The command that students run.
+    /// The command that students run to join.
     pub join: String,
     /// The URL of the teacher's page on this machine.
     pub page: String,
@@ -38,7 +38,7 @@ pub struct Opened {
     pub remote_page: String,
     /// Every address that students may be able to reach. The first is the one in `class`.
     pub reached: Vec<SocketAddr>,
-    /// Whether this continues an earlier class.
+    /// Whether an earlier class was resumed.
     pub resumed: bool,
 }
 
@@ -62,8 +62,8 @@ pub fn plan(targets: &[String], content: &Content) -> Result<Plan, CliError> {
     Ok(Plan::of_assignment(&class.assignment.title, &class.any.exercises))
 }
 
-/// Serves the class until Ctrl-C. Unless `fresh` is set, a recent class with the same plan is resumed. `announce` is called
-/// once students can join.
+/// Runs the class server until the teacher presses Ctrl-C. Unless `fresh` is set, a recent class with the same plan is
+/// resumed. `announce` is called once students can join.
 pub fn run(plan: Plan, listen: Option<SocketAddr>, fresh: bool, announce: &dyn Fn(&Opened)) -> Result<(), CliError> {
     let store = ClassStore::open()?;
     let last = store.last()?.filter(|last| !fresh && last.room.plan == plan);

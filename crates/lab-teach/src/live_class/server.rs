@@ -30,7 +30,8 @@ use tokio_rustls::TlsAcceptor;
 use lab_learner::progress_file::student::now;
 use lab_runner::listener;
 
-/// The maximum number of concurrent connections: enough for a whole class at once and a few teacher pages.
+/// The maximum number of concurrent connections: enough for all students at once, plus a few browsers that show the
+/// teacher's page.
 const MAX_CONNECTIONS: usize = 400;
 /// The timeout for each stage of a request: the first byte, the TLS handshake, the headers and the body.
 const READ_TIMEOUT: Duration = Duration::from_secs(5);
@@ -43,7 +44,7 @@ const TLS_HANDSHAKE: u8 = 22;
 pub struct Class {
     room: Mutex<Room>,
     secret: [u8; 32],
-    /// The key of the teacher's page.
+    /// The secret key in the URL of the teacher's page.
     key: String,
     /// The command that students run to join.
     join: String,
@@ -58,13 +59,13 @@ impl Class {
         Self { room: Mutex::new(room), secret, key, join }
     }
 
-    /// Locks the room. The guard must not be held while waiting for anything.
+    /// Locks the room. Don't hold the guard across an `await` or a blocking call.
     pub fn room(&self) -> MutexGuard<'_, Room> {
         self.room.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether the request contains the class's secret. Comparing digests keeps the timing from leaking the
-    /// secret.
+    /// Returns whether the request contains the secret from the class code. Digests are compared, so that the time
+    /// taken by the comparison doesn't reveal the secret.
     fn is_student(&self, request: &Request<Incoming>) -> bool {
         let token = request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         token.is_some_and(|token| <[u8; 32]>::from(Sha256::digest(token)) == self.secret)

@@ -1,8 +1,8 @@
 //! Saves an open class to disk, so that `class open` can resume it with the same code after a crash, a suspend or
 //! Ctrl-C.
 //!
-//! The file contains the certificate's private key and students' names. It's therefore stored with the teacher's own
-//! progress, not in the assignment folder, which gets shared.
+//! The file contains the certificate's private key and students' names. It's therefore stored next to the teacher's own
+//! progress files, not in the assignment folder, which gets shared.
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
@@ -26,10 +26,10 @@ const FILE: &str = "class.json";
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct SavedClass {
     format_version: u32,
-    /// The class's certificate and private key.
+    /// The class server's TLS certificate and private key.
     pub identity: Identity,
     random: [u8; 8],
-    /// The key of the teacher's page.
+    /// The secret key in the URL of the teacher's page.
     pub page: String,
     /// The address that the server last listened on.
     pub listen: SocketAddr,
@@ -74,10 +74,11 @@ impl ClassStore {
         Ok(Self { path: folder.join(FILE), _lock: lock.map_err(busy)? })
     }
 
-    /// Loads the most recent class, unless it has expired. A damaged or newer file is an error, because opening a new
-    /// class would overwrite it.
+    /// Loads the most recent class, unless it has expired. A file that is damaged or was written by a newer swarmlab is
+    /// an error, because opening a new class would overwrite it.
     pub fn last(&self) -> Result<Option<SavedClass>, CliError> {
-        let remedy = "move it away; `swarmlab class open` then opens a new class, which students have to join again";
+        let remedy =
+            "rename or move the file; `swarmlab class open` then opens a new class, which students have to join again";
         let read = || {
             let Some(saved) = FORMAT.read::<SavedClass>(&self.path)? else { return Ok(None) };
             saved.identity.server().map_err(|error| FORMAT.damaged(&self.path, error))?;

@@ -18,7 +18,7 @@ const SHELL: &str = "# shell ";
 pub enum Annotation {
     /// The student interrupted the command after this time.
     Interrupted(Duration),
-    /// The command succeeded after the student had waited this long, so it may fail if it is run sooner.
+    /// The student waited this long before the command succeeded, so it may fail if it is replayed sooner.
     Waited(Duration),
 }
 
@@ -47,8 +47,8 @@ impl Annotation {
     }
 }
 
-/// Returns the command that switches a node to another shell, which has its own directory and variables. A replay
-/// starts in shell 1.
+/// Returns the annotation that makes a replay switch to another shell on the same node. Each shell has its own working
+/// directory and variables. A replay starts in shell 1.
 pub fn switch_to_shell(number: usize) -> String {
     format!("{SHELL}{number}")
 }

@@ -1,7 +1,7 @@
-//! Rewrites an exercise's block, as a person typed or pasted it, in the form that [`lab::answers`] reads: `node$ command`,
-//! `> ` before each further line of a command, and no output.
+//! Normalizes the answer block that a student typed or pasted into the form that [`lab::answers`] reads: `node$
+//! command`, `> ` before each continuation line, and no output.
 //!
-//! Every line keeps its number. A line that may be a command is either read as one or gets a note.
+//! Line numbers are preserved. A line that could be a command is either read as a command or reported in a diagnostic.
 
 use core::time::Duration;
 
@@ -12,14 +12,15 @@ use super::prompt::{self, Prompt};
 use crate::shell::{self, Script};
 use crate::text::cut;
 
-/// How many lines are searched for the end of a loop or a quoted text.
+/// The maximum number of lines to search for the end of a loop or a quoted string.
 const MAX_CONTINUATION: usize = 200;
-/// A pasted `^C` doesn't say how long the command had run.
+/// How long a replay runs a command whose pasted output ends with `^C`. The sheet doesn't record the real duration.
 const PASTED_INTERRUPT: Duration = Duration::from_secs(10);
-/// Characters that word processors put in place of `"`, `'` and `-`. Which was meant is ambiguous: `–` can be `-` or `--`.
+/// Characters that word processors substitute for `"`, `'` and `-`. They aren't converted back, because the original is
+/// ambiguous: `–` can be `-` or `--`.
 const TYPOGRAPHIC: &str = "“”„‘’«»–—−";
 
-/// One block of a sheet.
+/// The code block in a sheet that holds the answer to one exercise.
 pub(super) struct Block<'a> {
     pub(super) path: &'a str,
     /// The 1-based number of its first line.
@@ -27,11 +28,11 @@ pub(super) struct Block<'a> {
     pub(super) lines: &'a [&'a str],
     /// The nodes of the exercise's lab; empty if the exercise is unknown.
     pub(super) nodes: &'a [String],
-    /// Where commands run until a prompt names a node.
+    /// The node that commands run on until a prompt names another node.
     pub(super) default_node: &'a str,
 }
 
-/// A command that was found.
+/// A command that was found in a block.
 struct Found {
     /// The index of its first line.
     line_index: usize,
@@ -40,7 +41,7 @@ struct Found {
 }
 
 impl Block<'_> {
-    /// Returns the block's lines in the standard form.
+    /// Returns the block's lines in the standard `node$ command` form.
     pub(super) fn normalize(&self, notes: &mut Vec<Diagnostic>) -> Vec<String> {
         let before = notes.len();
         let commands = self.commands(notes);
@@ -48,7 +49,7 @@ impl Block<'_> {
         if let Some(line_index) =
             self.lines.iter().position(is_filled).filter(|_| commands.is_empty() && notes.len() == before)
         {
-            self.note(notes, line_index, "no command in this block", &self.expected_prompt());
+            self.note(notes, line_index, "no command was found in this answer block", &self.expected_prompt());
         }
         let mut out = vec![String::new(); self.lines.len()];
         for Found { line_index, node, text } in commands {
@@ -82,7 +83,7 @@ impl Block<'_> {
             let first = if let Some(mut prompt) = self.prompt(line) {
                 // A line that was pasted after the sheet's own prompt may include a second prompt.
                 let is_ours = |inner: &Prompt<'_>| inner.host.as_ref().is_none_or(|host| self.is_node(host));
-                // Without a space after it, a `$` starts a variable.
+                // A second `$` only counts as a prompt if a space follows it. Otherwise it starts a variable name.
                 let is_apart = |inner: &Prompt<'_>| {
                     prompt
                         .command
@@ -118,7 +119,7 @@ impl Block<'_> {
                     self.note(
                         notes,
                         line_index,
-                        "a command after `#` is a comment, and is not run",
+                        "this line starts with `#`, so it is a comment and its command is not run",
                         &self.expected_prompt(),
                     );
                 }
@@ -135,13 +136,13 @@ impl Block<'_> {
                     let what = "this line has no prompt, so it is read as output of the command above and is not run";
                     self.note(notes, line_index, what, &self.expected_prompt());
                 } else if !ambiguous && follows_command && text.starts_with("--") && !text.starts_with("---") {
-                    let what = "this line looks like the rest of the command above, but is not run";
+                    let what = "this line seems to continue the command above, but is read as output and is not run";
                     self.note(notes, line_index, what, "a `\\` at the end of the line above");
                 } else if !ambiguous && prompt::hides_command(text) {
                     self.note(
                         notes,
                         line_index,
-                        "a command after an unknown prompt is not run",
+                        "the prompt on this line is not recognised, so the command is not run",
                         &self.expected_prompt(),
                     );
                 }
@@ -156,7 +157,7 @@ impl Block<'_> {
                 self.note(
                     notes,
                     line_index,
-                    "the text before `docker` is read as part of the command",
+                    "the text before `docker` is not a recognised prompt, so it is read as part of the command",
                     &self.expected_prompt(),
                 );
             }
@@ -189,8 +190,7 @@ impl Block<'_> {
             }
         }
         if script.in_here_document() || lines.iter().skip(confirmed_len).any(|line| !line.trim().is_empty()) {
-            let expected =
-                "its closing quote, `done` or `fi`, or the word that ends its here-document on a line of its own";
+            let expected = "a closing quote, `done` or `fi`, or the here-document's delimiter on a line of its own";
             self.note(notes, *next - 1, "this command is incomplete", expected);
         }
         lines.truncate(confirmed_len);
@@ -198,7 +198,8 @@ impl Block<'_> {
         lines.join("\n")
     }
 
-    /// Fixes obvious accidents (unusual spaces, `sudo`, a capitalized `Docker`), and adds a note for possible ones.
+    /// Fixes obvious typing and pasting mistakes (unusual spaces, `sudo`, a capitalized `Docker`). Adds a note instead
+    /// if the text might be intentional.
     fn clean(&self, text: &str, line_index: usize, notes: &mut Vec<Diagnostic>) -> String {
         let script = Script::of(text);
         let (mut out, mut line, mut skip_to, mut noted) = (String::new(), line_index, 0, false);
@@ -228,7 +229,7 @@ impl Block<'_> {
                     } else if !noted && odd_blank {
                         let what =
                             format!("the text contains a non-breaking or other special space (U+{:04X})", u32::from(c));
-                        self.note(notes, line, &what, "a plain space, unless this one is intended");
+                        self.note(notes, line, &what, "a plain space, unless the special space is intentional");
                         noted = true;
                     }
                     out.push(c);
@@ -238,7 +239,8 @@ impl Block<'_> {
         out
     }
 
-    /// Moves `swarmlab` commands to the machine where they work. `swarmlab shell NODE` only changes the current `node`.
+    /// Assigns a `swarmlab` command to the machine that it must run on. A plain `swarmlab shell NODE` isn't run; it
+    /// only changes the current `node`.
     fn place(&self, found: Found, node: &mut String) -> Option<Found> {
         let calls = shell::calls(&found.text);
         let [call] = calls.as_slice() else { return Some(found) };
@@ -253,7 +255,8 @@ impl Block<'_> {
             ["swarmlab", "shell", name, "--", _, ..] if self.is_node(name) => {
                 moved(name, found.text.split_once("--").map_or("", |(_, command)| command.trim_start()).to_owned())
             }
-            // A `lab$` prompt on an earlier line doesn't mean that Docker runs on the student's machine.
+            // A `docker` command without a prompt runs on the default node, even if an earlier line had the `lab$`
+            // prompt of the student's own machine.
             ["docker", ..]
                 if found.node == LAB_NODE
                     && self.lines.get(found.line_index).is_some_and(|l| self.prompt(l).is_none()) =>
@@ -269,7 +272,7 @@ impl Block<'_> {
     }
 
     fn expected_prompt(&self) -> String {
-        format!("each command after its node's prompt, such as `{}$ docker node ls`", self.default_node)
+        format!("a node's prompt before each command, such as `{}$ docker node ls`", self.default_node)
     }
 
     fn diagnostic(&self, line_index: usize, what: &str, expected: &str) -> Diagnostic {
@@ -281,7 +284,8 @@ impl Block<'_> {
     }
 }
 
-/// Marks a command whose pasted output ends with `^C`. The line of the `^C` leaves room for the annotation.
+/// Marks a command as interrupted, because its pasted output ends with `^C`. If the annotation needs its own line, it
+/// takes the place of the `^C` line.
 fn interrupt(command: &mut Found) {
     if command.node != LAB_NODE && Annotation::of(&command.text).is_none() {
         command.text = Annotation::Interrupted(PASTED_INTERRUPT).append_to(&command.text);

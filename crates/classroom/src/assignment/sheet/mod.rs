@@ -47,7 +47,7 @@ pub struct Sheet {
     pub edition: Option<String>,
     /// The student id in the header.
     pub student: Option<String>,
-    /// The number of hints used, by exercise. This relies on honesty, because the student can edit it.
+    /// The number of hints used, by exercise. Students can edit these numbers, so they are taken on trust.
     pub hints: BTreeMap<String, u32>,
     /// The commands by exercise. The list is empty for an empty block.
     pub answers: BTreeMap<String, Vec<Command>>,
@@ -69,7 +69,7 @@ impl From<&Command> for Typed {
 }
 
 impl Sheet {
-    /// Parses as much of a sheet as possible, and reports any problems. `edition` may be any student's.
+    /// Parses as much of a sheet as possible, and reports any problems. `edition` can be the edition of any student.
     pub fn read(path: &str, text: &str, assignment: &Assignment, edition: &Edition) -> (Self, Vec<Diagnostic>) {
         let (text, mut found) = close_fences(path, text);
         let text = text.as_str();
@@ -89,7 +89,10 @@ impl Sheet {
         }
         let other = sheet.edition.as_ref().filter(|edition| **edition != assignment.edition);
         if let Some(other) = other.filter(|_| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id)) {
-            let what = format!("this sheet is from another edition, `{}`, so its tasks may differ", cut(other, 60));
+            let what = format!(
+                "this sheet is from another edition of the assignment, `{}`, so its exercises may differ",
+                cut(other, 60)
+            );
             report(
                 line_of(text, "edition"),
                 what,
@@ -99,14 +102,14 @@ impl Sheet {
         if answers.is_empty() {
             let fence = text.lines().position(|line| line.starts_with("```"));
             let what = match fence {
-                Some(_) => "this block has no exercise id",
+                Some(_) => "this code block has no exercise id",
                 None => "the sheet contains no answers",
             };
             let first = assignment.exercises().next().unwrap_or_default();
             report(
                 fence.map_or(1, |at| at + 1),
                 what.to_owned(),
-                &format!("a block ```console {{step={first}}} for each exercise"),
+                &format!("a code block for each exercise, with an opening line such as ```console {{step={first}}}"),
             );
         } else {
             for line in stray_commands(text, assignment, edition) {
@@ -145,8 +148,13 @@ impl Sheet {
         visit_blocks(path, text, edition, |_, block| {
             let fence = lines.get(block.first_line - 2).and_then(|fence| fence.split_once('}'));
             if fence.is_some_and(|(_, after)| !after.trim().is_empty()) {
-                let what = "text on the line that opens the block is not run";
-                found.push(Diagnostic::new(path, block.first_line - 1, what, "commands on the lines below it"));
+                let what = "there is text on the code block's opening line, and it is not run";
+                found.push(Diagnostic::new(
+                    path,
+                    block.first_line - 1,
+                    what,
+                    "commands only on the lines below the opening line",
+                ));
             }
             for (line, normal) in lines.iter_mut().skip(block.first_line - 1).zip(block.normalize(&mut found)) {
                 *line = normal;
@@ -212,8 +220,8 @@ fn visit_blocks(path: &str, text: &str, edition: &Edition, mut visit: impl FnMut
     }
 }
 
-/// Returns the 1-based line of each section's first command that is outside the exercise blocks. The teacher's examples
-/// are ignored.
+/// Finds commands that are outside the exercise blocks, and returns the 1-based line number of the first such command
+/// in each section. Example commands in the teacher's text are ignored.
 fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec<usize> {
     let nodes: Vec<String> = edition.exercises.iter().flat_map(|exercise| exercise.lab.cluster.nodes()).collect();
     let tasks = edition.exercises.iter().map(|exercise| &exercise.step().task).chain([&assignment.text]);
@@ -255,7 +263,7 @@ fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
                 found.push(Diagnostic::new(
                     path,
                     start + 1,
-                    "this block is not closed",
+                    "this code block is not closed",
                     "a closing ``` line after its last command",
                 ));
                 match (gap, line) {

@@ -1,4 +1,5 @@
-//! Classifies one line of a sheet: the prompt that it starts with, or whether it reads like a command without one.
+//! Classifies one line of a sheet: finds the prompt that it starts with or, if there is no prompt, decides whether it
+//! looks like a command.
 
 use lab::LAB_NODE;
 
@@ -51,12 +52,12 @@ const DOCKER_COMMANDS: &[&str] = &[
     "volume",
     "wait",
 ];
-/// Other words that start a command and rarely a line of output.
+/// Words other than `docker` that often start a command but rarely start a line of output.
 const PROGRAMS: &[&str] = &[
     "bash", "cat", "cd", "chmod", "cp", "curl", "echo", "export", "mkdir", "mv", "openssl", "printf", "rm", "sed",
     "sh", "sleep", "source", "sudo", "tar", "tee", "touch", "unset",
 ];
-/// Programs whose output can be any text, commands included. So can that of a script.
+/// Programs that can print any text, including lines that look like commands. Scripts are treated the same way.
 const PRINTERS: &[&str] = &[
     "awk", "base64", "bash", "cat", "curl", "cut", "diff", "echo", "env", "export", "grep", "head", "history", "jq",
     "less", "man", "more", "printenv", "printf", "sed", "set", "sh", "sort", "swarmlab", "tail", "tee", "tr", "wget",
@@ -140,7 +141,8 @@ pub(super) fn runs_docker(line: &str) -> bool {
 /// Returns whether a `docker` command follows an unrecognised prompt, as in `PS C:\> docker ...` or `1. docker ...`.
 pub(super) fn hides_command(line: &str) -> bool {
     line.find("docker ").and_then(|at| line.split_at_checked(at)).is_some_and(|(before, command)| {
-        // Docker's own messages quote commands after a word: Run 'docker ...', Usage:  docker ...
+        // Docker's own output mentions commands after a word, as in `Run 'docker ...'` and `Usage: docker ...`. Such a
+        // line isn't a command.
         let message =
             before.trim_end().ends_with(':') || before.ends_with(['\'', '"', '`']) && before.trim().contains(' ');
         before.split_whitespace().count() <= 3 && !message && runs_docker(command)
