@@ -25,7 +25,7 @@ pub enum ContentError {
         /// The underlying error.
         why: io::Error,
     },
-    /// This is the copy of the binary on a lab's nodes, which has no embedded content.
+    /// The command was run on a lab's node. The copy of the binary there has no embedded book or labs.
     #[error("the book and its labs aren't available inside a lab; run this command on your own machine")]
     Inside,
     /// No chapter has this name.
@@ -33,7 +33,7 @@ pub enum ContentError {
     Unknown {
         /// The requested name.
         name: String,
-        /// A suggestion of similar names.
+        /// A hint that suggests similar names.
         help: String,
     },
     /// The chapter or its `lab.toml` is malformed.
@@ -48,7 +48,8 @@ pub enum Content {
     Embedded,
     /// A directory that contains `book/` and `labs/`.
     Folder(PathBuf),
-    /// A student's handout. Its own labs are in `exercises/`, and all others come from the binary.
+    /// An assignment folder that was handed out to a student. The assignment's own labs are in `exercises/`, and all
+    /// other labs come from the binary.
     Assignment(PathBuf),
 }
 
@@ -69,11 +70,11 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
                 diagnostics.push(Diagnostic::new(file, command.source_line, found, expected));
             };
             match lab_cluster::host_command::parse(&command.line) {
-                Err(expected) => report(format!("`lab$ {}`", command.line), expected.to_string()),
+                Err(expected) => report(format!("invalid command `lab$ {}`", command.line), expected.to_string()),
                 Ok(action) => {
                     for node in action.nodes().into_iter().filter(|node| !nodes.iter().any(|n| n == node)) {
                         report(
-                            format!("the node `{node}` of `lab$ {}`", command.line),
+                            format!("unknown node `{node}` in `lab$ {}`", command.line),
                             format!("one of {}", nodes.join(", ")),
                         );
                     }
@@ -93,7 +94,7 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
             diagnostics.push(Diagnostic::new(
                 lab_path,
                 check.line,
-                format!("`url = \"{url}\"` on your own machine"),
+                format!("invalid `url = \"{url}\"` for a check with `node = \"lab\"`"),
                 why,
             ));
         }
@@ -102,8 +103,8 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
 }
 
 impl Content {
-    /// Returns the content in `labs_dir` (`--labs DIR`), or else the current handout or enclosing checkout, or else the
-    /// embedded content.
+    /// Returns the first content that is available: `labs_dir` (`--labs DIR`), the handout or checkout that contains
+    /// the current directory, or the content embedded in the binary.
     pub fn find(labs_dir: Option<&Path>) -> Result<Self, ContentError> {
         let is_handout = |folder: &Path| {
             let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
@@ -213,7 +214,8 @@ impl Content {
         }
     }
 
-    /// Returns whether the lab belongs to a handout. Such a lab may omit what students must not see.
+    /// Returns whether the lab belongs to an assignment that was handed out to students. Such a lab may omit solutions
+    /// and other parts that students must not see.
     fn is_exercise(&self, id: &str) -> bool {
         matches!(self, Self::Assignment(folder) if folder.join("exercises").join(id).join("lab.toml").is_file())
     }
@@ -234,7 +236,7 @@ impl Content {
         }
         let mut slugs = BTreeMap::new();
         for id in &ids {
-            // Ignore malformed labs, so that they don't prevent finding this one.
+            // Ignore malformed labs, so that they don't prevent finding the requested lab.
             if let Ok(source) = self.source(id)
                 && let Ok(lab) = self.parse(&source)
             {
@@ -263,7 +265,7 @@ impl Content {
         if diagnostics.is_empty() { Ok(labs) } else { Err(ContentError::Malformed(diagnostics)) }
     }
 
-    /// Returns the directory with a lab's fixtures, or `None` if it has none. Embedded fixtures are extracted to
+    /// Returns the directory with a lab's fixtures, or `None` if the lab has none. Embedded fixtures are extracted to
     /// `dest`, which must exist for as long as they are used.
     pub fn fixtures(&self, id: &str, dest: &Path) -> Result<Option<PathBuf>, ContentError> {
         match self {
@@ -313,7 +315,7 @@ fn write_files(prefix: &str, dest: &Path) -> Result<usize, ContentError> {
     Ok(written)
 }
 
-/// Returns the path relative to the current directory, if it's inside it.
+/// Returns `path` relative to the current directory, if `path` is inside that directory.
 fn display_path(path: &Path) -> String {
     let cwd = std::env::current_dir().unwrap_or_default();
     path.strip_prefix(&cwd).unwrap_or(path).display().to_string()

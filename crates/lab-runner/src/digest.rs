@@ -1,4 +1,4 @@
-//! Derives cache keys from everything that an entry depends on.
+//! Derives a cache key by hashing everything that the cache entry depends on.
 
 use sha2::{Digest, Sha256};
 

@@ -6,10 +6,11 @@ use std::process::ExitCode;
 use crate::content::ContentError;
 use lab_cluster::engine::EngineError;
 
-/// The environment variable with which a parent process offers to ask the learner itself. [`CliError::NeedsConsent`]
-/// then prints only its list, and results in [`NEEDS_CONSENT`].
+/// A parent process sets this environment variable to say that it will ask the learner for confirmation.
+/// [`CliError::NeedsConsent`] then prints only the objects that would be discarded, and the exit code is
+/// [`NEEDS_CONSENT`].
 pub const PARENT_ASKS: &str = "SWARMLAB_PARENT_ASKS";
-/// The exit code that tells such a parent to ask.
+/// The exit code that tells a parent process to ask the learner for confirmation; see [`PARENT_ASKS`].
 pub const NEEDS_CONSENT: u8 = 3;
 
 /// An error that prevents a command from doing its work. It results in exit code 2.
@@ -24,10 +25,11 @@ pub enum CliError {
     /// An error from a crate that depends on this one.
     #[error(transparent)]
     Other(Box<dyn std::error::Error + Send + Sync>),
-    /// Continuing would discard the objects that the text lists, and there is no terminal to ask on.
-    #[error("{0}\nThe lab wasn't changed. Pass `--yes` to discard them.")]
+    /// Continuing would discard the objects listed in the string, and there is no terminal on which to ask for
+    /// confirmation.
+    #[error("{0}\nThe lab wasn't changed. Pass `--yes` to discard the objects listed above.")]
     NeedsConsent(String),
-    /// An invalid command line, an unknown name, or another error that is only a message.
+    /// An invalid command line, an unknown name, or any other error that consists only of a message.
     #[error("{0}")]
     Usage(String),
 }

@@ -15,12 +15,13 @@ use crate::error::CliError;
 
 /// The file that identifies an assignment folder.
 pub const ASSIGNMENT: &str = "assignment.toml";
-/// The file next to the submissions that lists their times as `name,submitted`.
+/// The CSV file next to the submissions that says when each was submitted, in the columns `name,submitted`.
 const TIMES: &str = "submitted.csv";
 /// Gradescope's metadata file, in the parent folder of a submission.
 const GRADESCOPE: &str = "submission_metadata.json";
 
-/// Returns the assignment folder: `explicit` if given, or else the nearest one that contains a folder in `search_from`.
+/// Returns the assignment folder: `explicit` if given, or else the nearest assignment folder at or above one of the
+/// folders in `search_from`.
 pub fn assignment(explicit: Option<&Path>, search_from: &[&Path]) -> Result<PathBuf, CliError> {
     if let Some(folder) = explicit {
         return match folder.join(ASSIGNMENT).is_file() {
@@ -57,7 +58,7 @@ pub fn read(folder: &Path) -> Result<Files, CliError> {
         let Entry::File(content) = entry else {
             let path = folder.join(path);
             return Err(CliError::usage(format!(
-                "{}: is a symbolic link or can't be read; replace it with a regular file",
+                "{} is a symbolic link or can't be read; replace it with a regular file",
                 path.display()
             )));
         };
@@ -78,7 +79,8 @@ pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Resu
     if one {
         let (submitter, submitted) = gradescope_metadata(&canonical);
         let mut one = unread(canonical, submitted);
-        // A checkout is named after its repository, so use the folder name only if the student isn't known otherwise.
+        // A Git checkout is named after its repository, not the student, so use the folder name only if the student's
+        // name isn't known.
         one.name = student.map(str::to_owned).or(submitter).unwrap_or(one.name);
         return Ok(vec![one]);
     }
@@ -95,14 +97,15 @@ pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Resu
     all.sort_by(|a, b| a.name.cmp(&b.name));
     if all.is_empty() {
         return Err(CliError::usage(format!(
-            "{} is empty; it should contain a sheet, folder or .zip for each student, as exported by course systems",
+            "{} is empty; it should contain one answer sheet, folder or .zip per student, as exported by your course \
+             platform",
             folder.display()
         )));
     }
     Ok(all)
 }
 
-/// A submission that hasn't been read yet, so that they don't all have to be in memory at once.
+/// A submission that hasn't been read yet. Reading on demand avoids holding all submissions in memory at once.
 pub struct UnreadSubmission {
     name: String,
     path: PathBuf,
@@ -200,8 +203,8 @@ fn gradescope_metadata(submission: &Path) -> (Option<String>, Option<Timestamp>)
     )
 }
 
-/// Returns whether `path` is a single submission rather than a folder of them. If one is `expected`, a folder with
-/// exactly one visible entry counts too.
+/// Returns whether `path` is a single submission rather than a folder of submissions. If the caller `expected` a single
+/// submission, a folder with exactly one visible entry also counts.
 pub fn is_single_submission(path: &Path, expected: bool) -> bool {
     let packed = || {
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
@@ -210,8 +213,8 @@ pub fn is_single_submission(path: &Path, expected: bool) -> bool {
     path.is_file() || path.join(sheet::FILE).is_file() || (expected && packed())
 }
 
-/// Reads the files to submit: the sheet and the files next to it, except for the handout's own files and earlier
-/// archives.
+/// Reads the files to submit: the answer sheet and the files next to it, except for files that came with the assignment
+/// and archives of earlier submissions.
 pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, CliError> {
     let mut all = Vec::new();
     walk(folder, "", 0, &mut all);
@@ -223,7 +226,7 @@ pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, CliErr
         }
         let Entry::File(content) = entry else {
             return Err(CliError::usage(format!(
-                "{path}: is a symbolic link or can't be read; replace it with a regular file or remove it"
+                "{path} is a symbolic link or can't be read; replace it with a regular file or remove it"
             )));
         };
         files.add(&folder.display().to_string(), &path, content).map_err(|item| CliError::usage(item.to_string()))?;

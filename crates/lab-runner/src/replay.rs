@@ -1,8 +1,8 @@
-//! Replays an answer in its own cluster, and retries if the result may be the machine's fault.
+//! Replays a student's answer in its own cluster, and retries if the result may be the grading machine's fault.
 //!
 //! Only a failure to reach the exercise's starting state counts as an infrastructure error. If the cluster starts
-//! correctly and breaks after the same commands on every attempt, the answer fails. Otherwise, breaking the cluster
-//! would avoid a grade.
+//! correctly and breaks after the same commands on every attempt, the answer fails. Otherwise, a student could avoid a
+//! failing grade by breaking the cluster.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -29,8 +29,8 @@ const ATTEMPTS: u32 = 3;
 /// A starting state is saved if at least this many answers need it.
 const SHARED_BY: usize = 3;
 
-/// Returns the wait policy for grading. It's more generous than a learner's, because the student can't check again.
-/// Non-API checks get longer, because DNS and connections converge last.
+/// Returns the wait policy for grading. It waits longer than the policy for learners, because the student can't rerun
+/// the check. Checks that don't use the Docker API get extra time, because DNS and connections converge last.
 fn wait_policy(step: &Step) -> WaitPolicy {
     let only_api = step.checks.iter().all(|check| matches!(check.kind, CheckKind::Api { .. }));
     WaitPolicy::WhileConverging {
@@ -63,10 +63,10 @@ impl Drop for Replayer<'_> {
 
 /// Returns whether to snapshot an exercise's starting state.
 ///
-/// A snapshot pays off if an earlier step waits for a rolling update, which dominates the time of such a replay.
-/// Processes restart in a restored cluster and the answer runs immediately, so the exercise's `given` must probe the
-/// running application, not just the API. Only the book's exercises qualify, because `verify` grades their answers the
-/// same way. The decision doesn't depend on measured time.
+/// A snapshot pays off if an earlier step waits for a rolling update, which takes up most of such a replay. Processes
+/// restart in a restored cluster and the answer runs immediately, so the exercise's `given` checks must probe the
+/// running application, not just the API. Only the book's exercises qualify, because `verify` tests them by grading
+/// their example answers in the same way. The decision doesn't depend on measured time.
 fn is_worth_saving(exercise: &Exercise) -> bool {
     let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
     let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
@@ -100,7 +100,7 @@ pub struct Answer<'a> {
     pub fixtures: Option<&'a Files>,
     /// The commands.
     pub commands: &'a [Command],
-    /// The files submitted with the sheet.
+    /// The files submitted with the answer sheet.
     pub files: &'a Files,
 }
 
@@ -146,15 +146,16 @@ impl<'a> Replayer<'a> {
         self.starts.append(&mut starts);
     }
 
-    /// Prepares and snapshots a starting state. Errors are ignored here, because the replays then run the steps
-    /// themselves and report them.
+    /// Prepares and snapshots a starting state. Errors are ignored here: without a snapshot, each replay runs the
+    /// earlier steps itself and reports any error.
     fn save_start(
         &self,
         key: &str,
         exercise: &Exercise,
         fixtures: Option<&Files>,
     ) -> Option<(Snapshot, ExecutorState)> {
-        // Only the author's steps run here, and the disks of a strict cluster can't be read from outside.
+        // Boot without `strict`, because the disks of a strict cluster can't be read from outside it. This is safe
+        // because only the author's steps run here.
         let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
         let lacks = |feature: &str| self.engine.lacks(feature);
         let (mut executor, before) = (Executor::for_grading(&*cluster, &lacks), exercise.before());
@@ -232,7 +233,7 @@ impl<'a> Replayer<'a> {
             let executor = Executor::for_grading(&*cluster, &lacks);
             if let Err(why) = executor.await_restored(snapshot, before.last().copied(), Some(exercise.step())) {
                 eprintln!(
-                    "{}: cannot restore the saved starting state, so running the earlier steps instead: {why}",
+                    "{}: cannot restore the saved starting state ({why}); running the earlier steps instead",
                     exercise.id
                 );
                 let _ = cluster.shutdown();
@@ -266,7 +267,8 @@ impl<'a> Replayer<'a> {
         Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, fixtures_dir) })
     }
 
-    /// Waits for a boot slot and boots a cluster. Also returns when the boot started.
+    /// Waits until few enough other clusters are booting, then boots a cluster. Also returns the time at which the boot
+    /// started.
     fn boot(&self, spec: &ClusterSpec) -> Result<(Arc<dyn Cluster>, Instant), EngineError> {
         let _permit = self.boots.acquire();
         let began = Instant::now();
@@ -328,7 +330,8 @@ fn copy_submitted_files(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<()
     Ok(())
 }
 
-/// Adapts a replay to another sheet with equivalent commands, whose line numbers and copied ids may differ.
+/// Adapts the result of a replay to another answer sheet with equivalent commands, whose line numbers and copied ids
+/// may differ.
 pub fn adapt_to_sheet(mut replay: Replay, exercise: &str, commands: &[Command]) -> Replay {
     exercise.clone_into(&mut replay.exercise);
     for (ran, command) in replay.commands.iter_mut().zip(commands) {

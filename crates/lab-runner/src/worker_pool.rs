@@ -11,10 +11,12 @@ use std::time::{Duration, Instant};
 
 /// The number of concurrent clusters that usually keeps one CPU busy.
 const JOBS_PER_CPU: u64 = 5;
-/// The cap on jobs that run regardless of CPU load, and the cap on all jobs.
+/// The maximum number of jobs that run regardless of CPU load.
 const MAX_BASE_JOBS: u64 = 32;
+/// The maximum number of jobs in total.
 const MAX_JOBS: usize = 96;
-/// How often to consider starting an extra job, and the fraction of CPU time that must have been idle.
+/// How often to consider starting an extra job, and the fraction of CPU time that must have been idle for the job to
+/// start.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const MIN_IDLE_FRACTION: f64 = 0.25;
 /// The memory that a cluster may need during a replay, in bytes.
@@ -143,7 +145,8 @@ fn run_with_idle_test<T: Sync, R: Send>(
             let (sender, run_next) = (sender.clone(), &run_next);
             scope.spawn(move || while run_next(&sender).is_some() {});
         }
-        // This sender is dropped once every item has started, so that the channel closes with the last thread.
+        // This sender is dropped once work on every item has started, so that the channel closes when the last thread
+        // exits.
         let mut spare_sender = (jobs.max > jobs.base).then_some(sender);
         let mut last_poll = Instant::now();
         loop {

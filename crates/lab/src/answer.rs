@@ -51,7 +51,8 @@ pub fn answers(path: &str, text: &str, node: &dyn Fn(&str) -> String) -> (Vec<An
     (answers.collect(), found)
 }
 
-/// Parses the commands of an answer block whose opening fence is on `fence_line`. Their output is ignored.
+/// Parses the commands of an answer block whose opening fence is on `fence_line`. Any command output in the block is
+/// ignored.
 fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
     // Many web pages write a prompt as `$ docker ps`.
     let parse_prompt = |line| prompt(line).or_else(|| Some((node, line.strip_prefix("$ ")?.trim_end())));

@@ -34,7 +34,7 @@ impl Pointer {
                 })
                 .collect();
         if segments.iter().filter(|s| **s == Segment::Every).count() > 3 {
-            return Err("at most three `*`".to_owned());
+            return Err("a JSON pointer with at most three `*` wildcards".to_owned());
         }
         Ok(Self { segments })
     }

@@ -26,7 +26,7 @@ pub(crate) struct Block {
     pub(crate) id: String,
     pub(crate) line: usize,
     pub(crate) range: Range<usize>,
-    /// The `##` heading above it.
+    /// The `##` heading above the block.
     pub(crate) section: String,
     pub(crate) body: Body,
 }
@@ -121,8 +121,8 @@ fn block(
         let diagnostic = Diagnostic::new(
             sink.file,
             line,
-            format!("a step block of language `{}`", cut(language)),
-            "`console` (commands and their output) or `exercise` (a task in Markdown)",
+            format!("a step block has the unsupported language `{}`", cut(language)),
+            "`console` (commands and their output) or `exercise` (instructions in Markdown)",
         );
         sink.found.push(diagnostic.did_you_mean(language, ["console", "exercise"]));
         return None;
@@ -133,7 +133,7 @@ fn block(
             Some(("step", value)) => id = Some(value.trim_matches('"').to_owned()),
             _ => {
                 let key = attribute.split('=').next().unwrap_or_default();
-                let found = format!("unknown attribute `{}` of a step block", cut(attribute));
+                let found = format!("unknown attribute `{}` in a step block", cut(attribute));
                 let diagnostic =
                     Diagnostic::new(sink.file, line, found, "only `step=ID`; other settings belong in lab.toml");
                 sink.found.push(diagnostic.did_you_mean(key, ["step"]));
@@ -183,7 +183,7 @@ fn block(
     } else {
         let task = inner.iter().map(|(_, l)| *l).collect::<Vec<_>>().join("\n").trim().to_owned();
         if task.is_empty() {
-            sink.report(line, format!("the exercise `{id}` has no text"), "the task, in Markdown, inside the block");
+            sink.report(line, format!("the exercise `{id}` has no text"), "Markdown instructions inside the block");
             return None;
         }
         Body::Exercise(task)
@@ -229,9 +229,9 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
         let number = fence_line + 1 + index;
         let Some((node, first)) = prompt(line) else {
             let found = if line.trim_start().starts_with("$ ") || line.starts_with("# ") {
-                format!("a prompt without a node in step `{id}`: `{}`", cut(line))
+                format!("a prompt in step `{id}` has no node name: `{}`", cut(line))
             } else {
-                format!("output before any command in step `{id}`: `{}`", cut(line))
+                format!("step `{id}` has output before its first command: `{}`", cut(line))
             };
             sink.report(number, found, "a prompt that names the node, such as `manager1$ docker node ls`");
             return commands;
@@ -252,7 +252,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
             );
         }
         if command.trim().is_empty() {
-            sink.report(number, format!("a prompt without a command in step `{id}`"), "a command after the prompt");
+            sink.report(number, format!("a prompt in step `{id}` has no command"), "a command after the prompt");
         }
         if command.len() > limits::COMMAND_BYTES {
             sink.report(

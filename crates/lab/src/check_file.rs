@@ -131,7 +131,7 @@ fn read(
     })
 }
 
-/// Reads `wanted`, `unit` and `values`.
+/// Reads the keys that control how a check's result is worded: `wanted`, `unit` and `values`.
 fn feedback(table: &Table<'_, '_>, expect: &mut Option<Predicate>, sink: &mut Sink<'_>) {
     if !["wanted", "unit", "values"].iter().any(|key| table.has(key)) {
         return;
@@ -196,7 +196,7 @@ fn pointer(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Option<Poin
 
 fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     if !table.has("path") {
-        table.missing("path", "a path of the Docker Engine API such as `path = \"/services/web\"`", sink);
+        table.missing("path", "a Docker Engine API path, such as `path = \"/services/web\"`", sink);
         return None;
     }
     let path = table.text("path", sink)?;
@@ -210,7 +210,7 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     let mut filter = Vec::new();
     if let Some(filters) = table.table("where", sink) {
         for (key, value) in filters.entries() {
-            let what = format!("`{key}` of `where` in {}", table.name);
+            let what = format!("the `where` key `{key}` in {}", table.name);
             let predicate = Predicate::read(value, &what, 0, sink);
             match (Pointer::parse(key), predicate) {
                 (Ok(pointer), Some(predicate)) => filter.push((pointer, predicate)),
@@ -231,7 +231,11 @@ fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     let run = table.text("run", sink)?;
     if let Some(what) = readonly::find_write(&run) {
         let line = table.line_of("run", sink);
-        sink.report(line, format!("{what} in {}", table.name), "a read-only command: a check never changes anything");
+        sink.report(
+            line,
+            format!("{what} in {} may modify the lab", table.name),
+            "a read-only command, because a check never changes anything",
+        );
     }
     let streams = [("stdout", Stream::Stdout), ("stderr", Stream::Stderr)];
     let parses = [("text", Parse::Text), ("lines", Parse::Lines), ("number", Parse::Number), ("json", Parse::Json)];

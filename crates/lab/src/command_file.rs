@@ -1,4 +1,4 @@
-//! Lists of commands in `lab.toml`: a solution, a reset or an example answer.
+//! Parses the lists of commands in `lab.toml`: solutions, resets and example answers.
 
 use toml::Spanned;
 use toml::de::DeValue;
@@ -42,7 +42,7 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
         let command = match entry.get_ref() {
             DeValue::String(text) => plain(text),
             DeValue::Table(map) => {
-                let line = Table::new(format!("a command of `{key}` in {}", table.name), source_line, map);
+                let line = Table::new(format!("a `{key}` command in {}", table.name), source_line, map);
                 line.only(LINE_KEYS, sink);
                 if !line.has("run") {
                     line.missing("run", "`run = \"docker ...\"`", sink);
@@ -67,17 +67,17 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
                 command
             }
             other => {
-                let found = format!("a command of `{key}` in {} is {}", table.name, describe(other));
+                let found = format!("a `{key}` command in {} is {}", table.name, describe(other));
                 sink.report(
                     source_line,
                     found,
-                    "a string such as \"manager1$ docker node ls\", or { run, node, exit, save }",
+                    "a string such as \"manager1$ docker node ls\", or a table { run, node, exit, save }",
                 );
                 continue;
             }
         };
         if command.line.is_empty() || command.line.len() > limits::COMMAND_BYTES {
-            let found = format!("a command of {} bytes in `{key}` of {}", command.line.len(), table.name);
+            let found = format!("a `{key}` command in {} is {} bytes long", table.name, command.line.len());
             sink.report(source_line, found, format!("1 to {} bytes", limits::COMMAND_BYTES));
             continue;
         }

@@ -3,24 +3,24 @@
 
 use crate::{Step, StepKind};
 
-/// What the nodes' shell histories show of a demo's commands.
+/// Whether a demo's commands appear in the nodes' shell histories.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Typed {
-    /// At least one of them is missing.
+    /// At least one command is missing from the histories.
     #[default]
     No,
-    /// Each was typed with the same subcommand, but not with the book's arguments.
+    /// Each command was typed with the book's subcommand, but not with the book's arguments.
     Similar,
-    /// Each was typed, or run from the page, as the book has it.
+    /// Each command was typed exactly as in the book, or run from the book's web page.
     Exact,
 }
 
-/// What is known about the learner's part in a step whose checks pass.
+/// Evidence of whether the learner did the work, for a step whose checks pass.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Evidence {
-    /// The learner asked for the step to be checked. This substitutes for shell history, which a client outside the
-    /// nodes doesn't leave.
+    /// The learner asked for the step to be checked. This is accepted in place of shell history, because a Docker
+    /// client outside the lab leaves no history on the nodes.
     pub claimed: bool,
     /// The step's checks failed while the learner was working on it.
     pub saw_failing: bool,

@@ -66,14 +66,14 @@ pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<
     scored.into_iter().take(3).map(|(_, n)| n).collect()
 }
 
-/// Returns a suffix such as `; did you mean ...?` or `; there are ...` for a message about an unknown name.
+/// Returns a suffix such as `; did you mean ...?` or `; the choices are ...` for a message about an unknown name.
 pub fn suggestion(name: &str, known: &[&str]) -> String {
     let near = nearest(name, known.iter().copied());
     let list = |names: &[&str]| names.iter().map(|n| format!("`{n}`")).collect::<Vec<_>>().join(", ");
     match (near.is_empty(), known.is_empty()) {
         (false, _) => format!("; did you mean {}?", list(&near)),
-        (true, true) => "; there is none".to_owned(),
-        (true, false) => format!("; there are {}", list(known)),
+        (true, true) => "; there are none to choose from".to_owned(),
+        (true, false) => format!("; the choices are {}", list(known)),
     }
 }
 

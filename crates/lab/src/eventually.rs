@@ -6,8 +6,8 @@ use crate::{CheckResult, Eventually, Status};
 
 /// Measures how long a condition has been continuously true.
 ///
-/// Long gaps between observations count only in part, because a crash-looping task may be running at both ends of a
-/// gap.
+/// Only part of a long gap between observations is counted, because a crash-looping task may happen to be running at
+/// both ends of the gap.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
     last: Option<Duration>,
@@ -15,9 +15,10 @@ pub struct Held {
 }
 
 impl Held {
-    /// Records that the condition is true at `now`, and returns the total time so far.
+    /// Records that the condition is true at `now`, and returns how long it has been true.
     ///
-    /// `now` must not decrease. `interval` is the caller's polling interval; a gap counts for at most twice that.
+    /// `now` must not decrease. `interval` is the caller's polling interval; at most twice `interval` is counted for
+    /// any gap between calls.
     pub fn see(&mut self, now: Duration, interval: Duration) -> Duration {
         if let Some(last) = self.last.replace(now) {
             self.total += now.saturating_sub(last).min(interval * 2);
@@ -50,7 +51,8 @@ impl Watch {
         Self { rule, started: None, passing: None, extension: Duration::ZERO }
     }
 
-    /// Extends a nonzero `stable_for` by `extension`, because a pass may be stale when state is reported late.
+    /// Extends a nonzero `stable_for` by `extension`. When nodes report their state late, a check may pass on stale
+    /// data.
     pub fn hold_longer(&mut self, extension: Duration) {
         self.extension = extension;
     }
@@ -64,13 +66,14 @@ impl Watch {
             Status::Skip => Verdict::Done(result),
             Status::Pass => {
                 let held = self.passing.get_or_insert_default().see(now, rule.interval);
-                // A check without `stable_for` passes immediately, however late state is reported.
+                // A check without `stable_for` passes immediately, even if nodes are reporting their state late.
                 let required =
                     if rule.stable_for.is_zero() { rule.stable_for } else { rule.stable_for + self.extension };
                 if held >= required {
                     return Verdict::Done(result);
                 }
-                // A check that started passing in time may finish its stable period after the timeout.
+                // A check that started passing before the timeout may complete its `stable_for` period after the
+                // timeout.
                 Verdict::Again(now + rule.interval.min(required - held))
             }
             Status::Fail | Status::Error => {

@@ -1,5 +1,5 @@
-//! The example answers of an exercise: wrong ones that its checks must catch, other correct ones that they must accept, and the
-//! mutants of its solution that are known to be correct.
+//! The example answers of an exercise: wrong answers that its checks must reject, alternative correct answers that they
+//! must accept, and mutants (automatically altered copies of the solution) that are known to be correct.
 
 use crate::command_file::commands;
 use crate::predicate::feedback::Advice;
@@ -18,9 +18,9 @@ pub const SURVIVOR_KEYS: &[&str] = &["mutant", "reason"];
 #[derive(Debug, Clone, Default)]
 #[non_exhaustive]
 pub struct Examples {
-    /// The wrong answers, then the alternatives.
+    /// The wrong answers, followed by the alternative correct answers.
     pub answers: Vec<Example>,
-    /// Name patterns of mutants that are correct answers, each with the reason.
+    /// Patterns for the names of mutants (altered solutions) that are still correct, each with the reason why.
     survivors: Vec<(String, String)>,
 }
 
@@ -48,12 +48,13 @@ pub enum ExampleKind {
     Wrong {
         /// The checks that must fail, numbered from 1.
         fails: Vec<usize>,
-        /// The sentence that the learner must see.
+        /// The advice that the learner must be shown for this mistake.
         say: Option<String>,
     },
-    /// A change to the solution, which must fail unless there is a reason why it's correct.
+    /// An automatically altered copy of the solution. It must fail unless the author has explained why it's still
+    /// correct.
     Mutant {
-        /// The author's reason.
+        /// The author's explanation of why the mutant is still correct.
         correct_because: Option<String>,
     },
 }
@@ -96,22 +97,27 @@ impl Example {
     pub fn objection(&self, checks: &[CheckReport]) -> Option<String> {
         let failed = checks.iter().any(|check| !matches!(check.status, Status::Pass | Status::Skip));
         match &self.kind {
-            ExampleKind::Solution | ExampleKind::Alternative => failed.then(|| "a correct answer fails".to_owned()),
-            ExampleKind::Mutant { correct_because } => (!failed && correct_because.is_none())
-                .then(|| "this mutant passes: add a check, or say why it's correct in [[step.survivor]]".to_owned()),
+            ExampleKind::Solution | ExampleKind::Alternative => {
+                failed.then(|| "this correct answer fails the checks".to_owned())
+            }
+            ExampleKind::Mutant { correct_because } => (!failed && correct_because.is_none()).then(|| {
+                "this altered solution passes; add a check, or explain in [[step.survivor]] why it's correct".to_owned()
+            }),
             ExampleKind::Wrong { fails, say } => {
                 let check = |number: &usize| checks.get(number - 1);
                 let has = |number: &usize, status| check(number).is_some_and(|check| check.status == status);
                 if let Some(number) = fails.iter().find(|number| has(number, Status::Pass)) {
                     return Some(match failed {
-                        true => format!("check {number} must catch this answer, but passes"),
-                        false => "a wrong answer passes".to_owned(),
+                        true => format!("check {number} should fail for this wrong answer, but it passes"),
+                        false => "this wrong answer passes the checks".to_owned(),
                     });
                 }
                 let first = fails.first().filter(|number| has(number, Status::Fail)).and_then(check)?;
                 let shown = |say: &str| first.hint.as_deref().is_some_and(|hint| hint.contains(say));
                 say.as_deref().filter(|say| !shown(say)).map(|_| {
-                    "`say` isn't shown: the \"now\" line must contain this `when` and no earlier one".to_owned()
+                    "the `say` advice isn't shown; the observed value (the hint's \"now\" line) must contain this \
+                     answer's `when` text, and not an earlier answer's"
+                        .to_owned()
                 })
             }
         }
@@ -137,8 +143,8 @@ pub(crate) struct Nodes<'n> {
     pub(crate) all: &'n [String],
 }
 
-/// Reads the examples of a `[[step]]`, and attaches the wrong answers' advice to the checks that catch them. A handout has the
-/// advice without the commands.
+/// Reads the example answers of a `[[step]]`, and attaches each wrong answer's advice to the check that catches it. A
+/// lab that is handed out to students contains the advice but not the commands.
 pub(crate) fn read(
     step: &Table<'_, '_>,
     nodes: &Nodes<'_>,
@@ -155,11 +161,15 @@ pub(crate) fn read(
             if handed_out {
                 continue;
             }
-            let Some(name) = required(&table, "name", "a few words, such as `name = \"no constraint\"`", sink) else {
+            let Some(name) = required(&table, "name", "a short name, such as `name = \"no constraint\"`", sink) else {
                 continue;
             };
             if examples.answers.iter().any(|other| other.name == name) {
-                sink.report(table.line, format!("a second answer `{}` in {}", cut(&name), step.name), "a unique name");
+                sink.report(
+                    table.line,
+                    format!("duplicate answer name `{}` in {}", cut(&name), step.name),
+                    "a unique name",
+                );
             }
             if !table.has("run") {
                 table.missing("run", "`run = [\"manager1$ ...\"]`: the commands of the answer", sink);
@@ -177,7 +187,7 @@ pub(crate) fn read(
     }
     for table in step.tables("survivor", limits::EXAMPLES, sink) {
         table.only(SURVIVOR_KEYS, sink);
-        let mutant = required(&table, "mutant", "the name that `verify --mutate` prints", sink);
+        let mutant = required(&table, "mutant", "a mutant name as `verify --mutate` prints it", sink);
         examples.survivors.extend(mutant.zip(required(&table, "reason", "why this mutant is a correct answer", sink)));
     }
     examples
@@ -191,7 +201,10 @@ fn required(table: &Table<'_, '_>, key: &str, expected: &str, sink: &mut Sink<'_
 }
 
 fn read_wrong_answer(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sink<'_>) -> ExampleKind {
-    let expected = format!("the number of the check that must catch it, from 1 to {}, or a list of them", checks.len());
+    let expected = format!(
+        "a number from 1 to {} for the check that this answer must fail, or a list of such numbers",
+        checks.len()
+    );
     let mut fails = Vec::new();
     match table.raw("fails") {
         None => table.missing("fails", &expected, sink),
@@ -206,7 +219,7 @@ fn read_wrong_answer(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sin
     }
     let (when, say) = (table.text("when", sink), table.text("say", sink));
     if when.is_some() && !table.has("say") {
-        table.missing("say", "the sentence to show when the \"now\" line contains `when`", sink);
+        table.missing("say", "the advice to show if the observed value contains the `when` text", sink);
     }
     if let (Some(say), Some(check)) = (&say, fails.first().and_then(|number| checks.get_mut(number - 1))) {
         let advice = Advice { when: when.unwrap_or_default(), say: say.clone() };

@@ -6,17 +6,19 @@ use crate::{CheckResult, Object, Status};
 const ADVICE: &str = "\n  why     ";
 const COMMAND: &str = "\n  look at it yourself: ";
 
-/// The optional parts of a hint from [`state_hint`]. Reports store the hint as one text, so this is how they get them back.
+/// The optional parts of a hint from [`state_hint`]. Reports store the hint as a single string, and this type extracts
+/// the parts from that string.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct HintParts<'a> {
-    /// The author's explanation of what was seen.
+    /// The author's explanation of the observed value.
     pub advice: Option<&'a str>,
     /// A command that shows the state, with its prompt.
     pub command: Option<&'a str>,
 }
 
 impl<'a> HintParts<'a> {
-    /// Finds the parts in `hint`. If a part is absent, observed output can imitate it, so treat both as untrusted text.
+    /// Finds the advice and the command in `hint`. Treat both as untrusted text: if a part is absent, observed output
+    /// quoted in the hint can imitate it.
     pub fn of(hint: &'a str) -> Self {
         let (rest, command) = hint.rsplit_once(COMMAND).map_or((hint, None), |(rest, command)| (rest, Some(command)));
         Self { advice: rest.rsplit_once(ADVICE).and_then(|(_, advice)| advice.lines().next()), command }
@@ -46,7 +48,8 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
     Some(hint)
 }
 
-/// Returns a command that shows the first wrong property, or lists the objects if this one is missing.
+/// Returns a command that shows the object's first wrong property or, if the object is missing, lists the objects of
+/// its kind.
 fn object_inspect_command(check: &Check, result: &CheckResult) -> Option<String> {
     let object = Object::of(check)?;
     let label = result.seen.split_once(": ").map(|(label, _)| label);

@@ -72,7 +72,8 @@ impl CheckResult {
         }
     }
 
-    /// Hides the expected and observed values of a riddle, so that the result can be shown to the learner.
+    /// Hides the expected and observed values if the check is marked `riddle`, so that the result can be shown to the
+    /// learner without giving away the answer.
     pub fn concealed(mut self, check: &Check) -> Self {
         if check.riddle && matches!(self.status, Status::Pass | Status::Fail) {
             "the right answer".clone_into(&mut self.expected);
@@ -112,7 +113,7 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
     }
 }
 
-/// Returns the check's predicate, unless it has only feedback and no conditions.
+/// Returns the check's predicate, or `None` if the predicate has no conditions and only holds message settings.
 fn conditions(check: &Check) -> Option<&Predicate> {
     check.expect.as_ref().filter(|predicate| !predicate.conditions().is_empty())
 }
@@ -215,7 +216,8 @@ fn integer_if_whole(number: serde_json::Number) -> Value {
     }
 }
 
-/// Collects the values of all runs into a list, or returns the first failure. A single run's value isn't wrapped.
+/// Collects the values of all runs into a list, or returns the first failure. With a single run, the value is returned
+/// without a list.
 fn collect_runs(times: u32, runs: impl Iterator<Item = Seen>, lines: bool) -> Seen {
     let mut values = Vec::new();
     let mut count = 0;
@@ -252,7 +254,7 @@ fn http(requests: u32, part: HttpPart, select: &Pointer, replies: &[Reply]) -> S
         });
     }
     if replies.len() != usize::try_from(requests).unwrap_or(usize::MAX) {
-        return Seen::Trouble(format!("got {} replies to {requests} requests", replies.len()));
+        return Seen::Trouble(format!("sent {requests} requests but got {} replies", replies.len()));
     }
     Seen::Value(if requests == 1 { values.pop() } else { Some(Value::Array(values)) })
 }
@@ -274,7 +276,8 @@ pub fn judge_exit(command: &Command, exit: i32, timed_out: bool, timeout: core::
     CheckResult { status, expected, seen, asked: command.line.clone() }
 }
 
-/// Compares output with the chapter's recording. Returns `None` if there is no recording or it's ignored.
+/// Compares a command's output with the output recorded in the chapter. Returns `None` if nothing is recorded or the
+/// step ignores its recording.
 pub fn judge_recording(command: &Command, mode: RecordingMode, output: &str) -> Option<CheckResult> {
     let recorded = &command.recording.as_ref()?.text;
     let observed = recording::tidy(output);
@@ -370,7 +373,7 @@ fn describe_request(check: &Check) -> String {
 }
 
 fn truncate(text: &str) -> String {
-    // Output diffs get a higher limit, because the author needs to read their lines.
+    // Truncate output diffs at a higher limit than other text, because the author needs to read the differing lines.
     let max = if text.starts_with('\n') { limits::SEEN_CHARS * 8 } else { limits::SEEN_CHARS };
     let mut out: String = text.chars().take(max).collect();
     if out.len() < text.len() {

@@ -61,7 +61,7 @@ pub(crate) struct StepFile {
     pub(crate) points: Option<u32>,
     pub(crate) needs: Option<Vec<String>>,
     pub(crate) needs_line: usize,
-    /// One exit code for the last command, or one for each.
+    /// A single exit code, which applies to the last command, or one exit code per command.
     pub(crate) exits: Option<Vec<i32>>,
     pub(crate) continue_on_error: bool,
     pub(crate) recording: RecordingMode,
@@ -265,8 +265,8 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 let line = table.line_of(key, sink);
                 sink.report(
                     line,
-                    format!("`{key}` in the demo `{id}`"),
-                    "`kind = \"exercise\"`, or remove this key: it only applies to exercises",
+                    format!("`{key}` isn't allowed in the demo `{id}`"),
+                    "this key only in an exercise; remove it, or set `kind = \"exercise\"`",
                 );
             }
         }
@@ -275,15 +275,15 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 let line = table.line_of(key, sink);
                 sink.report(
                     line,
-                    format!("`{key}` in the exercise `{id}`"),
-                    "this key only in a demo: an exercise has no recorded commands",
+                    format!("`{key}` isn't allowed in the exercise `{id}`"),
+                    "this key only in a demo, because an exercise has no recorded commands",
                 );
             }
             let required = [
-                ("solution", "`solution = [\"manager1$ ...\"]`: the commands that solve it"),
+                ("solution", "`solution = [\"manager1$ ...\"]`: the commands that solve the exercise"),
                 (
                     "reset",
-                    "`reset = [\"manager1$ ...\"]`: the commands that undo the solution, so that it can be tried again",
+                    "`reset = [\"manager1$ ...\"]`: the commands that undo the solution, so that the learner can retry",
                 ),
                 ("hints", "`hints = [...]` with one to three increasingly specific hints"),
                 ("check", "at least one [[step.check]] that passes once the exercise is solved"),
@@ -296,7 +296,7 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 sink.report(
                     table.line,
                     format!("every check of the exercise `{id}` has `always`"),
-                    "a check that fails before the exercise is solved",
+                    "at least one check without `always`, which fails until the exercise is solved",
                 );
             }
         }

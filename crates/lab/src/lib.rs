@@ -70,8 +70,8 @@ pub use source::Source;
 pub use step_judge::{PROPAGATION, Round, Standing, StepJudge, WaitPolicy};
 pub use tracker::{Found, Known, Tracker};
 
-/// The valid keys of each table in `lab.toml`, in documentation order. The published JSON schema is tested against
-/// them.
+/// The valid keys of each table in `lab.toml`, in the order in which they are documented. A test compares the published
+/// JSON schema with these lists.
 pub mod keys {
     pub use crate::check_file::{
         API_KEYS, CHECK_KEYS, COMMAND_KEYS, DNS_KEYS, EVENTUALLY_KEYS, FILE_KEYS, HTTP_KEYS, OBJECT_KEYS,
@@ -93,7 +93,8 @@ pub fn parse(chapter_path: &str, chapter_text: &str, lab_path: &str, lab_toml: &
     join(chapter_path, chapter_text, lab_path, lab_toml, false)
 }
 
-/// Like [`parse`], but for a handout, whose exercises may omit the solution, reset, hints and checks.
+/// Like [`parse`], but for a lab that is handed out to students, whose exercises may omit the solution, reset, hints
+/// and checks.
 pub fn parse_handout(
     chapter_path: &str,
     chapter_text: &str,

@@ -10,7 +10,8 @@ pub const LAB_BYTES: usize = 256 << 10;
 pub const STEPS: usize = 100;
 /// The maximum number of checks in a step.
 pub const CHECKS: usize = 20;
-/// The maximum number of wrong answers per exercise. Alternatives and survivors each have the same limit.
+/// The maximum number of `[[step.wrong]]` tables per exercise. The same limit applies separately to
+/// `[[step.alternative]]` and to `[[step.survivor]]`.
 pub const EXAMPLES: usize = 50;
 /// The maximum number of entries in a check's `values`.
 pub const VALUES: usize = 50;
@@ -18,13 +19,14 @@ pub const VALUES: usize = 50;
 pub const COMMANDS: usize = 50;
 /// The maximum length of a command, in bytes.
 pub const COMMAND_BYTES: usize = 4096;
-/// The maximum number of commands in a student's answer to one exercise, including inspection and failed attempts.
+/// The maximum number of commands in a student's answer to one exercise, including read-only commands and failed
+/// attempts.
 pub const ANSWER_COMMANDS: usize = 500;
 /// The maximum length in bytes of a command in an answer, which may contain a whole file.
 pub const ANSWER_COMMAND_BYTES: usize = 24 << 10;
 /// The maximum size of a command's recorded output, in bytes.
 pub const RECORDING_BYTES: usize = 64 << 10;
-/// The maximum length in bytes of a string in a list, such as a hint. Other strings may be as long as a command.
+/// The maximum length in bytes of a string in a list, such as a hint. Other strings are limited by [`COMMAND_BYTES`].
 pub const TEXT_BYTES: usize = 2000;
 /// The maximum number of hints per exercise.
 pub const HINTS: usize = 3;
@@ -52,5 +54,5 @@ pub const PREDICATE_DEPTH: usize = 4;
 pub const PATTERN_BYTES: usize = 1 << 20;
 /// The maximum number of output bytes that are evaluated or reported. Longer output is marked as truncated.
 pub const OUTPUT_BYTES: usize = 256 << 10;
-/// The maximum number of characters of a value shown in `seen`.
+/// The maximum number of characters of an observed value in a check result's `seen` field.
 pub const SEEN_CHARS: usize = 600;

@@ -92,7 +92,7 @@ fn build_step(
                     lab_path,
                     config.line,
                     text,
-                    "one code for the last command, or one for each",
+                    "a single exit code for the last command, or one exit code per command",
                 ));
             }
             let exit = |index: usize| match exits.as_slice() {
@@ -117,12 +117,12 @@ fn build_step(
         }
         (Body::Exercise(task), StepKind::Exercise) => (Vec::new(), task),
         (Body::Console(_), StepKind::Exercise) => {
-            let text = format!("the exercise `{id}` is a `console` block");
+            let text = format!("`{id}` is an exercise in lab.toml, but a `console` block in the chapter");
             found.push(Diagnostic::new(
                 chapter_path,
                 block.line,
                 text,
-                format!("```exercise {{step={id}}} with the task in Markdown"),
+                format!("```exercise {{step={id}}} with the instructions in Markdown"),
             ));
             return None;
         }
@@ -183,18 +183,18 @@ fn validate_needs(lab_path: &str, steps: &[Step], lines: &BTreeMap<String, usize
                 None => {
                     let text = format!("step `{}` needs `{need}`, which doesn't exist", step.id);
                     let others = steps.iter().map(|s| s.id.as_str()).filter(|id| *id != step.id);
-                    let diagnostic =
-                        Diagnostic::new(lab_path, line(&step.id), text, "ids of steps that come before it");
+                    let diagnostic = Diagnostic::new(lab_path, line(&step.id), text, "the ids of earlier steps");
                     found.push(diagnostic.did_you_mean(need, others));
                 }
                 Some(needed_index) if needed_index >= index => {
-                    let kind = if reaches(steps, need, &step.id) { "a dependency cycle" } else { "a later step" };
-                    let text = format!("step `{}` needs `{need}`: {kind}", step.id);
+                    let kind =
+                        if reaches(steps, need, &step.id) { "part of a dependency cycle" } else { "a later step" };
+                    let text = format!("step `{}` needs `{need}`, which is {kind}", step.id);
                     found.push(Diagnostic::new(
                         lab_path,
                         line(&step.id),
                         text,
-                        "only steps that come before it in the chapter",
+                        "only steps that come earlier in the chapter",
                     ));
                 }
                 Some(_) => {}
@@ -230,7 +230,7 @@ fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &
             _ => format!("one of {}", names.iter().map(|n| format!("`{n}`")).collect::<Vec<_>>().join(", ")),
         };
         let diagnostic =
-            Diagnostic::new(file, line, format!("unknown node `{node}`"), format!("{all} ([cluster] of lab.toml)"));
+            Diagnostic::new(file, line, format!("unknown node `{node}`"), format!("{all} (see [cluster] in lab.toml)"));
         found.push(diagnostic.did_you_mean(node, names.iter().map(String::as_str)));
     };
     for step in steps {
@@ -241,7 +241,7 @@ fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &
             check_node(lab_path, command.source_line, &command.node, true);
         }
         for check in step.given.iter().chain(&step.checks) {
-            // The learner's machine can only be used to send requests to published ports.
+            // A check may run on the learner's own machine only if it sends HTTP requests to a published port.
             let is_http = matches!(check.kind, crate::CheckKind::Http { from: crate::Location::Node, .. });
             check_node(lab_path, check.line, &check.node, is_http);
         }

@@ -7,14 +7,14 @@ use std::collections::BTreeMap;
 
 use crate::{api_path::Pointer, predicate::Predicate};
 
-/// The engines that a lab may be skipped on.
+/// The engine names that a step or check can list in `skip`.
 pub const ENGINES: &[&str] = &["embedded", "docker", "dockerd", "remote"];
 
 /// Optional engine features. If one is unavailable, a step or check that `requires` it is skipped with the engine's
 /// reason.
 pub const FEATURES: &[&str] = &["vip", "delay", "encryption"];
 
-/// The prompt name of the host machine outside the cluster, as in `lab$ swarmlab fault ...`.
+/// The name that stands for the host machine, outside the cluster, in a prompt such as `lab$ swarmlab fault ...`.
 pub const LAB_NODE: &str = "lab";
 
 /// A chapter's lab.
@@ -22,7 +22,7 @@ pub const LAB_NODE: &str = "lab";
 pub struct Lab {
     /// The name of the directory that contains `lab.toml`, such as `chapter-3`.
     pub id: String,
-    /// A short name such as `services`, accepted wherever the id is.
+    /// A short name such as `services`, which can be used in place of the id.
     pub slug: String,
     /// The chapter's title.
     pub title: String,
@@ -106,7 +106,7 @@ impl ClusterNeeds {
 pub enum StepKind {
     /// The chapter shows the commands and their output.
     Demo,
-    /// The chapter sets a task, and `lab.toml` contains a solution.
+    /// The chapter describes a goal for the reader, and `lab.toml` contains a solution.
     Exercise,
 }
 
@@ -139,7 +139,7 @@ pub struct Step {
     pub block: Range<usize>,
     /// A demo's commands; empty for an exercise.
     pub commands: Vec<Command>,
-    /// An exercise's task, in Markdown; empty for a demo.
+    /// An exercise's instructions, in Markdown; empty for a demo.
     pub task: String,
     /// The timeout for each command.
     pub timeout: Duration,
@@ -147,7 +147,7 @@ pub struct Step {
     pub points: u32,
     /// The ids of the steps that must run first.
     pub needs: Vec<String>,
-    /// Checks that describe an exercise's starting state. Empty if it can be solved from any state.
+    /// Checks that describe an exercise's starting state. Empty if the exercise can be solved from any state.
     pub given: Vec<Check>,
     /// The checks that must pass after the step.
     pub checks: Vec<Check>,
@@ -163,7 +163,8 @@ pub struct Step {
     pub settle: Option<Eventually>,
     /// How observed and recorded output are compared.
     pub recording: RecordingMode,
-    /// The optional engine features that the step needs, such as `vip`. It's skipped if one is unavailable.
+    /// The optional engine features that the step needs, such as `vip`. The step is skipped if any of them is
+    /// unavailable.
     pub requires: Vec<String>,
     /// Engines on which the step cannot run, each with the reason.
     pub skip: BTreeMap<String, String>,
@@ -247,15 +248,16 @@ pub struct Check {
     pub node: String,
     /// The predicate that the observed value must satisfy.
     pub expect: Option<Predicate>,
-    /// The retry policy. Without one, the first observation is final.
+    /// The retry policy. If it's `None`, the first observation is final.
     pub eventually: Option<Eventually>,
     /// If the check also passes before the step, the author's explanation of why.
     pub always: Option<String>,
     /// Whether the learner must discover the answer. If so, the expected and observed values are hidden.
     pub riddle: bool,
-    /// A command that lets the learner inspect the checked state.
+    /// A command with which the learner can inspect the state that this check tests.
     pub look: Option<String>,
-    /// The optional engine features that the check needs, such as `vip`. It's skipped if one is unavailable.
+    /// The optional engine features that the check needs, such as `vip`. The check is skipped if any of them is
+    /// unavailable.
     pub requires: Vec<String>,
     /// Engines on which the check cannot run, each with the reason.
     pub skip: BTreeMap<String, String>,
@@ -316,7 +318,7 @@ pub enum CheckKind {
     },
     /// Query a container's DNS server.
     Dns {
-        /// A name prefix. The first running container on the node that matches it is used.
+        /// A container name prefix. The query is sent from the first running container on the node whose name matches.
         container: String,
         /// The name to resolve, or an address for [`RecordKind::Ptr`].
         name: String,
@@ -332,7 +334,7 @@ pub enum RecordKind {
     A,
     /// IPv6 addresses.
     Aaaa,
-    /// The name of an address.
+    /// The host name for an IP address (a reverse lookup).
     Ptr,
 }
 

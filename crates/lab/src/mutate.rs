@@ -1,5 +1,5 @@
-//! Derives probably wrong answers from an exercise's solution, each by one small change. A mutant that still passes shows either
-//! a condition that no check covers or a part of the solution that doesn't matter.
+//! Generates mutants: copies of an exercise's solution with one small change each, which are probably wrong answers. If
+//! a mutant still passes, either a check is missing or the changed part of the solution doesn't matter.
 
 use core::ops::Range;
 use std::sync::LazyLock;
@@ -71,7 +71,7 @@ pub(crate) fn mutants(solution: &[Command], nodes: &[String]) -> Vec<(String, Ve
         if solution.len() > 1 {
             add("drop the command", None);
         }
-        // All managers give the same answers, so the node only matters for commands on a worker.
+        // A command has the same result on every manager, so only try another node for commands that run on a worker.
         if let Some(node) = other_node(&command.node, nodes).filter(|_| command.node.starts_with("worker")) {
             add(&format!("run on {node}"), Some(Command { node: node.clone(), ..command.clone() }));
         }
@@ -116,7 +116,7 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| Patterns {
 fn edits(command: &Command, nodes: &[String]) -> Vec<Edit> {
     let (line, patterns) = (command.line.as_str(), &*PATTERNS);
     let groups = |pattern: &Regex| {
-        // A match may start at the separator that ended the previous one, as in `8080:80`.
+        // A match may start at the separator that ended the previous match, such as the `:` in `8080:80`.
         let (mut found, mut from) = (Vec::new(), 0);
         while let Some(group) = pattern.captures_at(line, from).and_then(|captures| captures.get(1)) {
             from = group.end();

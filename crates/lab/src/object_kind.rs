@@ -48,7 +48,8 @@ pub(crate) struct Property {
     pub(crate) key: &'static str,
     /// Its label in messages.
     pub(crate) label: &'static str,
-    /// The command that shows it, with `{}` for the object's name, if the object's `inspect` doesn't.
+    /// The command that shows this property, with `{}` for the object's name. `None` if the object's usual `inspect`
+    /// command shows it.
     pub(crate) inspect_command: Option<&'static str>,
 }
 
@@ -73,14 +74,14 @@ const SERVICE: &[Property] = &[
     shown_by(TASKS, "nodes", "nodes with a running task"),
     shown_by(TASKS, "running_images", "images of the running tasks"),
     shown_by(TASKS, "running_commands", "commands of the running tasks"),
-    shown_by(TASKS, "tasks", "tasks so far"),
+    shown_by(TASKS, "tasks", "tasks created so far"),
     shown_by(TASKS, "completed", "completed tasks"),
     shown_by(TASKS, "completed_on", "nodes with a completed task"),
-    spec("allowed_nodes", "nodes that it may run on"),
+    spec("allowed_nodes", "nodes that the service may run on"),
     spec("allows_new_worker", "may run on a newly joined worker"),
     spec("allows_new_manager", "may run on a newly joined manager"),
     spec("constraints", "constraints"),
-    spec("placed_by", "constraints refer to"),
+    spec("placed_by", "node attributes used in constraints"),
     spec("spread", "spread by"),
     spec("max_per_node", "limit of replicas per node"),
     spec("networks", "networks"),
@@ -126,13 +127,13 @@ const SWARM: &[Property] = &[
     spec("drained_nodes", "drained nodes"),
     spec("reachable_managers", "reachable managers"),
     spec("leader", "leader"),
-    spec("fault_tolerance", "managers that may fail"),
+    spec("fault_tolerance", "manager failures that the swarm can tolerate"),
     shown_by(SERVICES, "services", "services"),
     shown_by("docker stack ls", "stacks", "stacks"),
     shown_by("docker network ls", "networks", "overlay networks"),
     shown_by("docker secret ls", "secrets", "secrets"),
     shown_by("docker config ls", "configs", "configs"),
-    shown_by("docker info", "certificate_days", "days that a certificate is valid"),
+    shown_by("docker info", "certificate_days", "certificate validity in days"),
     shown_by("docker info", "autolock", "autolock"),
 ];
 
@@ -154,7 +155,7 @@ const NETWORK: &[Property] = &[
     spec("attachable", "attachable"),
 ];
 
-const SECRET: &[Property] = &[shown_by(SERVICES, "services", "services that hold it"), spec("labels", "labels")];
+const SECRET: &[Property] = &[shown_by(SERVICES, "services", "services that use it"), spec("labels", "labels")];
 
 const CONFIG: &[Property] =
-    &[shown_by(SERVICES, "services", "services that hold it"), spec("labels", "labels"), spec("text", "text")];
+    &[shown_by(SERVICES, "services", "services that use it"), spec("labels", "labels"), spec("text", "text")];

@@ -21,7 +21,7 @@ pub enum Observation {
     /// The addresses or names in a DNS response, in the server's order, or the reason why the query failed. The list is
     /// empty for an unknown name.
     Records(Result<Vec<String>, String>),
-    /// The target of the check, or the place to query it from, doesn't exist. The learner can fix this.
+    /// The object to check, or the container to run the query in, doesn't exist. The learner can fix this.
     Missing(String),
     /// The infrastructure failed before anything could be observed.
     Trouble(String),

@@ -1,5 +1,5 @@
-//! A learner's progress through one chapter, as a state machine. Commands, the watcher and the web page all report
-//! [`ProgressEvent`]s, and [`Progress::apply`] is the only place where a step becomes done.
+//! A learner's progress through one chapter, as a state machine. CLI commands, the background watcher and the web page
+//! all report [`ProgressEvent`]s, and [`Progress::apply`] is the only place where a step becomes done.
 
 use std::collections::BTreeMap;
 
@@ -14,11 +14,11 @@ pub enum StepState {
     /// Not done yet.
     #[default]
     Open,
-    /// The learner did it.
+    /// The learner did the step.
     Done,
-    /// swarmlab did it for the learner. It earns no points.
+    /// swarmlab did the step for the learner, so it earns no points.
     Skipped,
-    /// The learner moved on, and nothing shows that they did it.
+    /// The learner moved on, and there is no evidence that they did the step.
     #[serde(rename = "passed by")]
     PassedBy,
 }
@@ -44,17 +44,17 @@ pub struct StepProgress {
     pub state: StepState,
     /// One more than the number of hints shown, or 0 before the first request.
     pub hints: usize,
-    /// The number of times that `check` failed.
+    /// The number of times that `swarmlab check` failed for this step.
     #[serde(skip_serializing_if = "is_default")]
     pub tries: u32,
     /// The exercise's starting state has been seen.
     #[serde(skip_serializing_if = "is_default")]
     pub begun: bool,
-    /// The demo's fault has been injected.
+    /// The learner has injected the fault that this demo calls for, such as powering off a node.
     #[serde(skip_serializing_if = "is_default")]
     pub struck: bool,
-    /// The demo's checks failed in this cluster while no unsolved exercise came before it, so a later pass isn't a side effect of
-    /// that exercise.
+    /// The demo's checks were seen to fail in this cluster at a time when no unsolved exercise preceded the demo. If
+    /// they pass later, that isn't a side effect of solving an earlier exercise.
     #[serde(skip_serializing_if = "is_default")]
     pub seen_failing: bool,
 }
@@ -69,7 +69,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub enum ProgressEvent<'a> {
     /// The learner asked about a step.
     Selected(&'a Step),
-    /// The learner asked for a hint. If hints cost points, the first request shows none, so that they learn the price first.
+    /// The learner asked for a hint. If hints cost points, the first request shows no hint, so that the learner finds
+    /// out the cost first.
     HintRequested {
         /// The step.
         step: &'a Step,
@@ -90,10 +91,10 @@ pub enum ProgressEvent<'a> {
     Passed(&'a Step, Evidence),
     /// A [`StepJudge`](crate::StepJudge) passed a demo that the learner hasn't asked about.
     Noticed(&'a Step, Evidence),
-    /// The shell history was searched for a demo's commands. This is enough for a demo that the learner has moved past,
-    /// because the state that its checks describe may be gone.
+    /// The shell history was searched for a demo's commands. For a demo that the learner has moved past, the history
+    /// alone is enough evidence, because the state that the demo's checks describe may be gone.
     Typed(&'a Step, Typed),
-    /// `swarmlab solve` did a step.
+    /// `swarmlab solve` did a step for the learner.
     Solved(&'a Step),
     /// swarmlab ran a step to prepare a new cluster.
     Replayed(&'a Step),
@@ -101,7 +102,7 @@ pub enum ProgressEvent<'a> {
     Prepared(Option<&'a Step>),
     /// The learner wants to try a step again, and the cluster has been prepared for that.
     Reset(&'a Step),
-    /// The learner has been told about the demo in [`Progress::unannounced`].
+    /// The learner has been told that the demo in [`Progress::unannounced`] is done.
     Announced,
 }
 
@@ -115,7 +116,7 @@ pub struct Progress {
     pub last: Option<String>,
     /// The step that the cluster was prepared for. It stays the current step until it's finished, even if it was done before.
     pub prepared_for: Option<String>,
-    /// A demo that was marked as done without the learner asking.
+    /// A demo that was marked as done automatically, and that the learner hasn't been told about yet.
     pub unannounced: Option<String>,
 }
 
@@ -131,7 +132,8 @@ impl Progress {
         Known { done: progress.state != StepState::Open, begun: progress.begun, struck: progress.struck }
     }
 
-    /// Returns the default step for commands: the one that the cluster was prepared for, or else the next open one.
+    /// Returns the step that commands use when none is named: the step that the cluster was prepared for, or else the
+    /// next open step.
     pub fn current<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
         let first_open = |steps: &'l [Step]| steps.iter().find(|step| self.is_open(step));
         self.prepared_step(lab).or_else(|| first_open(self.remaining_steps(lab))).or_else(|| first_open(&lab.steps))
@@ -152,7 +154,7 @@ impl Progress {
         let recorded = self.step(step);
         evidence.saw_failing |= recorded.seen_failing;
         evidence.started |= recorded.begun;
-        // Commands on the learner's own machine leave no shell history.
+        // Commands on the learner's own machine leave no shell history, so count an injected fault as a typed command.
         if recorded.struck && step.faults().count() == step.commands.len() {
             evidence.typed = Typed::Exact;
         }
@@ -183,7 +185,8 @@ impl Progress {
             ProgressEvent::Passed(step, evidence) if self.credits(step, evidence) => {
                 self.finish(lab, step, StepState::Done);
             }
-            // The learner may have asked about it, and moved on, while it was being judged.
+            // The step must still be open: the learner may have checked it and moved on while it was being judged in
+            // the background.
             ProgressEvent::Noticed(step, evidence)
                 if step.kind == StepKind::Demo && self.is_open(step) && self.credits(step, evidence) =>
             {
@@ -243,8 +246,8 @@ impl Progress {
         }
     }
 
-    /// Attributes a fault to the next step that injects the same kind, unless it continues a step that has already
-    /// started.
+    /// Attributes a fault to the next step that injects the same kind of fault, unless the fault belongs to a step with
+    /// several faults that has already started.
     fn fault(&mut self, lab: &Lab, action: &str) {
         let same_verb = |fault: &str| fault.split(' ').next() == action.split(' ').next();
         let owner = self.remaining_steps(lab).iter().find(|step| match self.step(step).struck {
@@ -257,20 +260,21 @@ impl Progress {
             self.apply(lab, ProgressEvent::Noticed(step, Evidence::default()));
         }
         if self.is_open(step) && !step.is_observable() {
-            // The watcher can't observe this demo, so make it the default for the next `check`.
+            // The background watcher can't detect when this demo is done, so make it the default step for the next
+            // `swarmlab check`.
             self.skip_demos(self.demos_before(lab, step));
             self.last = Some(step.id.clone());
         }
     }
 
     fn finish(&mut self, lab: &Lab, step: &Step, state: StepState) {
-        // Naming a later step doesn't skip a demo that changes something.
+        // Finishing a later step skips the open demos before it only if none of them changes the cluster.
         let before = self.demos_before(lab, step);
         if before.iter().all(|demo| !demo.is_observable() && demo.faults().next().is_none()) {
             self.skip_demos(before);
         }
         if self.prepared_for.take_if(|id| *id == step.id).is_some() && state == StepState::Done {
-            // The learner has now done a step that may have been done for them before.
+            // Credit the learner with this step, even if swarmlab did it for them earlier.
             self.step_mut(step).state = state;
         }
         self.close(step, state);

@@ -18,10 +18,10 @@ pub fn tidy(output: &str) -> String {
     collapse_progress(&lines).join("\n").trim_start_matches('\n').trim_end().to_owned()
 }
 
-/// The first and last words of Docker client notices, which span up to four lines plus a blank line. They are dropped
-/// because they depend on the engine and are irrelevant to the chapter.
+/// The first and last words of notices that the Docker client prints. A notice spans up to four lines plus a blank
+/// line. Notices are dropped because they depend on the engine and are irrelevant to the chapter.
 const NOTICES: [(&str, &str); 2] = [
-    // A lab may have no registry, because its images are on every node.
+    // Printed when a lab has no registry, which it may not need because its images are already on every node.
     ("could not be accessed on a registry to record", "versions of the image."),
     // Printed by a client without the buildx plugin.
     ("DEPRECATED: The legacy builder is deprecated", "https://docs.docker.com/go/buildx/"),
@@ -32,7 +32,8 @@ fn drop_notices(lines: &mut Vec<&str>) {
         while let Some(at) = lines.iter().position(|line| line.contains(first)) {
             let end = lines.iter().skip(at).take(4).position(|line| line.contains(last)).unwrap_or(0);
             lines.drain(at..=at + end);
-            // The id is printed to the other stream, so it may appear before the blank line.
+            // The notice goes to stderr and the new object's id to stdout, so the id may appear before the notice's
+            // blank line.
             if let Some(empty) = lines.iter().skip(at).take(2).position(|line| line.is_empty()) {
                 lines.remove(at + empty);
             }
@@ -50,7 +51,7 @@ fn collapse_progress(lines: &[&str]) -> Vec<String> {
             None => out.push((key, (*line).to_owned())),
         }
     }
-    // Without a terminal, Docker may leave a slot's state empty.
+    // Without a terminal, Docker may print a task's progress line with an empty state.
     out.retain(|(key, line)| key.as_ref().is_none_or(|k| line.len() != k.len() + 1));
     out.into_iter().map(|(_, l)| l).collect()
 }
@@ -75,8 +76,8 @@ fn mixed(text: &str) -> bool {
     text.bytes().any(|b| b.is_ascii_digit()) && text.bytes().any(|b| b.is_ascii_lowercase())
 }
 
-/// Returns whether `text` can't be a word because it contains digits. All-digit text counts: one in 280 short hex ids
-/// has no letter, and a chapter can have a hundred ids.
+/// Returns whether `text` contains digits, and so can't be an ordinary word. This includes text that is all digits: one
+/// in 280 short hex ids has no letter, and a chapter can have a hundred ids.
 fn cannot_be_word(text: &str) -> bool {
     mixed(text) || digits(text)
 }
@@ -124,7 +125,7 @@ fn joined(pieces: &[Piece<'_>]) -> String {
 /// Makes output reproducible for reports.
 ///
 /// Applies [`tidy`], replaces ids, times and tokens with placeholders, and separates columns by two spaces, because
-/// their widths depend on the ages in them.
+/// column widths depend on relative times such as `3 seconds ago`.
 pub fn steady(output: &str) -> String {
     let line = |line: &str| {
         let joined = joined(&pieces(line, None));
@@ -213,7 +214,7 @@ fn id(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
         64 if word.bytes().all(|b| b.is_ascii_hexdigit()) => "<long-id>",
         _ => return None,
     };
-    // No word has 25 letters.
+    // Anything longer than 12 characters must be an id, because no ordinary word has 25 letters.
     let known = len > 12 || cannot_be_word(word) || known_words.is_some_and(|words| !words.contains(word));
     (ends && known).then_some((len, class))
 }
@@ -436,7 +437,8 @@ pub fn substitute(line: &str, bindings: &[(String, String)]) -> String {
     for (recorded, observed) in bindings {
         out = out.replace(recorded, observed);
         if let (Some(short), Some(new)) = (recorded.get(..12), observed.get(..12))
-            // Only ids are truncated. All tokens of a swarm share the same prefix.
+            // Match by prefix only for ids. Docker doesn't truncate join tokens, and all tokens of a swarm share the
+            // same prefix.
             && matches!(recorded.len(), 25 | 64)
             && cannot_be_word(short)
         {

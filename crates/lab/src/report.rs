@@ -44,13 +44,14 @@ pub struct Reports {
     pub format_version: u32,
     /// The engine.
     pub engine: String,
-    /// The status of all chapters.
+    /// The combined status of all chapters.
     pub status: Status,
     /// The chapters in order.
     pub chapters: Vec<Report>,
 }
 
-/// The points earned and possible. Steps that were skipped or hit an infrastructure error count towards neither.
+/// The points earned and the points possible. Steps that were skipped or hit an infrastructure error count towards
+/// neither total.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Points {
     /// The points of the steps that passed.

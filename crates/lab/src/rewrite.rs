@@ -18,15 +18,16 @@ pub struct NewOutput {
 
 /// Returns the chapter with updated recordings.
 ///
-/// A recording that still matches is unchanged. Otherwise, matching lines keep their `[..]`, other lines are replaced,
-/// and `...` lines are removed for the author to restore.
+/// A recording that still matches the output is left unchanged. In any other recording, lines that still match keep
+/// their `[..]` wildcards, the remaining lines are replaced, and `...` lines are removed for the author to restore.
 ///
 /// Ids and tokens stay consistent across the chapter. New output uses the values from unchanged recordings, and
-/// commands that quote a replaced value get the new one.
+/// commands that quote a replaced value get the new value.
 pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutput]) -> Result<String, Vec<Diagnostic>> {
     let mut problems = Vec::new();
     let mut changed: Vec<(core::ops::Range<usize>, String)> = Vec::new();
-    // Pairs of (recorded, observed) values, for unchanged recordings and for all others.
+    // Two lists of (recorded, observed) ids and tokens: one for the recordings that stay unchanged, and one for the
+    // rest.
     let mut unchanged: Vec<(String, String)> = Vec::new();
     let mut replaced: Vec<(String, String)> = Vec::new();
     for new in outputs {

@@ -12,16 +12,18 @@ use core::time::Duration;
 
 use crate::{Check, CheckKind, CheckResult, Status, Step, StepKind};
 
-/// The maximum time between two rounds that counts towards `stable_for`. A crash-looping task may be running in both of
-/// two rounds that are far apart.
+/// The maximum time between two rounds of observation that counts towards `stable_for`. A crash-looping task may happen
+/// to be running during two rounds that are far apart.
 const MAX_GAP: Duration = Duration::from_secs(1);
-/// A swarm that never converges delays a pass by this much, so that an unrelated restart loop can't block an exercise.
+/// The longest that a passing exercise waits for the swarm to converge, so that an unrelated restart loop can't block
+/// the exercise.
 const MAX_CONVERGENCE: Duration = Duration::from_secs(30);
 /// How long logs, DNS and connections may lag behind the managers' state.
 pub const PROPAGATION: Duration = Duration::from_secs(3);
-/// On a loaded machine a task's exit is reported late. It's assumed to take up to this many times the API's latency.
+/// On a loaded machine, a task's exit is reported late. The delay is assumed to be at most the API's latency multiplied
+/// by this factor.
 const LAG_FACTOR: u32 = 10;
-/// The upper bound on that reporting delay.
+/// The upper bound on the assumed delay before a task's exit is reported.
 const MAX_LAG: Duration = Duration::from_secs(10);
 
 /// One observation of all of a step's checks.
@@ -44,7 +46,7 @@ pub enum WaitPolicy {
     Timeouts,
     /// Wait as long as the swarm is converging.
     WhileConverging {
-        /// The additional time to wait after it has converged.
+        /// The additional time to wait after the swarm has converged.
         grace: Duration,
         /// The maximum total wait.
         limit: Duration,
@@ -69,13 +71,13 @@ pub enum Standing {
 /// The history of one check.
 #[derive(Debug, Clone, Default)]
 struct History {
-    /// How long it has been passing; `None` while it fails.
+    /// How long the check has been passing; `None` while it fails.
     passing: Option<Duration>,
-    /// When it started passing.
+    /// When the check started passing.
     since: Duration,
-    /// Whether the wait was already over when it started passing.
+    /// Whether the wait had already expired when the check started passing.
     late: bool,
-    /// How much of its timeout is used up.
+    /// How much of the check's timeout is used up.
     waited: Duration,
 }
 
@@ -123,7 +125,8 @@ impl StepJudge {
         &self.checks
     }
 
-    /// Returns whether a round with these results needs its `activity`, which takes extra requests to determine.
+    /// Returns whether the caller must fill in [`Round::activity`] for a round with these results. Determining it takes
+    /// extra API requests.
     pub fn needs_activity(&self, results: &[CheckResult]) -> bool {
         match results.iter().all(passes) {
             true => self.is_exercise,
@@ -167,7 +170,8 @@ impl StepJudge {
             }
             WaitPolicy::Forever => false,
         };
-        // A check that started passing in time may finish its `stable_for`, so the result doesn't depend on when the wait ends.
+        // A check that started passing before the wait expired may complete its `stable_for` period, so that the result
+        // doesn't depend on exactly when the wait ends.
         let mut unconfirmed = all.filter(|index| self.history[*index].passing.is_some() && !self.has_lasted(*index));
         match all_pass {
             true if !self.expired || unconfirmed.clone().all(|index| !self.history[index].late) => Standing::Confirming,
@@ -197,7 +201,8 @@ impl StepJudge {
     fn has_lasted(&self, index: usize) -> bool {
         let skipped = self.results.get(index).is_some_and(|result| result.status == Status::Skip);
         let (History { passing, since, .. }, stable_for) = (&self.history[index], self.stable_for(index));
-        // The lag is measured in elapsed time. Using observed time would take a slow machine many more rounds.
+        // Compare the reporting lag with elapsed time. Observed time counts at most `MAX_GAP` per round, so a slow
+        // machine would need many more rounds.
         let elapsed = self.previous.unwrap_or_default().saturating_sub(*since);
         let lasted = |observed| observed >= stable_for && elapsed >= stable_for + self.lag;
         passing.is_some_and(|observed| skipped || stable_for.is_zero() || lasted(observed))
@@ -205,13 +210,14 @@ impl StepJudge {
 
     fn has_converged(&self, now: Duration) -> bool {
         let Some(last_activity) = self.last_activity.filter(|_| self.is_exercise) else { return true };
-        // A check such as "no request has failed" passes from the start, and its evidence arrives after the managers are done.
+        // A check such as "no request has failed" passes from the start, and a failure may only show up after the
+        // managers report that the swarm has converged.
         let lags = |check: &Check| check.always.is_some() && !matches!(check.kind, CheckKind::Api { .. });
         let quiet = if self.checks.iter().any(lags) { now >= last_activity + PROPAGATION } else { now > last_activity };
         quiet || self.all_since.is_some_and(|since| now >= since + MAX_CONVERGENCE)
     }
 
-    /// Returns the first check that hasn't passed and still has time.
+    /// Returns the first check that hasn't passed and hasn't used up its timeout.
     fn next_to_wait_for(&self) -> Option<usize> {
         let timeout = |index: usize| self.checks[index].eventually.map_or(Duration::ZERO, |rule| rule.timeout);
         (0..self.checks.len()).find(|index| !self.has_lasted(*index) && self.history[*index].waited < timeout(*index))

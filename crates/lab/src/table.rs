@@ -124,7 +124,7 @@ impl<'t, 'i> Table<'t, 'i> {
         }
     }
 
-    /// Reads a string that must be one of the names in `of`, and returns the corresponding value.
+    /// Reads a string that must be one of the names in `choices`, and returns the corresponding value.
     pub fn choice<T: Copy>(&self, key: &str, choices: &[(&str, T)], sink: &mut Sink<'_>) -> Option<T> {
         let value = self.map.get(key)?;
         let names: Vec<&str> = choices.iter().map(|(n, _)| *n).collect();
@@ -235,7 +235,7 @@ impl<'t, 'i> Table<'t, 'i> {
         let required = self.texts("requires", known.len(), sink).unwrap_or_default();
         let line = self.line_of("requires", sink);
         for name in required.iter().filter(|n| !known.contains(&n.as_str())) {
-            let found = format!("`requires` of {} names `{}`", self.name, cut(name));
+            let found = format!("`requires` in {} names the unknown feature `{}`", self.name, cut(name));
             let diagnostic = Diagnostic::new(sink.file, line, found, format!("one or more of {}", list(known)));
             sink.found.push(diagnostic.did_you_mean(name, known.iter().copied()));
         }

@@ -1,14 +1,15 @@
 //! Chooses the steps to watch while a learner works. [`Progress`](crate::Progress) decides what the observations mean.
 //!
-//! Watching stops at a demo whose fault hasn't been injected yet, because the cluster may look the same before and after it. An
-//! exercise is never watched, since its learner wants to ask for the verdict; only its starting state is.
+//! Watching stops at a demo whose fault hasn't been injected yet, because the cluster may look the same before and
+//! after that demo. For an exercise, only the starting state is watched, because the learner decides when to ask for a
+//! verdict.
 
 use std::collections::BTreeSet;
 
 use crate::{Check, CheckKind, LAB_NODE, Lab, Step, StepKind};
 
-/// The number of upcoming demos to watch. Later ones are unreliable: "five tasks are running" may be true long before
-/// that step.
+/// The number of upcoming demos to watch. Watching further ahead is unreliable: a check such as "five tasks are
+/// running" may pass long before the learner reaches its step.
 const LOOKAHEAD: usize = 3;
 
 /// The progress that an observation revealed.
@@ -31,15 +32,15 @@ pub struct Tracker {
 pub struct Known {
     /// The step is done or skipped.
     pub done: bool,
-    /// Its starting state was observed.
+    /// The step's starting state was observed.
     pub begun: bool,
-    /// Its fault was injected.
+    /// The fault that the step calls for was injected.
     pub struck: bool,
 }
 
 impl Step {
-    /// Returns whether the cluster's state shows that the learner did this step. If not, the step is read-only or can
-    /// only be recognised by its faults.
+    /// Returns whether the cluster's state can show that the learner did this step. If not, the step is read-only or
+    /// can only be recognised by the faults that it injects.
     pub fn is_observable(&self) -> bool {
         !observable_checks(self).is_empty()
     }
@@ -50,8 +51,8 @@ impl Step {
         self.is_observable()
     }
 
-    /// Returns whether the exercise requires something to stay unchanged. Such a check passes from the start, so it's
-    /// meaningless until the learner's commands have taken effect.
+    /// Returns whether the exercise has a check that requires something to stay unchanged. Such a check passes from the
+    /// start, so it's meaningless until the learner's commands have taken effect.
     #[deprecated(note = "`StepJudge` waits for an exercise's commands to take effect")]
     pub fn denies(&self) -> bool {
         self.kind == StepKind::Exercise && self.checks.iter().any(|check| check.always.is_some())

@@ -1,4 +1,4 @@
-//! Object checks, their feedback, and example answers.
+//! Tests checks of swarm objects, their messages, and example answers.
 #![allow(clippy::unwrap_used)]
 
 use lab::report::CheckReport;
@@ -17,7 +17,8 @@ fn source(rest: &str) -> Source {
     }
 }
 
-/// Judges a check on a manager and a labelled worker, where `web` has this constraint.
+/// Evaluates a check on a swarm of one manager and one labelled worker, in which the service `web` has the given
+/// constraint.
 fn report(check: &str, constraint: &str) -> CheckReport {
     let lab = source(check).parse(false).unwrap();
     let check = &lab.steps[0].checks[0];
@@ -59,7 +60,7 @@ fn a_failure_names_only_what_is_wrong() {
     assert_eq!(report("kind = \"service\"\nname = \"we\"\n", "").seen, "there is no service `we`");
     assert_eq!(
         report("kind = \"secret\"\nname = \"key\"\nexpect = { services = [] }\n", "").seen,
-        "services that hold it: web"
+        "services that use it: web"
     );
 }
 
@@ -82,7 +83,7 @@ fn a_wrong_answer_must_fail_its_check_and_show_its_advice() {
     let examples = source(&text).examples().remove("a").unwrap();
     let objection = |constraint| examples.answers[0].objection(&[report(&text, constraint)]);
     assert_eq!(objection("node.role==manager"), None);
-    assert_eq!(objection("node.role==worker").unwrap(), "a wrong answer passes");
+    assert_eq!(objection("node.role==worker").unwrap(), "this wrong answer passes the checks");
     assert!(objection("node.hostname!=manager1").unwrap().contains("isn't shown"));
     let mutants = examples.mutants(&source(&text).parse(false).unwrap().steps[0], &[]);
     assert_eq!(mutants[0].name, "1: web=3 -> web=4");

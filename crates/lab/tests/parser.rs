@@ -65,18 +65,18 @@ fn every_error_is_reported_with_file_line_and_expectation() {
         (
             "```console {step=look}",
             "```consol {step=look}",
-            &["c.md:7: a step block of language `consol`", "did you mean `console`?"],
+            &["c.md:7: a step block has the unsupported language `consol`", "did you mean `console`?"],
         ),
         ("{step=look}", "{step=look,node=x}", &["c.md:7: unknown attribute `node=x`"]),
         ("{step=look}", "{step=Look}", &["c.md:7: invalid step id `Look`", "expected: an id of at most 40"]),
-        ("manager1$ docker node ls", "$ docker node ls", &["c.md:8: a prompt without a node in step `look`"]),
+        ("manager1$ docker node ls", "$ docker node ls", &["c.md:8: a prompt in step `look` has no node name"]),
         ("manager1$ docker node ls", "manager1$ docker node \\", &["c.md:8: a command in step `look` ends in `\\`"]),
         (
             "manager1$ docker node ls",
             "manager2$ docker node ls",
             &["c.md:8: unknown node `manager2`", "did you mean `manager1`?"],
         ),
-        ("manager1$ docker node ls\n", "", &["c.md:8: output before any command in step `look`"]),
+        ("manager1$ docker node ls\n", "", &["c.md:8: step `look` has output before its first command"]),
         ("replicas.\n```\n", "replicas.\n", &["c.md:21: the block of step `scale` is not closed"]),
         (
             "```console {step=refused}",
@@ -107,12 +107,12 @@ fn every_error_is_reported_with_file_line_and_expectation() {
         (
             "needs = []\nexit = 1",
             "needs = [\"scale\"]\nexit = 1",
-            &["l/lab.toml:25: step `refused` needs `scale`: a later step"],
+            &["l/lab.toml:25: step `refused` needs `scale`, which is a later step"],
         ),
         (
             "needs = []\npoints",
             "needs = [\"scale\"]\npoints",
-            &["l/lab.toml:32: step `scale` needs `scale`: a dependency cycle"],
+            &["l/lab.toml:32: step `scale` needs `scale`, which is part of a dependency cycle"],
         ),
         ("exit = 1", "exit = 300", &["l/lab.toml:26: `exit` in [[step]] `refused` is the number 300"]),
         ("exit = 1", "exit = [1, 0]", &["`exit` of [[step]] `refused` lists 2 codes for 1 commands"]),
@@ -328,7 +328,7 @@ fn only_an_exercise_has_a_starting_state() {
     assert_eq!((scale.given[0].id.as_str(), scale.given[0].node.as_str()), ("scale/given/1", "manager1"));
     let wrong = LAB.replace("[[step]]\nid = \"refused\"", &format!("{given}\n[[step]]\nid = \"refused\""));
     let message = text(&parse("c.md", CHAPTER, "l/lab.toml", &wrong).unwrap_err());
-    assert!(message.contains("`given` in the demo `look`"), "{message}");
+    assert!(message.contains("`given` isn't allowed in the demo `look`"), "{message}");
 }
 
 #[test]

@@ -1,4 +1,4 @@
-//! The rules of [`Progress`], by example and on random sequences of events.
+//! Tests the rules of [`Progress`] with examples and with random sequences of events.
 #![allow(clippy::unwrap_used)]
 
 use lab::ProgressEvent as Event;
@@ -6,8 +6,8 @@ use lab::{Evidence, Lab, Progress, Step, StepKind, StepState, Typed};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
 
-/// Demos that change the cluster (`made`, `more`, `after`), one that only prints (`look`), faults without checks (`cut`, `dark`)
-/// and with one (`slow`), and an exercise.
+/// Builds a lab with demos that change the cluster (`made`, `more`, `after`), a read-only demo (`look`), demos that
+/// inject a fault and have no checks (`cut`, `dark`), a fault demo with a check (`slow`), and an exercise.
 fn lab() -> Lab {
     let api = "[[step.check]]\nkind = \"api\"\npath = \"/services\"\nexpect = { count = 1 }\nwords = \"w\"\n";
     let command = "[[step.check]]\nkind = \"command\"\nrun = \"true\"\nwords = \"w\"\n";

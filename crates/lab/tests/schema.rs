@@ -1,4 +1,4 @@
-//! The published JSON schema of `lab.toml` knows exactly the keys that the parser knows.
+//! Tests that the published JSON schema of `lab.toml` lists exactly the keys that the parser accepts.
 #![allow(clippy::unwrap_used)]
 
 use std::collections::BTreeSet;

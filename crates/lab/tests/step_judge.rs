@@ -1,4 +1,4 @@
-//! The rules of [`StepJudge`], on random timelines in virtual time.
+//! Tests the rules of [`StepJudge`] on random timelines in virtual time.
 #![allow(clippy::unwrap_used)]
 
 use std::time::Duration;

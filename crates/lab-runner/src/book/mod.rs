@@ -31,7 +31,7 @@ pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<Pa
         let cwd = std::env::current_dir().map_err(CliError::io("cannot get the current directory"))?;
         book.config.build.build_dir = cwd.join(dest);
     }
-    // This replaces the external preprocessor command that `book.toml` configures for mdBook.
+    // The built-in preprocessor replaces the external command that `book.toml` configures for mdBook.
     book.with_preprocessor(Swarmlab);
     book.build().map_err(to_error)?;
     Ok(book.build_dir_for("html"))

@@ -18,23 +18,25 @@ use lab_cluster::host_command;
 const ENDLESS_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for a whole answer, as a multiple of the step's timeout for one command.
 const TOTAL_TIMEOUT_FACTOR: u32 = 4;
-/// Interrupted commands don't count against that limit until they have taken at least this long together.
+/// Time spent in commands that the student interrupted with Ctrl-C doesn't count against the answer's time limit until
+/// it adds up to at least this much.
 const INTERRUPTED_TOTAL: Duration = Duration::from_secs(120);
-/// A `docker` command isn't interrupted sooner than this, so that it sends its request on a busy machine too.
+/// The minimum time before a `docker` command is interrupted, so that it can send its request even on a busy machine.
 const INTERRUPT_EARLIEST: Duration = Duration::from_secs(3);
 /// How long an interrupted command may take to exit before it is killed.
 const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
-/// How much longer than the student a replay waits for a command to succeed, because a grading machine is busier.
+/// The extra time that a replay waits for a command to succeed, beyond the time that the student waited. A grading
+/// machine is busier than the student's.
 const WAIT_MARGIN: Duration = Duration::from_secs(15);
-/// How many times a command is retried after a transient refusal.
+/// How many times a command is retried after Docker refuses it with a transient error.
 const MAX_RETRIES: u32 = 5;
 /// The maximum wait between two commands for a node's role change to finish.
 const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
-/// How many other objects to try for an id that the student copied.
+/// How many other objects' ids to try when a command fails with an id that the student copied from their own cluster.
 const MAX_ALTERNATIVE_IDS: usize = 4;
-/// The heartbeat period for exercises that lose a node. A node is marked down after three missed heartbeats.
+/// The heartbeat period for exercises in which a node goes down. A node is marked down after three missed heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(1500);
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
@@ -47,8 +49,9 @@ impl Executor<'_> {
     /// Shortens the heartbeat period, so that managers notice a lost node in a few seconds instead of fifteen. Returns
     /// `false` if there is no swarm yet.
     ///
-    /// This speeds up the grading of exercises that lose a node. Use it only for those: on a busy machine, healthy
-    /// nodes sometimes miss such a short deadline, and the managers then report the wrong state for their tasks.
+    /// This speeds up the grading of exercises in which a node goes down. Use it only for those exercises: on a busy
+    /// machine, healthy nodes sometimes miss such a short deadline, and the managers then report the wrong state for
+    /// those nodes' tasks.
     pub(super) fn shorten_heartbeat(&self) -> bool {
         let Some(manager) = self.cluster.nodes().first() else { return false };
         let Ok(socket) = self.cluster.socket(&manager.name) else { return false };
@@ -62,7 +65,8 @@ impl Executor<'_> {
 
     /// Runs the commands of an answer. As in a terminal, a failed command doesn't stop the following ones.
     ///
-    /// The flag is `false` if a command couldn't be started at all, for example because its node was powered off.
+    /// The returned `bool` is `false` if a command couldn't be started at all, for example because its node was powered
+    /// off.
     pub fn answer(&mut self, step: &Step, commands: &[Command]) -> (Vec<Ran>, bool) {
         if commands.iter().any(|command| command.node == LAB_NODE) {
             self.shorten_heartbeat();
@@ -74,7 +78,8 @@ impl Executor<'_> {
             / u32::try_from(commands.iter().filter(|other| interrupted(other)).count().max(1)).unwrap_or(u32::MAX);
         let (mut results, mut all_started) = (Vec::new(), true);
         for (index, command) in commands.iter().enumerate() {
-            // In the student's lab, role changes finished while the student read the previous output.
+            // Wait for any promotion or demotion to finish. In the student's lab, it finished while the student was
+            // reading the previous command's output.
             let deadline = (Instant::now() + ROLE_CHANGE_TIMEOUT).min(overall_deadline);
             while index > 0 && Instant::now() < deadline && convergence::pending_role_change(self.cluster).is_some() {
                 std::thread::sleep(RETRY_DELAY);
@@ -93,7 +98,7 @@ impl Executor<'_> {
             } else {
                 step.timeout
             };
-            // A command that hangs must leave time for the ones after it.
+            // Allow this command only half of the remaining time, so that later commands can still run if it hangs.
             let remaining = if index + 1 < commands.len() { remaining / 2 } else { remaining };
             let (began, timeout) =
                 (Instant::now(), command_timeout.min(if interrupted(command) { share } else { remaining }));
@@ -114,7 +119,8 @@ impl Executor<'_> {
         (results, all_started)
     }
 
-    /// Runs one command. If it succeeded in the lab only after a pause, it is retried until that pause is over.
+    /// Runs one command. If the student had to wait before the command succeeded, it is retried for that long, plus
+    /// [`WAIT_MARGIN`].
     fn run_annotated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         let wait = match Annotation::of(&command.line) {
             Some(Annotation::Waited(pause)) => pause.saturating_add(WAIT_MARGIN).min(timeout),
@@ -163,7 +169,8 @@ impl Executor<'_> {
 
     fn once(&self, command: &Command, line: &str, timeout: Duration) -> Result<Ran, EngineError> {
         if command.node == LAB_NODE {
-            // An invalid `lab$` command is the student's mistake, so it's a failed command and not an error.
+            // An invalid `lab$` command is the student's mistake, so report it as a failed command, not as an
+            // infrastructure error.
             let result =
                 host_command::parse(line).map_err(CliError::other).and_then(|known| Ok(known.run(self.cluster)?));
             let (code, output) = match result {
@@ -216,8 +223,8 @@ pub(super) fn retry_transient<T>(
     Ok(done)
 }
 
-/// Returns the environment variable that shortens how long `docker service create` monitors running tasks. The checks
-/// verify stability more reliably.
+/// Returns the environment variable that shortens how long `docker service create` monitors running tasks. The
+/// exercise's checks are a more reliable test that the tasks keep running.
 pub(super) fn monitor_env() -> Option<(String, String)> {
     Some((docker_cli::MONITOR.to_owned(), "500".to_owned()))
 }
@@ -244,8 +251,9 @@ fn outcome(result: &ExecResult, timeout: Duration) -> End {
     }
 }
 
-/// Returns when to interrupt a command that the student interrupted. Anything but a single `docker` call gets exactly
-/// the student's time, because the part of it that never ran must not run now.
+/// Returns how long to let a command run if the student interrupted it with Ctrl-C. A single `docker` call gets at
+/// least [`INTERRUPT_EARLIEST`]. Any other command line runs only as long as it did for the student, because the parts
+/// that the student never reached must not run in the replay.
 fn interrupt_after(line: &str, limit: Duration) -> Option<Duration> {
     let Annotation::Interrupted(after) = Annotation::of(line)? else { return None };
     let is_docker = matches!(shell::calls(line).as_slice(), [call] if call.program() == "docker");

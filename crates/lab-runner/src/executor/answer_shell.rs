@@ -23,7 +23,7 @@ pub const MODE: &str = "answer";
 pub const FILES: &str = "--files";
 /// The flag that simulates Ctrl-C after a number of milliseconds: `--interrupt MS LINE`.
 pub const INTERRUPT: &str = "--interrupt";
-/// The file that holds the number of the current shell; see [`annotation::shell_of`].
+/// The file that records which of the student's shells the commands currently run in; see [`annotation::shell_of`].
 const CURRENT_SHELL: &str = "/tmp/.shell-number";
 /// The maximum output of one command, in bytes.
 pub const MAX_OUTPUT_BYTES: usize = lab::limits::OUTPUT_BYTES;
@@ -77,7 +77,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         (Resource::RLIMIT_FSIZE, MAX_FILE_BYTES),
         (Resource::RLIMIT_CORE, 0),
     ] {
-        // This fails if the limit is already lower, which is fine.
+        // This call fails if the existing limit is already lower, which is fine.
         let _ = setrlimit(resource, limit, limit);
     }
     // The cluster's daemons take priority over the answer.
@@ -119,7 +119,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
             break;
         }
         if written > MAX_OUTPUT_BYTES {
-            // The caller can tell from the output's length why the command was killed.
+            // The command has printed too much. The caller can tell that from the length of the output.
             let _ = child.kill();
             break;
         }
@@ -130,10 +130,12 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
     Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
 }
 
-/// Sends SIGINT to this process group, as a terminal does on Ctrl-C. This process survives it to pass the output on.
+/// Sends SIGINT to this process group, as a terminal does on Ctrl-C. This process survives the signal so that it can
+/// forward the command's output.
 fn interrupt_at(deadline: Instant) -> std::io::Result<()> {
     extern "C" fn ignore_signal(_: i32) {}
-    // SAFETY: the handler does nothing. Unlike an ignored signal, a handled one is reset for the child.
+    // SAFETY: the handler does nothing. A handler is used because a child process would inherit an ignored signal,
+    // whereas a handled signal is reset to its default action.
     unsafe { signal(Signal::SIGINT, SigHandler::Handler(ignore_signal)) }?;
     let send_sigint = move || {
         std::thread::sleep(deadline.saturating_duration_since(Instant::now()));

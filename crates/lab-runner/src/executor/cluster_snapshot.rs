@@ -1,7 +1,7 @@
 //! Saves a cluster after some steps, so that other clusters can boot from the snapshot instead of running those steps.
 //!
 //! A snapshot is a [copy of the disks](Cluster::snapshot) and a summary of what was running. A restored cluster is used
-//! only once it matches the summary and passes the last step again.
+//! only after it matches the summary and passes the checks of the last saved step again.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -16,11 +16,12 @@ use super::{Executor, StepFailure};
 use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, api};
 use lab_sandbox::{SandboxError, state};
 
-/// How long a restored cluster may take to match its summary.
+/// How long a restored cluster may take to reach the state described in the snapshot's summary.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the swarm to converge before it's saved.
 const SETTLE: Duration = Duration::from_secs(3);
-/// How long nodes get to learn of each other's endpoints, which a summary doesn't show.
+/// How long to wait for restored nodes to learn each other's network endpoints, because the snapshot's summary doesn't
+/// cover those.
 const GOSSIP: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(200);
 const API_TIMEOUT: Duration = Duration::from_secs(2);
@@ -28,9 +29,10 @@ const API_TIMEOUT: Duration = Duration::from_secs(2);
 /// File names in a snapshot's directory. The summary is written last.
 const SUMMARY: &str = "summary";
 const DISKS: &str = "disks";
-/// The prefix of facts that can only be queried from a swarm with a leader.
+/// The prefix of the summary lines about nodes, which can only be queried while the swarm has a leader.
 const NODE: &str = "node ";
-/// The suffix of the fact that names the leader. If another manager is elected, waiting can't make it true.
+/// The suffix of the summary line that names the leader. If a restored cluster elects another manager, waiting won't
+/// make that line true.
 const LEADS: &str = " is the leader";
 
 /// The reason why a cluster that booted from a snapshot can't be used.
@@ -39,10 +41,10 @@ pub enum RestoreError {
     /// The snapshot's summary can't be read.
     #[error(transparent)]
     Summary(#[from] std::io::Error),
-    /// This line of the summary didn't become true again.
-    #[error("it's no longer true that {0}")]
+    /// This line of the snapshot's summary isn't true of the restored cluster.
+    #[error("the restored cluster differs from its snapshot, in which {0}")]
     Changed(String),
-    /// The last step no longer passes, or the next one can't start.
+    /// The last step before the snapshot no longer passes, or the next step can't start.
     #[error(transparent)]
     Step(#[from] StepFailure),
 }
@@ -56,9 +58,11 @@ impl Snapshot {
         dir.join(SUMMARY).exists().then(|| Self(dir.to_owned()))
     }
 
-    /// Saves a cluster on which `steps` have just been done. Returns `None` if its engine can't do that.
+    /// Saves a snapshot of a cluster on which `steps` have just run. Returns `None` if the engine doesn't support
+    /// snapshots.
     pub fn take(cluster: &dyn Cluster, steps: &[&Step], dir: &Path) -> Result<Option<Self>, EngineError> {
-        // A task that is being replaced would be gone by the time a restored cluster is compared.
+        // Wait for the swarm to converge. A task that is being replaced would be in the summary but missing from a
+        // restored cluster.
         let deadline = Instant::now() + SETTLE;
         while steps.last().is_some_and(|last| in_progress(cluster, last).is_some()) && Instant::now() < deadline {
             std::thread::sleep(POLL);
@@ -67,10 +71,11 @@ impl Snapshot {
         if !cluster.snapshot(&dir.join(DISKS))? {
             return Ok(None);
         }
-        // The copy may or may not include concurrent changes, so keep only facts that are true both before and after
-        // it.
+        // The copy of the disks may or may not include concurrent changes, so keep only the facts that are true both
+        // before and after copying.
         let Summary(after) = Summary::of(cluster, true);
-        // The book relies on the first manager leading until a fault says otherwise.
+        // The book assumes that the first manager is the leader until a fault is injected. After that, any manager may
+        // be the leader.
         let any_may_lead = steps.iter().flat_map(|step| step.commands_to_run()).any(|command| command.node == LAB_NODE);
         let facts = before.intersection(&after).filter(|fact| !(any_may_lead && fact.ends_with(LEADS)));
         fs::write(dir.join(SUMMARY), facts.map(|fact| format!("{fact}\n")).collect::<String>())
@@ -100,7 +105,8 @@ impl Executor<'_> {
         next: Option<&Step>,
     ) -> Result<(), RestoreError> {
         let saved = fs::read_to_string(snapshot.0.join(SUMMARY))?;
-        // Managers without a quorum take seconds to refuse a request.
+        // Query the managers only if the saved swarm had a leader, because without a quorum they take seconds to refuse
+        // a request.
         let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
         let began = Instant::now();
         loop {
@@ -113,14 +119,15 @@ impl Executor<'_> {
             }
             std::thread::sleep(POLL);
         }
-        // The state may have been saved before the managers noticed a power cut. A new leader would take 30 s to notice.
+        // The snapshot may have been taken before the managers noticed that a node was powered off. A new leader would
+        // take 30 s to notice.
         self.report_lost_nodes();
         std::thread::sleep(GOSSIP.saturating_sub(began.elapsed()));
         Ok(self.await_between(last, next)?)
     }
 }
 
-/// The facts about a cluster that a restored one must have too, as lines of text.
+/// Facts about a saved cluster, as lines of text. They must also be true of a cluster restored from the snapshot.
 struct Summary(BTreeSet<String>);
 
 impl Summary {
@@ -129,7 +136,7 @@ impl Summary {
         let view = with_swarm.then(|| View::of_any(cluster)).flatten().unwrap_or_default();
         let off = cluster.broken().unwrap_or_default().nodes;
         let is_on = |name: &str| off.iter().all(|off| off.name != name);
-        // A new leader may not have heard from a node yet, or noticed that it is off.
+        // A new leader may not have heard from a node yet, or may not have noticed that the node is powered off.
         let is_settled = |node: &&Value| match text(node, "/Status/State") {
             "down" => true,
             "unknown" => false,
@@ -142,7 +149,8 @@ impl Summary {
                 facts.insert(format!("{}{LEADS}", text(node, "/Description/Hostname")));
             }
         }
-        // A task in a crash loop will have exited before the summary is compared.
+        // Leave out tasks in a crash loop, because they will have exited before a restored cluster is compared with the
+        // summary.
         let short_lived: Vec<&Value> = list(&view.tasks).filter(|task| view.is_crash_looping(task)).collect();
         let is_long_lived = |id: &str| short_lived.iter().all(|task| task["ID"] != id);
         let running = list(&view.tasks).filter(|task| text(task, "/Status/State") == "running");

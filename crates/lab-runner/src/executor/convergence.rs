@@ -1,5 +1,5 @@
-//! Detects whether a swarm is still converging. While it is, a failing check may still pass and isn't reported as
-//! final.
+//! Detects whether a swarm is still converging. During that time a failing check may yet pass, so its failure isn't
+//! reported as final.
 
 use std::time::{Duration, Instant};
 
@@ -8,7 +8,8 @@ use serde_json::Value;
 
 use lab_cluster::engine::{Cluster, Role, api};
 
-/// The timeout for one API request. A manager responds slowly during an election, so a timeout counts as activity too.
+/// The timeout for one API request. A manager responds slowly during an election, so a timeout also counts as a sign
+/// that the swarm is still converging.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long to wait for a leader.
@@ -18,7 +19,7 @@ const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 pub fn in_progress(cluster: &dyn Cluster, step: &Step) -> Option<String> {
     let Some((manager, nodes)) = nodes(cluster) else {
         return can_elect(cluster)
-            .then(|| "no manager is responding yet, as happens during a leader election".to_owned());
+            .then(|| "no manager is responding yet, possibly because a leader election is in progress".to_owned());
     };
     match View::of(cluster, &manager, nodes) {
         Some(view) => view.nodes(cluster).or_else(|| view.services(step)),
@@ -44,7 +45,7 @@ pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
     })
 }
 
-/// Waits until a restarted cluster has elected a leader. Returns immediately if it can't elect one.
+/// Waits until a restarted cluster has elected a leader. Returns immediately if no leader can be elected.
 pub fn await_leader(cluster: &dyn Cluster) {
     let deadline = Instant::now() + ELECTION_TIMEOUT;
     let mut announced = false;
@@ -75,8 +76,8 @@ pub fn node_activity(cluster: &dyn Cluster) -> Option<String> {
     View { nodes: nodes(cluster)?.1, ..View::default() }.nodes(cluster)
 }
 
-/// Describes a node whose daemon hasn't adopted its new role yet. Until it has, it refuses requests that need the new
-/// role.
+/// Describes a promoted or demoted node whose daemon hasn't adopted its new role yet. Until then, the daemon refuses
+/// requests that need the new role.
 pub fn pending_role_change(cluster: &dyn Cluster) -> Option<String> {
     let (_, nodes) = nodes(cluster)?;
     let ready = list(&nodes).filter(|node| text(node, "/Status/State") == "ready");
@@ -102,7 +103,7 @@ pub struct View {
 }
 
 impl View {
-    /// Fetches the view of the first manager that responds.
+    /// Fetches the swarm's nodes, services and tasks from the first manager that responds.
     pub fn of_any(cluster: &dyn Cluster) -> Option<Self> {
         let (manager, nodes) = nodes(cluster)?;
         Self::of(cluster, &manager, nodes)
@@ -114,7 +115,7 @@ impl View {
         Some(Self { nodes, services: get("/services")?, tasks: get("/tasks")? })
     }
 
-    /// Describes a node whose loss or return the managers haven't registered yet, or whose role is changing.
+    /// Describes a node whose role is changing, or that has gone down or come back without the managers noticing yet.
     fn nodes(&self, cluster: &dyn Cluster) -> Option<String> {
         let broken = cluster.broken().ok()?;
         let off = broken.nodes;
@@ -139,11 +140,11 @@ impl View {
         })
     }
 
-    /// Returns whether this task's slot is in a crash loop, in which case the next task won't change anything.
+    /// Returns whether this task's slot is in a crash loop, in which case a replacement task is expected to fail too.
     pub fn is_crash_looping(&self, task: &Value) -> bool {
         // A global service has one task per node and no slots.
         let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
-        // Failures of an earlier spec say nothing about a task that is meant to fix them.
+        // Count only tasks with the same spec, because a newer spec may have fixed the cause of earlier failures.
         let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
         let has_exited = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
         let was_lost = |task: &Value| NODE_LOSS_ERRORS.iter().any(|error| text(task, "/Status/Err").contains(error));
@@ -187,8 +188,8 @@ impl View {
 /// The number of exited tasks in one slot that counts as a crash loop.
 const CRASH_LOOP_FAILURES: usize = 2;
 
-/// Errors of a task whose container was lost with its node's power or disk, in swarmlab and in Docker. Its replacement
-/// may well succeed.
+/// The errors, in swarmlab and in Docker, of a task whose container was lost because its node lost power or its disk.
+/// The replacement task is likely to succeed.
 const NODE_LOSS_ERRORS: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
 
 /// Returns whether the task is pending because no node is suitable.

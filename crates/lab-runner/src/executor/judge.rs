@@ -9,8 +9,8 @@ use lab::{Check, CheckResult, Round, Standing, Status, Step, StepJudge, StepKind
 use super::observe::Observer;
 use super::{Event, Executor, Listener, convergence, names};
 
-/// The wait policy for a learner: report a wrong answer promptly, but not while the swarm is still converging on a
-/// right one. The limit covers a swarm that never converges.
+/// The wait policy for checking a learner's work: report a wrong answer promptly, but keep waiting while the swarm is
+/// converging, because the answer may be right. `limit` ends the wait if the swarm never converges.
 pub const LEARNER_WAIT: WaitPolicy =
     WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit: Duration::from_secs(60) };
 
@@ -23,7 +23,7 @@ const OVERLOADED: Duration = Duration::from_secs(1);
 pub struct Judged {
     /// The results of its checks, in order.
     pub checks: Vec<CheckReport>,
-    /// What the swarm was still working on when a failing step was last observed.
+    /// The change that was still in progress in the swarm when a failing step was last observed.
     pub in_progress: Option<String>,
     /// Whether the cluster responded so slowly that a failure may be the machine's fault.
     pub slow: bool,
@@ -93,7 +93,8 @@ impl Executor<'_> {
             let started = Instant::now();
             (convergence::in_progress(self.cluster, step), started.elapsed())
         };
-        // Query activity first, so that an exercise's checks only count if the swarm had converged before they ran.
+        // Ask whether the swarm is converging before running the checks, because an exercise's checks only count if it
+        // had already converged.
         let before = (step.kind == StepKind::Exercise).then(activity);
         let observer = Observer::new(self.cluster);
         let results: Vec<CheckResult> =

@@ -11,17 +11,17 @@ use super::Executor;
 use super::convergence::{self, text};
 use lab_cluster::engine::api::{self, ApiError};
 
-/// How long to wait for a leader to notify.
+/// How long to wait for a leader that can be told about the powered-off nodes.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Executor<'_> {
-    /// When grading, marks every powered-off node as down after the last of a run of `lab$` commands.
+    /// When grading, marks every powered-off node as down after the last command in a sequence of `lab$` commands.
     ///
-    /// This does nothing if no leader can be elected or the engine doesn't support it. The heartbeat timeout applies
-    /// then.
+    /// This does nothing if no leader can be elected or the engine can't mark nodes as down. The managers then rely on
+    /// the heartbeat timeout.
     pub(super) fn report_lost_nodes_after(&self, commands: &[Command], index: usize) {
         let is_host_command = |index: usize| commands.get(index).is_some_and(|command| command.node == LAB_NODE);
         if self.grades && is_host_command(index) && !is_host_command(index + 1) {
@@ -53,8 +53,8 @@ impl Executor<'_> {
             let result = unnoticed.iter().try_for_each(|id| {
                 api::call(&socket, "POST", &format!("/nodes/{id}/lost"), None, API_TIMEOUT).map(drop)
             });
-            // Retry after other errors, such as a demoted manager. A 404 means that the engine doesn't support the
-            // request.
+            // A 404 means that the engine doesn't support the request, so give up. Retry after any other error, such as
+            // one from a demoted manager.
             if unnoticed.is_empty() || matches!(result, Err(ApiError::Refused { status: 404, .. })) {
                 return;
             }

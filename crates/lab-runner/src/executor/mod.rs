@@ -75,15 +75,15 @@ pub struct ExecutorState {
 /// of this run.
 pub struct Executor<'a> {
     cluster: &'a dyn Cluster,
-    /// Returns the reason if the engine doesn't support a feature.
+    /// Given a feature name, returns why the engine doesn't support the feature, or `None` if it does.
     lacks: &'a dyn Fn(&str) -> Option<String>,
     saved: BTreeMap<String, String>,
     bindings: BTreeMap<String, String>,
     /// Ids and tokens that commands have printed, with the newest last.
     seen_values: Vec<(&'static str, String)>,
-    /// Whether results are shown to a learner, so that the answers to riddles must be hidden.
+    /// Whether results are shown to a learner. If so, checks marked `riddle` hide their expected and observed values.
     conceals: bool,
-    /// Whether this executor grades answers, concurrently with others.
+    /// Whether this executor grades answers, in which case other executors run at the same time.
     grades: bool,
     /// Whether a learner is waiting, in which case a failed command is retried only while the swarm is converging.
     fails_fast: bool,
@@ -109,7 +109,8 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Creates an executor whose results are shown to a learner, and therefore hide the answers to riddles.
+    /// Creates an executor whose results are shown to a learner. Checks marked `riddle` hide their expected and
+    /// observed values, which would give away the answer.
     pub fn for_learner(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self { conceals: true, ..Self::new(cluster, lacks) }
     }
@@ -134,7 +135,7 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Restores the variables and id mappings of another executor.
+    /// Takes over the variables and id mappings that another executor saved.
     pub fn restore_state(&mut self, saved_state: ExecutorState) {
         ExecutorState { saved: self.saved, bindings: self.bindings, seen_values: self.seen_values } = saved_state;
     }
@@ -208,8 +209,8 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Runs a command. If there is a `rule`, repeats it until its output matches the recording, or, if nothing is
-    /// recorded yet, until the step's checks pass.
+    /// Runs a command. If a retry `rule` is given, repeats the command until its output matches the output recorded in
+    /// the chapter or, if nothing is recorded yet, until the step's checks pass.
     fn until_settled(
         &mut self,
         step: &Step,
@@ -354,7 +355,7 @@ impl<'a> Executor<'a> {
         self.first_failing_in(&Observer::new(self.cluster), checks)
     }
 
-    /// Like [`first_failing`](Self::first_failing), but shares an existing observer.
+    /// Like [`first_failing`](Self::first_failing), but reuses an existing observer and its cached API responses.
     pub fn first_failing_in<'c>(
         &self,
         observer: &Observer<'_>,

@@ -1,4 +1,4 @@
-//! Collects the observations that checks need. This module neither evaluates them nor changes the cluster.
+//! Collects the observations that checks need. This module neither evaluates the checks nor changes the cluster.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -16,7 +16,7 @@ use lab_cluster::probe::{Answer, ask};
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The HTTP status of a swarm request to a worker or to a node outside a swarm.
+/// The HTTP status with which a worker, or a node outside a swarm, refuses a request that needs a manager.
 const NOT_A_MANAGER: u16 = 503;
 
 /// The timeout for reading a file.
@@ -37,7 +37,7 @@ impl<'c> Observer<'c> {
         Self { cluster, responses: RefCell::default() }
     }
 
-    /// Observes what `check` asks for. An infrastructure error is an observation too.
+    /// Collects the data that `check` needs. An infrastructure error is also returned as an observation.
     pub fn observe(&self, check: &Check) -> Observation {
         let (cluster, node) = (self.cluster, &check.node);
         if let Some(object) = Object::of(check) {
@@ -56,7 +56,8 @@ impl<'c> Observer<'c> {
         observation.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
     }
 
-    /// Observes a swarm object. Falls back to the other nodes, because an answer may have demoted the check's node.
+    /// Observes a swarm object. Falls back to the other nodes, because the learner may have demoted the manager that
+    /// the check names.
     fn object(&self, node: &str, object: Object<'_>) -> Observation {
         let ask = |node: &str| object.sources().iter().map(|path| self.get(node, path)).collect::<Result<Vec<_>, _>>();
         let mut others = self.cluster.nodes().iter().filter(|other| other.name != node);
@@ -162,7 +163,7 @@ fn records(
     Ok(match ask(cluster, node, &["dns", &id, record.name(), name])? {
         Answer::Lines(mut answers) => match answers.pop() {
             Some(answer) => Observation::Records(answer),
-            None => Observation::Trouble(format!("{node}: the DNS probe for {name} returned no result")),
+            None => Observation::Trouble(format!("{node}: the DNS lookup of {name} returned no result")),
         },
         Answer::NoContainer => container_exited(node),
         Answer::Failed(why) => Observation::Trouble(why),

@@ -9,12 +9,12 @@ use lab::{LAB_NODE, Status, Step, StepKind, WaitPolicy};
 use super::{Executor, answer, convergence};
 use lab_cluster::engine::EngineError;
 
-/// How long the starting state may take to appear after the steps before it.
+/// How long to wait for a step's starting state after the earlier steps have run.
 const STARTING_STATE_TIMEOUT: Duration = Duration::from_secs(20);
 const START_WAIT: WaitPolicy =
     WaitPolicy::WhileConverging { grace: STARTING_STATE_TIMEOUT, limit: STARTING_STATE_TIMEOUT.saturating_mul(3) };
-/// The cap on an earlier step's `stable_for`. The full period is only for the reader to watch, and the starting state
-/// is checked anyway.
+/// The cap on `stable_for` in the checks of earlier steps. The full period only matters to a reader who is watching
+/// that step, and the starting state is checked afterwards anyway.
 const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
 /// The interval for polling the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -40,7 +40,7 @@ pub enum StartError {
         cause: StepFailure,
     },
     /// The earlier steps passed, but this part of the starting state didn't appear in time.
-    #[error("the starting state wasn't reached: {0}")]
+    #[error("the cluster didn't reach the step's starting state: {0}")]
     NotReached(String),
 }
 
@@ -68,7 +68,7 @@ impl Executor<'_> {
     /// Runs the steps in `before`, then waits for the starting state of `step`, if given. `started` is called as each
     /// step starts.
     ///
-    /// In a learner's lab, steps that the engine can't run are skipped. When grading, they are an error.
+    /// In a learner's lab, steps that the engine can't run are skipped. When grading, such a step is an error.
     pub fn prepare(
         &mut self,
         before: &[&Step],
@@ -82,7 +82,7 @@ impl Executor<'_> {
             return Err(StartError::Unsupported(reason));
         }
         self.saved.extend(answer::monitor_env());
-        // A shorter heartbeat would show in a learner's `docker info`.
+        // Shorten the heartbeat only when grading, because a learner would see the change in `docker info`.
         let mut loses_nodes = self.grades
             && before.iter().flat_map(|earlier| earlier.commands_to_run()).any(|command| command.node == LAB_NODE);
         for earlier in before {
@@ -95,7 +95,8 @@ impl Executor<'_> {
         step.map_or(Ok(()), |step| self.await_start(step))
     }
 
-    /// Waits until a cluster that was restored after the step `last` passes that step again, and `next` can start.
+    /// Waits until a restored cluster passes the checks of `last`, the step before the snapshot, and the step `next`
+    /// can start.
     pub(super) fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), StepFailure> {
         if let Some(last) = last.filter(|last| self.skip_reason(&last.skip, &last.requires).is_none()) {
             self.await_checks(&brief(last))?;
@@ -106,7 +107,7 @@ impl Executor<'_> {
     /// Runs an earlier step and waits for its checks. The inner error says why it failed.
     fn redo(&mut self, step: &Step) -> Result<Result<(), StepFailure>, EngineError> {
         let brief = brief(step);
-        // Output is compared only where nothing else shows that the step has had its effect.
+        // Compare the output with the recording only if nothing else shows that the step has taken effect.
         if step.checks.is_empty() || step.settle.is_some() || step.continue_on_error {
             let report = self.step(&brief, &mut |_| {});
             let failed = report.checks.iter().find(|check| check.status != Status::Pass && check.kind != "recording");
@@ -131,7 +132,7 @@ impl Executor<'_> {
 
     fn await_start(&self, step: &Step) -> Result<(), StartError> {
         let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
-        // A reader takes a while to get to an exercise, and by then no node is still changing its role.
+        // Wait for promotions and demotions to finish, as they would have by the time a reader got to the exercise.
         let deadline = Instant::now() + STARTING_STATE_TIMEOUT;
         while missing.is_none() && step.kind == StepKind::Exercise {
             let Some(activity) = convergence::node_activity(self.cluster) else { break };

@@ -1,7 +1,7 @@
 //! Decides which steps can run on a remote swarm, where only one manager's API is accessible.
 //!
-//! Other steps are skipped with a reason. The rules only match text, so an author can correct them by setting `skip = {
-//! remote = "..." }` on a step or on a single check.
+//! Steps that can't run there are skipped with a reason. The rules only match text and can miss a case, so an author
+//! can set `skip = { remote = "..." }` on a step or on a single check.
 
 use lab::{Check, CheckKind, LAB_NODE, Location, Step};
 
@@ -39,10 +39,14 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
     let check_commands = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));
     for (node, line) in commands.chain(check_commands) {
         if node == LAB_NODE {
-            return Some("it acts on the lab's own machines and network, which a remote swarm doesn't have".to_owned());
+            return Some(
+                "the step acts on the lab's own machines and network, which a remote swarm doesn't have".to_owned(),
+            );
         }
         if node != "manager1" {
-            return Some(format!("it runs on {node} itself, but only a manager's API is accessible on a remote swarm"));
+            return Some(format!(
+                "the step runs on {node} itself, but only a manager's API is accessible on a remote swarm"
+            ));
         }
         if let Some(command) = machine_command(line) {
             return Some(format!(
@@ -56,7 +60,7 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
             ));
         }
         if line.contains("--mount") && !line.contains("type=tmpfs") {
-            return Some("its containers would store files on machines that don't belong to the lab".to_owned());
+            return Some("the step's containers would store files on machines that don't belong to the lab".to_owned());
         }
     }
     let inspects_containers = |check: &Check| match &check.kind {
@@ -64,10 +68,10 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         CheckKind::Http { .. } | CheckKind::Dns { .. } | CheckKind::File { .. } => true,
     };
     if step.checks.iter().any(inspects_containers) {
-        return Some("it inspects containers, which may be on any machine of a remote swarm".to_owned());
+        return Some("the step inspects containers, which may be on any machine of a remote swarm".to_owned());
     }
     (!swarm.same_machines && counts_machines(step))
-        .then(|| "it counts or names the lab's nodes, and this swarm has different ones".to_owned())
+        .then(|| "the step counts or names the lab's nodes, but this swarm has different nodes".to_owned())
 }
 
 fn line_of(check: &Check) -> &str {
@@ -95,7 +99,7 @@ fn counts_machines(step: &Step) -> bool {
         [Some(command.line.as_str()), command.recording.as_ref().map(|recording| recording.text.as_str())]
     });
     let mut texts: Vec<String> = commands.flatten().map(str::to_owned).collect();
-    // The debug output covers the paths, filters and commands of every kind of check.
+    // Search the checks' `Debug` output, because it includes the paths, filters and commands of every kind of check.
     let checks = step.checks.iter().filter(|check| !check.skip.contains_key("remote"));
     texts.extend(checks.map(|check| format!("{:?} {:?}", check.kind, check.expect)));
     let digit = |c: char| c.is_ascii_digit();

@@ -1,7 +1,8 @@
-//! Maps recorded join tokens to the cluster's current ones, for a step that runs on its own.
+//! Maps the join tokens recorded in a chapter to the cluster's current tokens, for a step that runs without the steps
+//! before it.
 //!
-//! The step's commands contain the tokens of the recorded run, and the executor didn't see the command that printed
-//! this cluster's.
+//! The step's commands contain the tokens of the recorded run, and the executor hasn't run the earlier command that
+//! prints this cluster's tokens.
 
 use std::time::Duration;
 

@@ -64,7 +64,7 @@ pub fn verify_chapter(
 
 /// Detects exercises that would count as solved before anyone has worked on them.
 ///
-/// It uses the same rule as `swarmlab check`: the starting state was seen, and the checks pass.
+/// It uses the same rule as `swarmlab check`: an exercise is solved if its starting state was seen and its checks pass.
 #[derive(Default)]
 struct EarlyPassDetector {
     begun: BTreeSet<String>,
@@ -85,19 +85,19 @@ impl EarlyPassDetector {
                 self.begun.insert(step.id.clone());
             }
             let reason = if !self.begun.contains(&step.id) {
-                (step.id == current.id).then(|| "its starting state (`given`) isn't met when it starts".to_owned())
+                (step.id == current.id).then(|| "the exercise's [[step.given]] checks fail when it starts".to_owned())
             } else if !self.reported.contains(&step.id) && passes(executor, step) {
                 let when =
                     if current.number == 1 { "on a fresh lab".to_owned() } else { format!("before `{}`", current.id) };
                 Some(format!(
-                    "it counts as solved {when}, without any work; describe its starting state in [[step.given]]"
+                    "the exercise already counts as solved {when}; describe its starting state in [[step.given]]"
                 ))
             } else {
                 None
             };
             if let Some(reason) = reason {
                 self.reported.insert(step.id.clone());
-                proofs.push(problem_row(step, "not solved in advance", Status::Fail, reason));
+                proofs.push(problem_row(step, "the exercise starts out unsolved", Status::Fail, reason));
             }
         }
         proofs
@@ -165,7 +165,7 @@ fn step_summary_row(step: &Step, report: &lab::report::StepReport) -> Option<Pro
         (_, Some(check)) => Some(format!("{}: expected {}, seen {}", check.command, check.expected, check.seen)),
         (_, None) => Some(report.reason.clone().unwrap_or_else(|| "the step failed".to_owned())),
     };
-    let mut proof = problem_row(step, "its commands and their output", report.status, String::new());
+    let mut proof = problem_row(step, "the step's commands and their output", report.status, String::new());
     proof.wrong = wrong;
     Some(proof)
 }
@@ -190,11 +190,11 @@ enum ResetError {
     Command(&'static str, Box<CommandReport>),
     #[error("the {0} failed: {1}")]
     Engine(&'static str, EngineError),
-    #[error("a check fails after resetting and solving again: expected {}, seen {}", .0.expected, .0.seen)]
+    #[error("a check fails after the step was reset and run again: expected {}, seen {}", .0.expected, .0.seen)]
     Check(Box<CheckReport>),
 }
 
-/// Resets the step, waits until every check fails, and runs the step again for the steps that follow.
+/// Resets the step, waits until every check fails, and then runs the step again because later steps depend on it.
 fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof]) -> Result<(), ResetError> {
     let run = |executor: &mut Executor<'_>, commands: &[lab::Command], what| {
         let ran = executor.commands(commands, step.timeout).map_err(|error| ResetError::Engine(what, error))?;
@@ -207,9 +207,9 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
         }
     }
     let what = if step.kind == StepKind::Exercise {
-        "solution, run again after the reset,"
+        "rerun of the solution after the reset"
     } else {
-        "commands, run again after the reset,"
+        "rerun of the commands after the reset"
     };
     run(executor, step.commands_to_run(), what)?;
     match executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).failure() {
@@ -238,18 +238,18 @@ fn find_problem(proof: &Proof) -> Option<String> {
         return None;
     }
     if proof.after != Status::Pass {
-        return Some("it doesn't pass after the step".to_owned());
+        return Some("the check doesn't pass after the step".to_owned());
     }
     if proof.again != Status::Pass {
-        return Some("it passed once but not when repeated".to_owned());
+        return Some("the check passed once but not when repeated".to_owned());
     }
     if proof.before == Status::Pass && proof.always.is_none() {
         return Some(
-            "it already passes before the step (if that's intended, give the reason with always = \"...\")".to_owned(),
+            "the check already passes before the step; if that's intended, add `always = \"REASON\"`".to_owned(),
         );
     }
     if proof.reset == Some(Status::Pass) {
-        return Some("it still passes after the reset".to_owned());
+        return Some("the check still passes after the step is reset".to_owned());
     }
     None
 }

@@ -44,7 +44,7 @@ impl Preprocessor for Swarmlab {
 /// The reason why a chapter's steps can't be rendered.
 #[derive(Debug, thiserror::Error)]
 enum LabError {
-    #[error("{chapter}: it has steps, but {lab} cannot be read: {source}")]
+    #[error("{chapter} has steps, but its lab file {lab} cannot be read: {source}")]
     Unreadable { chapter: String, lab: String, source: io::Error },
     #[error("{}", .0.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))]
     Malformed(Vec<lab::Diagnostic>),

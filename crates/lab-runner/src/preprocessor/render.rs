@@ -1,7 +1,7 @@
 //! Renders steps as HTML.
 //!
 //! In Markdown, an HTML block ends at the first blank line. So the output has blank lines only around an exercise's
-//! task, which is Markdown itself, and newlines inside `<pre>` are written as `&#10;`.
+//! instructions, which are themselves Markdown, and newlines inside `<pre>` are written as `&#10;`.
 
 use lab::{Command, Lab, Step, StepKind};
 use maud::{Markup, PreEscaped, html};
@@ -52,7 +52,7 @@ fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
     let section = html! {
         section.lab-step.lab-exercise id={ "step-" (step.id) } {
             (PreEscaped(hide_from_markdown(head(lab, step, number))))
-            // The blank lines make the task render as Markdown.
+            // The blank lines make the exercise's instructions render as Markdown.
             "\n\n" (PreEscaped(&step.task)) "\n\n"
             (PreEscaped(hide_from_markdown(foot)))
         }

@@ -43,7 +43,8 @@ impl Live {
         Self { to_stdout, paint, brief: false, spinner, captured: None }
     }
 
-    /// Switches to the output for learners, which details failing checks and gives passing ones a single line.
+    /// Switches to the output format for learners, which shows failing checks in detail and each passing check on a
+    /// single line.
     pub fn brief(mut self) -> Self {
         self.brief = true;
         self
@@ -65,7 +66,7 @@ impl Live {
             return;
         }
         let print = || {
-            // Ignore errors, because the reader may have closed the pipe.
+            // Ignore write errors, because the output may be a closed pipe.
             let _ = if self.to_stdout { writeln!(io::stdout(), "{line}") } else { writeln!(io::stderr(), "{line}") };
         };
         match &self.spinner {
@@ -175,8 +176,8 @@ impl Live {
             }
             Status::Skip => self.line(&format!("    {mark} {}  {}", check.words, check.seen)),
             Status::Fail | Status::Error => {
-                // A check is worded as a fact, and a learner could read "FAIL" before it as "this fails because the
-                // fact is true".
+                // A check's description states what should be true. Learners see "not yet:" before it, because "FAIL"
+                // could suggest that the statement is the cause of the failure.
                 let not_yet =
                     if self.brief && check.status == Status::Fail { self.paint("not yet:", "1;33") } else { mark };
                 self.line(&format!("    {not_yet} {}", check.words));

@@ -1,9 +1,9 @@
-//! Checks of swarm objects: a service, node, network, secret, config or stack, or the swarm itself, described by the properties
-//! that a learner would name.
+//! Checks of swarm objects: a service, node, network, secret, config or stack, or the swarm itself, described by the
+//! properties that a learner would name.
 //!
-//! Such a check is a [`CheckKind::Api`] check of a path that no daemon serves. The runner recognises it with [`Object::of`],
-//! fetches [`Object::sources`] from a manager and passes the responses to [`Object::observe`]. Only the standard Engine API is
-//! used, so these checks work on every engine.
+//! Such a check is stored as a [`CheckKind::Api`] check with a made-up path that no daemon serves. The runner
+//! recognises it with [`Object::of`], fetches [`Object::sources`] from a manager and passes the responses to
+//! [`Object::observe`]. Only the standard Engine API is used, so these checks work on every engine.
 
 mod placement;
 mod service;
@@ -17,14 +17,14 @@ use crate::model::{Check, CheckKind};
 use crate::object_kind::{ObjectKind, Property};
 use crate::observation::Observation;
 
-/// The paths of object checks start with this.
+/// The prefix of the made-up API paths that identify checks of swarm objects.
 const PREFIX: &str = "/swarmlab/";
 
 /// The object that a check is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Object<'c> {
     pub(crate) kind: ObjectKind,
-    /// Empty for the swarm.
+    /// The object's name. Empty if the object is the swarm itself.
     pub(crate) name: &'c str,
 }
 

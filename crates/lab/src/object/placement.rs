@@ -13,7 +13,7 @@ pub(super) struct Constraint<'s> {
 }
 
 impl<'s> Constraint<'s> {
-    /// Parses a constraint. Returns `None` if it has no operator, which managers don't accept either.
+    /// Parses a constraint. Returns `None` if it has no operator; managers reject such a constraint too.
     pub(super) fn parse(text: &'s str) -> Option<Self> {
         let (equal, (key, value)) = match text.split_once("==") {
             Some(parts) => (true, parts),
@@ -49,7 +49,7 @@ impl<'s> Constraint<'s> {
     }
 }
 
-/// Simulates a newly joined node, with the same platform as `like`, a new name and no labels.
+/// Simulates a newly joined node, with the same platform as `template`, a new name and no labels.
 pub(super) fn new_node(template: Option<&Value>, role: &str) -> Value {
     let platform = template.and_then(|node| node.pointer("/Description/Platform"));
     serde_json::json!({

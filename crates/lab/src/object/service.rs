@@ -107,7 +107,7 @@ fn container(template: &Value) -> Value {
 fn tasks(snapshot: &Snapshot<'_>, service: &Value) -> Value {
     let all = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"]);
     let node = |task: &Value| snapshot.all("/nodes").find(|node| node["ID"] == task["NodeID"]);
-    // The last status reported by a node that is down is stale.
+    // A node that is down can't report on its tasks, so their last known status is stale.
     let reachable = |task: &&Value| node(task).is_some_and(|node| text(node, "/Status/State") != "down");
     let running = all.clone().filter(|task| is_running(task)).filter(reachable);
     let completed = all.clone().filter(|task| text(task, "/Status/State") == "complete");
@@ -157,7 +157,7 @@ fn networking(snapshot: &Snapshot<'_>, service: &Value) -> Value {
         format!("{outside}:{}{protocol}", port["TargetPort"])
     };
     let in_host_mode = |port: &&Value| text(port, "/PublishMode") == "host";
-    // The endpoint also has the ports that the managers chose.
+    // The service's `Endpoint` also lists the published ports that the managers assigned automatically.
     let mut numbers: Vec<u64> = ports.clone().chain(list(service, "/Endpoint/Ports")).filter_map(published).collect();
     numbers.sort_unstable();
     numbers.dedup();

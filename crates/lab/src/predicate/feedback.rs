@@ -11,7 +11,7 @@ use crate::object_kind::Property;
 /// The author's settings for a check's messages.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Feedback {
-    /// Replaces the generated expectation.
+    /// The author's description of the expected value, which replaces the generated description.
     pub(crate) wanted: Option<String>,
     /// The unit of a number, or the noun for a list's elements.
     pub(crate) unit: Option<String>,
@@ -24,7 +24,7 @@ pub(crate) struct Feedback {
 /// A sentence for a learner who has made a particular mistake.
 #[derive(Debug, Clone)]
 pub(crate) struct Advice {
-    /// The mistake is recognised by this text in the observed value.
+    /// The advice applies if the observed value contains this text.
     pub(crate) when: String,
     pub(crate) say: String,
 }
@@ -34,7 +34,7 @@ const TIME: [(&str, f64); 5] =
     [("day", 86_400e9), ("hour", 3_600e9), ("minute", 60e9), ("second", 1e9), ("millisecond", 1e6)];
 /// Units of size, largest first, in bytes.
 const SIZE: [(&str, f64); 3] = [("GiB", 1_073_741_824.0), ("MiB", 1_048_576.0), ("KiB", 1024.0)];
-/// The units that convert a number rather than count something.
+/// The `unit` values that are units of measurement. Any other `unit` is a noun for the things being counted.
 const MEASURES: [&str; 4] = ["nanoseconds", "bytes", "nanocpus", "mode"];
 
 /// Formats a count with its noun: `1 task`, `2 tasks`, `3 addresses`, `2 replies`.
@@ -109,7 +109,7 @@ impl Feedback {
     }
 
     fn list(&self, list: &[Value]) -> String {
-        // The noun counts the elements, so it doesn't apply to each of them.
+        // A noun such as "task" describes the length of the list, so don't append it to each element.
         let inner = Self { unit: self.unit.clone().filter(|_| self.noun().is_none()), ..self.clone() };
         let each = counts(list).into_iter().map(|(value, count)| match count {
             1 => inner.value(Some(value)),
@@ -165,7 +165,7 @@ impl Feedback {
     }
 }
 
-/// Returns the properties to report: the wrong ones, or all checked ones if none is wrong.
+/// Returns the properties to report: those with wrong values or, if all are right, every property that was checked.
 fn relevant<'p>(predicate: &'p Predicate, object: Option<&Value>) -> Vec<(&'static Property, &'p Predicate)> {
     let all: Vec<_> = predicate.properties().collect();
     let is_wrong = |(property, inner): &(&Property, &Predicate)| !inner.test(object.and_then(|o| o.get(property.key)));

@@ -15,7 +15,8 @@ use crate::object_kind::{ObjectKind, Property};
 use crate::table::{Sink, Table, cut, describe, list};
 use crate::{limits, table};
 
-/// Longer lists with duplicates are shown as counts, because a distribution is easier to read than sixty responses.
+/// The length from which a list with duplicates is shown as a count per value, which is easier to read than sixty
+/// separate responses.
 const COUNTED_FROM: usize = 6;
 
 /// The condition names that a predicate accepts.
@@ -71,7 +72,7 @@ impl Predicate {
         Self { conditions, feedback: Feedback::default() }
     }
 
-    /// Creates a predicate without conditions, for a check that has feedback but no `expect`.
+    /// Creates a predicate without conditions, for a check that has message settings but no `expect`.
     pub(crate) fn anything() -> Self {
         Self::from_conditions(Vec::new())
     }
