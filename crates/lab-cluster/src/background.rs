@@ -6,8 +6,9 @@ use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Command, Stdio};
 
-/// Returns a command that runs this program in the hidden `mode`, with the lab's directory `dir` as its first argument.
-/// It runs in its own session, so Ctrl-C doesn't reach it, and its stderr goes to `MODE.log` in `dir`.
+/// Returns a command that runs the hidden swarmlab subcommand `mode`, with the lab's directory `dir` as its first
+/// argument. The process runs in its own session, so Ctrl-C doesn't reach it, and its stderr goes to `MODE.log` in
+/// `dir`.
 pub fn command(mode: &str, dir: &Path) -> io::Result<Command> {
     let log = File::create(dir.join(format!("{mode}.log")))?;
     let mut command = Command::new("/proc/self/exe");

@@ -202,7 +202,9 @@ impl Riddle {
             (_, Self { any: true, .. }) => Ok((nodes[chance() % nodes.len()].clone(), nodes.to_vec())),
             ([node], _) => Ok((node.clone(), Vec::new())),
             (_, Self { one: true, .. }) => Ok((riddle("slow", nodes).unwrap_or_default(), nodes.to_vec())),
-            _ => Err(EngineError::Spec("name one node at a time, or add --one to pick one of several".to_owned())),
+            _ => Err(EngineError::Spec(
+                "specify a single node, or add --one to have swarmlab pick one of the listed nodes".to_owned(),
+            )),
         }
     }
 }
@@ -218,7 +220,7 @@ pub enum Format {
 
 /// The error for a loss rate that isn't a valid percentage.
 #[derive(Debug, thiserror::Error)]
-#[error("expected a number above 0 and up to 100")]
+#[error("expected a percentage greater than 0 and at most 100")]
 struct InvalidPercent;
 
 fn percent(text: &str) -> Result<f64, InvalidPercent> {
@@ -349,7 +351,9 @@ impl FaultAction {
                     return Err(EngineError::Spec(format!("{node} cannot be on both sides of a partition")));
                 }
                 if from.is_empty() {
-                    return Err(EngineError::Spec("there is no node on the other side of this partition".to_owned()));
+                    return Err(EngineError::Spec(
+                        "a partition needs at least one node on each side, but the other side is empty".to_owned(),
+                    ));
                 }
                 Fault::Partition { nodes, from }
             }
@@ -388,7 +392,7 @@ fn heal(cluster: &dyn Cluster, node: Option<&str>) -> Result<String, EngineError
         let _ = writeln!(text, "still active: {fault}");
     }
     if text.is_empty() {
-        text.push_str("There was nothing to heal.\n");
+        text.push_str("There were no network faults to heal.\n");
     }
     for down in after.nodes.iter().filter(|down| node.is_none_or(|node| node == down.name)) {
         let _ = writeln!(text, "{}", describe_down_node(down));
@@ -402,8 +406,8 @@ pub fn describe_down_node(down: &crate::engine::DownNode) -> String {
     format!("{name}: {state}; start it with `swarmlab fault start {name}`", name = down.name)
 }
 
-/// The text that is shown instead of the name of a node that a riddle powered off.
-pub const HIDDEN_NODE: &str = "a node is switched off; finding out which is part of the exercise";
+/// The text that is shown instead of a powered-off node's name when the learner has to find out which node it is.
+pub const HIDDEN_NODE: &str = "a node is switched off; its name is hidden because finding it is part of the exercise";
 
 /// The output of `fault ls`. With `hides_nodes`, nodes that are down aren't named.
 pub fn list(broken: &FaultState, format: Format, hides_nodes: bool) -> String {
@@ -475,12 +479,12 @@ mod tests {
             ("swarmlab fault block worker1", "--port"),
             ("swarmlab fault block worker1 --port 0", "expected a port from 1 to 65535"),
             ("swarmlab fault block worker1 --port 1 --in --out", "--in"),
-            ("swarmlab fault loss worker1 101", "expected a number above 0 and up to 100"),
-            ("swarmlab fault loss worker1 NaN", "expected a number above 0 and up to 100"),
+            ("swarmlab fault loss worker1 101", "expected a percentage greater than 0 and at most 100"),
+            ("swarmlab fault loss worker1 NaN", "expected a percentage greater than 0 and at most 100"),
             ("swarmlab fault delay worker1 0", "0"),
             ("curl", "<URL>"),
             ("curl -o file localhost:80", "-o"),
-            ("curl http://example.org/", "only a port of this machine"),
+            ("curl http://example.org/", "must use plain HTTP and point to localhost"),
         ] {
             let text = parse(line).unwrap_err().to_string();
             assert!(text.contains(label) && !text.contains('\n'), "{line}: {text}");

@@ -19,7 +19,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The error for a URL that isn't plain HTTP on localhost.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}`: only a port of this machine can be requested, such as http://localhost:8080/")]
+#[error("`{0}`: the URL must use plain HTTP and point to localhost, such as http://localhost:8080/")]
 pub struct NotLocalUrl(String);
 
 /// Returns the port of an HTTP URL on localhost.
@@ -51,7 +51,7 @@ pub fn with_local_ports(cluster: &dyn Cluster, text: &str) -> String {
     text
 }
 
-/// Sends `requests` requests, each on a new connection. Stops at the first that gets no response.
+/// Sends the given number of GET requests, each on a new connection. Stops at the first request that gets no response.
 pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>, EngineError> {
     let published = port(url).map_err(|error| EngineError::Spec(error.to_string()))?;
     if cluster.is_strict() {
@@ -60,7 +60,7 @@ pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>
     let Some(local) = forwarded(cluster, published)? else {
         return Ok(vec![Reply::Err(format!("localhost:{published}: no service or container publishes this port"))]);
     };
-    let failed = |error: std::io::Error| EngineError::Spec(format!("start event loop: {error}"));
+    let failed = |error: std::io::Error| EngineError::Spec(format!("couldn't start the async runtime: {error}"));
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(failed)?;
     let mut replies = Vec::new();
     for _ in 0..requests {
@@ -105,13 +105,13 @@ fn forwarded(cluster: &dyn Cluster, published: u16) -> Result<Option<SocketAddr>
     }
 }
 
-/// Warns once that a local port belongs to another program, which a learner who types the chapter's `curl` command
-/// would reach instead of the lab.
+/// Warns once that another program is using a local port. A learner who types the chapter's `curl` command would reach
+/// that program instead of the lab.
 fn warn_port_in_use(published: u16, port: u16) {
     static WARNED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     if WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(published) {
         eprintln!(
-            "note: port {published} of this machine is in use by another program; the lab's port is at http://localhost:{port}/"
+            "note: port {published} on this machine is in use by another program; the lab's port is at http://localhost:{port}/"
         );
     }
 }

@@ -28,7 +28,8 @@ impl Drop for Guard {
     }
 }
 
-/// Makes a signal shut down `cluster` until the guard is dropped, unless `keep` is set.
+/// Arranges for Ctrl-C or SIGTERM to shut down `cluster`, unless `keep` is set. This lasts until the returned guard is
+/// dropped.
 pub fn end_on_signal(cluster: &Arc<dyn Cluster>, keep: bool) -> Guard {
     if !keep {
         *current() = Some(Arc::clone(cluster));

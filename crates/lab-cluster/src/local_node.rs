@@ -20,8 +20,8 @@ use lab_sandbox::state;
 /// The socket of Docker Engine.
 const DOCKER_SOCKET: &str = "/var/run/docker.sock";
 
-/// The name of an abstract socket that allows only one node per network namespace. Two would remove each other's
-/// bridges.
+/// The name of an abstract socket that serves as a lock, so that only one node runs per network namespace. Two nodes
+/// would remove each other's bridges.
 const LOCK_NAME: &str = "swarmlab-node";
 
 /// The timeout for API requests to an engine.
@@ -160,7 +160,8 @@ impl LocalNode {
     }
 }
 
-/// Returns whether `name` is a valid hostname (RFC 1123). It appears in `docker node ls` and in constraints.
+/// Returns whether `name` is a valid hostname (RFC 1123). A node's name appears in `docker node ls` and in placement
+/// constraints.
 fn is_hostname(name: &str) -> bool {
     let is_label = |part: &str| {
         let fits = part.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
@@ -190,8 +191,8 @@ fn lock_machine(socket: &Path) -> Result<UnixListener, NodeError> {
     })
 }
 
-/// Returns whether an engine is serving this socket. An engine that was just killed briefly accepts connections without
-/// responding.
+/// Returns whether an engine is serving this socket. Connecting isn't enough to tell: just after an engine is killed,
+/// its socket still accepts connections but doesn't respond.
 fn is_serving(socket: &Path) -> bool {
     let started = Instant::now();
     while UnixStream::connect(socket).is_ok() {

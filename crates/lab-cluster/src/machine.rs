@@ -1,6 +1,7 @@
 //! Checks whether this machine can run labs, and gives a remedy for everything that is missing.
 //!
-//! [`probe`] tries each kernel feature for real. `swarmlab doctor` prints the findings, and so does a boot that fails.
+//! [`probe`] tests each kernel feature by using it. The findings are printed by `swarmlab doctor` and when a cluster
+//! fails to boot.
 
 use std::fs;
 use std::sync::OnceLock;
@@ -13,7 +14,7 @@ use lab_sandbox::{probe, state};
 
 /// The free space that a lab's images and containers need.
 const DISK_NEEDED: u64 = 256 << 20;
-/// The free space below which labs with many nodes may run out.
+/// With less free space than this, labs with many nodes may fill the disk.
 const DISK_COMFORTABLE: u64 = 1 << 30;
 
 /// The result of one check.
@@ -99,7 +100,7 @@ fn system() -> Finding {
         return Finding::missing(
             "system",
             format!("{name} {release}: nodes and containers need a Linux kernel"),
-            "run swarmlab in a Linux virtual machine; on Windows in WSL 2, on macOS for example in Lima",
+            "run swarmlab in a Linux virtual machine, such as WSL 2 on Windows or Lima on macOS",
         );
     }
     let mut numbers = release.split(['.', '-']).map(|part| part.parse::<u32>().unwrap_or(0));
@@ -108,7 +109,7 @@ fn system() -> Finding {
         return Finding::ok("system", format!("Linux {release}"));
     }
     let remedy = if release.contains("Microsoft") {
-        "this is WSL 1, without a Linux kernel: run `wsl --set-version DISTRIBUTION 2` in Windows"
+        "WSL 1 has no Linux kernel: to switch to WSL 2, run `wsl --set-version DISTRIBUTION 2` in Windows"
     } else {
         "install a kernel of version 5.12 or newer"
     };
@@ -128,19 +129,20 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         "user-namespaces" | "namespaces" | "mount" => namespaces(static_id(name), &seen),
         "overlayfs" => Finding::missing(
             "overlayfs",
-            format!("cannot be mounted in the state directory: {why}"),
-            "sudo modprobe overlay; needs Linux 5.11 or newer without root, and a state directory that is not itself on \
-             overlayfs or a network file system: set SWARMLAB_STATE_DIR to one on a local disk or tmpfs",
+            format!("couldn't mount an overlay file system in the state directory: {why}"),
+            "run `sudo modprobe overlay`. Without root, you need Linux 5.11 or newer. The state directory can't be on \
+             overlayfs or a network file system: set SWARMLAB_STATE_DIR to a directory on a local disk or tmpfs",
         ),
         "proc" | "sysfs" | "devpts" => Finding::missing(
             static_id(name),
-            format!("a new instance cannot be mounted: {why}"),
-            "this happens inside containers that hide parts of /proc or /sys: run swarmlab outside, or start the \
+            format!("couldn't mount a new instance of this file system: {why}"),
+            "this happens inside containers that hide parts of /proc or /sys: run swarmlab on the host, or start the \
              container with --privileged (Docker: also --security-opt systempaths=unconfined)",
         ),
         "bridge" => Finding::missing("bridge", seen, load("bridge", "CONFIG_BRIDGE")),
         "veth" => Finding::missing("veth", seen, load("veth", "CONFIG_VETH")),
-        // The remaining features are only notes, because single-node steps work without them.
+        // The remaining features only produce a note when they are missing, because single-node steps work without
+        // them.
         "vxlan" => Finding::note("vxlan", networks(&seen), load("vxlan", "CONFIG_VXLAN")),
         "nftables" => {
             Finding::note("nftables", networks(&seen), load("nf_tables", "CONFIG_NF_TABLES and CONFIG_NF_TABLES_INET"))
@@ -157,17 +159,20 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         ),
         _ => Finding::note(
             "tap",
-            format!("{seen}; encrypted networks need it, as does `swarmlab fault delay` without netem"),
+            format!(
+                "{seen}; encrypted networks need a TAP device, and so does `swarmlab fault delay` if netem is missing"
+            ),
             tap_remedy(why),
         ),
     }
 }
 
 fn networks(seen: &str) -> String {
-    format!("{seen}; overlay networks and published ports need it")
+    format!("{seen}; overlay networks and published ports need this kernel feature")
 }
 
-/// Returns the reason why this kernel doesn't support `feature`, if it doesn't. The probe runs only once.
+/// Returns the reason why this kernel doesn't support `feature`, or `None` if it is supported. The kernel is probed
+/// only once.
 pub fn kernel_lacks(feature: &str) -> Option<String> {
     static ABILITIES: OnceLock<Vec<probe::Ability>> = OnceLock::new();
     // Each inner list is an alternative, and all of its features are required.
@@ -177,7 +182,7 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
         "vip" => &[&["vxlan", "nftables", "nft-nat", "nft-numgen", "nft-fib", "nft-conntrack"]],
         _ => return None,
     };
-    // If the probe can't run at all, the failing boot reports that.
+    // If the probe can't run at all, the cluster will fail to boot and report the problem then.
     let abilities = ABILITIES.get_or_init(|| probe::run().unwrap_or_default());
     let refused = |name: &&&str| abilities.iter().any(|(known, result)| known == **name && result.is_err());
     let missing: Vec<&str> =
@@ -218,9 +223,9 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
             id,
             "AppArmor restricts unprivileged user namespaces (Ubuntu 23.10 and newer)",
             format!(
-                "allow only this program: echo 'abi <abi/4.0>, include <tunables/global> profile swarmlab {binary} \
+                "to allow them for swarmlab only: echo 'abi <abi/4.0>, include <tunables/global> profile swarmlab {binary} \
                  flags=(unconfined) {{ userns, }}' | sudo tee /etc/apparmor.d/swarmlab && sudo apparmor_parser -r \
-                 /etc/apparmor.d/swarmlab; or allow all: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
+                 /etc/apparmor.d/swarmlab; or for all programs: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
             ),
         );
     }
@@ -252,7 +257,8 @@ fn disk() -> Finding {
     }
 }
 
-/// Checks that lab disks are persistent. Returns `None` without a state directory, which `disk` reports.
+/// Checks that lab disks are persistent. Returns `None` if there is no state directory, because the `disk` check
+/// reports that problem.
 fn lab_disks() -> Option<Finding> {
     let store = lab_sandbox::disks::DiskStore::open().ok()?;
     Some(match store.volatile() {
@@ -271,8 +277,8 @@ fn limits() -> Finding {
     }
     Finding::note(
         "cgroups",
-        "without root, memory and CPU limits are accepted but not enforced: a lab can use all memory",
-        "nothing to do for your own labs; run as root to enforce limits or to run untrusted commands",
+        "without root, memory and CPU limits are accepted but not enforced: a lab can use all of this machine's memory",
+        "no action is needed for your own labs; run as root to enforce limits or to run untrusted commands",
     )
 }
 
@@ -286,14 +292,14 @@ fn users() -> Finding {
     };
     let ranges = range("/etc/subuid") && range("/etc/subgid");
     if ranges && helper("newuidmap") && helper("newgidmap") {
-        return Finding::ok("user-ids", "containers can run as their own users");
+        return Finding::ok("user-ids", "containers can run as non-root users");
     }
     let missing =
         if ranges { "newuidmap is not installed" } else { "no subordinate ID range in /etc/subuid and /etc/subgid" };
     Finding::note(
         "user-ids",
         format!("{missing}: every user in a container maps to root"),
-        "nothing to do for the labs; otherwise: sudo apt-get install uidmap && sudo usermod --add-subuids \
+        "the labs don't need this; to enable other users anyway: sudo apt-get install uidmap && sudo usermod --add-subuids \
          100000-165535 --add-subgids 100000-165535 $USER",
     )
 }

@@ -20,7 +20,7 @@ pub fn to(endpoint: Endpoint) -> io::Result<impl Fn() -> io::Result<UnixStream>>
     Ok(move || {
         let (local, remote) = UnixStream::pair()?;
         remote.set_nonblocking(true)?;
-        sender.send(remote).map_err(|_| io::Error::other("the tunnel is closed"))?;
+        sender.send(remote).map_err(|_| io::Error::other("the tunnel to the remote Docker Engine is closed"))?;
         Ok(local)
     })
 }
@@ -34,7 +34,8 @@ async fn forward(socket: UnixStream, endpoint: Endpoint) {
         },
         Err(error) => error.to_string(),
     };
-    // If a response was already partly sent, the client can't mistake this for the rest of it.
+    // Report the error as an HTTP response. If another response was already partly sent, the client can't mistake this
+    // one for its remainder.
     let body = serde_json::json!({ "message": format!("{endpoint}: {why}") }).to_string();
     let head = format!("HTTP/1.1 502 Bad Gateway\r\nContent-Length: {}\r\n\r\n", body.len());
     let _ = socket.write_all((head + &body).as_bytes()).await;

@@ -19,7 +19,7 @@ use versioned_file::{FileFormat, FormatError, Problem};
 
 const MANIFEST: &str = "backup.json";
 const FORMAT: FileFormat = FileFormat { name: "the backup", version: 1, max_bytes: 16 << 20 };
-/// Limit for the files in an archive together. A sparse file can be far larger than the archive.
+/// The maximum total size of the files in an archive. A sparse file can be far larger than the archive.
 const MAX_UNPACKED_BYTES: u64 = 4 << 30;
 
 #[derive(Serialize, Deserialize)]
@@ -98,7 +98,7 @@ pub fn open(path: &Path) -> Result<File, SandboxError> {
     Ok(archive)
 }
 
-/// Refuses to let a new backup replace one from a newer swarmlab.
+/// Fails if the existing backup was written by a newer swarmlab, so that it isn't overwritten.
 pub fn check_replaceable(path: &Path) -> Result<(), SandboxError> {
     match File::open(path).map(|archive| verify(path, &archive)) {
         Ok(Err(error)) if matches!(error.problem, Problem::Newer { .. }) => Err(refuse(&error)),
@@ -107,7 +107,7 @@ pub fn check_replaceable(path: &Path) -> Result<(), SandboxError> {
 }
 
 fn refuse(error: &FormatError) -> SandboxError {
-    SandboxError::Refused(error.with_remedy("move it away and run `swarmlab backup take MANAGER`"))
+    SandboxError::Refused(error.with_remedy("move the file somewhere else and run `swarmlab backup take MANAGER`"))
 }
 
 fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
@@ -119,19 +119,22 @@ fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
         let (name, kind) = (String::from_utf8_lossy(&entry.path_bytes()).into_owned(), entry.header().entry_type());
         bytes = bytes.saturating_add(entry.size());
         if bytes > MAX_UNPACKED_BYTES {
-            return Err(FORMAT.damaged(path, format!("it unpacks to more than {} GiB", MAX_UNPACKED_BYTES >> 30)));
+            return Err(
+                FORMAT.damaged(path, format!("the archive unpacks to more than {} GiB", MAX_UNPACKED_BYTES >> 30))
+            );
         } else if name == MANIFEST {
             manifest = Some(FORMAT.parse(path, entry)?);
         } else if kind.is_file() || kind.is_gnu_sparse() {
             files.insert(name, digest(entry).map_err(damaged)?);
         }
     }
-    // An archive ends with two blocks of zeros. The reader stops after the first one, but also at the end of the file.
+    // A tar archive ends with two blocks of zeros. The reader stops after the first block, but it also stops at the end
+    // of a truncated file, so check for the second block.
     if tar.into_inner().read_exact(&mut [0; 512]).is_err() {
-        return Err(FORMAT.damaged(path, "it is truncated"));
+        return Err(FORMAT.damaged(path, "the archive is truncated"));
     }
     if !files.keys().any(|name| name.starts_with("swarm/raft/")) {
-        return Err(FORMAT.damaged(path, "it contains no Raft log"));
+        return Err(FORMAT.damaged(path, "the archive contains no Raft log"));
     }
     let Some(Manifest { files: listed, .. }) = manifest else { return Ok(()) };
     match listed.keys().chain(files.keys()).find(|name| listed.get(*name) != files.get(*name)) {

@@ -71,14 +71,14 @@ impl Budget {
                 return Err(SandboxError::Refused(format!(
                     "can't limit the lab's {what} on this machine: {}",
                     if groups.is_empty() {
-                        "that needs root, so run this command as root"
+                        "setting limits requires root, so run this command as root"
                     } else {
                         "the cgroup controller isn't available"
                     }
                 )));
             };
             fs::write(&file, limit.to_string())
-                .map_err(io_error(format!("limit {what}: write {limit} to {}", file.display())))
+                .map_err(io_error(format!("limit the lab's {what} by writing {limit} to {}", file.display())))
         });
         results.into_iter().collect()
     }
@@ -88,7 +88,7 @@ impl Budget {
         let (_, hard) = getrlimit(Resource::RLIMIT_NPROC).map_err(io_error("read the process limit"))?;
         let limit = self.processes.min(hard);
         setrlimit(Resource::RLIMIT_NPROC, limit, limit).map_err(io_error("limit the number of processes"))?;
-        // Leave inotify instances for the user's desktop.
+        // Leave some inotify instances for the user's desktop programs.
         let instances = fs::read_to_string("/proc/sys/fs/inotify/max_user_instances").unwrap_or_default();
         if let Ok(instances) = instances.trim().parse::<u64>() {
             let _ = fs::write("/proc/sys/user/max_inotify_instances", (instances / 2).to_string());

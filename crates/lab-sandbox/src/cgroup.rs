@@ -11,7 +11,7 @@ use std::path::{Path, PathBuf};
 
 use crate::{SandboxError, io_error};
 
-/// The name prefix of swarmlab's cgroups. Recorded paths without it are never removed.
+/// The name prefix of swarmlab's cgroups. A recorded cgroup whose name lacks this prefix is never removed.
 const PREFIX: &str = "swarmlab-";
 const RECORD: &str = "cgroups.json";
 
@@ -120,8 +120,8 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
         if hierarchy.is_v2() {
             enable_controllers(&hierarchy.mount);
         }
-        // A sandbox that was killed and lost its state directory may have left this group, and a used group can't be
-        // entered.
+        // A sandbox that was killed and lost its state directory may have left this cgroup behind. Remove it, because a
+        // previously used cgroup can't be entered.
         let _ = remove_group(&path);
         // Skip a read-only or masked hierarchy. Its controllers' limits are then not enforced.
         match make_group(&path) {

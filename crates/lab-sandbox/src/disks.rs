@@ -22,9 +22,9 @@ use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, mapped_root};
 
 /// How long to wait for a sandbox that has lost its runtime directory to notice that and exit.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
-/// How often a snapshot that failed is tried again.
+/// How many times a failed snapshot is retried.
 const SNAPSHOT_ATTEMPTS: u32 = 3;
-/// Prefix of a copy that isn't complete yet.
+/// The name prefix of a disk directory that is still being copied.
 const MOVING: &str = ".moving-";
 /// File systems that can be the upper layer of an overlay, by the magic numbers of statfs(2): ext4, XFS, Btrfs, F2FS, bcachefs
 /// and tmpfs. Containers need that, and home directories on NFS or eCryptfs don't offer it.
@@ -33,14 +33,14 @@ const OVERLAY_CAPABLE: [u32; 6] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010
 /// The directories that hold this user's labs.
 pub struct DiskStore {
     runtime: PathBuf,
-    /// Equal to `runtime` if there is no other place.
+    /// The directory for disks that survive a logout. It equals `runtime` if no such directory is available.
     persistent: PathBuf,
-    /// Why the disks have to stay in the runtime directory, if they do.
+    /// The reason why the disks have to stay in the runtime directory, or `None` if they can be stored persistently.
     volatile: Option<String>,
 }
 
 impl DiskStore {
-    /// Finds the directories. The persistent one is created only when a lab needs it.
+    /// Finds the runtime and persistent directories. The persistent directory is created only when a lab needs it.
     pub fn open() -> Result<Self, SandboxError> {
         let runtime = state::base_dir()?;
         let found = if state::configured_dir().is_some() { Ok(runtime.clone()) } else { persistent_dir() };
@@ -55,7 +55,7 @@ impl DiskStore {
         &self.persistent
     }
 
-    /// Why labs won't survive a logout or reboot, if they won't.
+    /// Returns the reason why labs won't survive a logout or reboot, or `None` if they will.
     pub fn volatile(&self) -> Option<&str> {
         self.volatile.as_deref()
     }
@@ -76,7 +76,7 @@ impl DiskStore {
         self.dir_of(name).join(KEPT).exists() && !state::running(&self.runtime, name)
     }
 
-    /// Deletes the disks of a lab that isn't running. It is no error if there are none.
+    /// Deletes the disks of a lab that isn't running. Succeeds if the lab has no disks.
     pub fn discard(&self, name: &str) -> Result<(), SandboxError> {
         if state::running(&self.runtime, name) {
             return Ok(());
@@ -108,7 +108,8 @@ impl DiskStore {
             return Ok(None);
         }
         state::keep_only_disks(&source)?;
-        // Every boot rewrites this file, and a copy keeps its time. Equal times mean that only the deletion is left to do.
+        // Every boot rewrites this file, and copying preserves its modification time. If the times are equal, the lab
+        // was already copied and only the original remains to be deleted.
         let saved_at = |dir: &Path| fs::metadata(dir.join(KEPT)).and_then(|file| file.modified()).ok();
         if saved_at(&target).is_some_and(|time| Some(time) == saved_at(&source)) {
             return state::remove(&source).map(|()| None);
@@ -118,7 +119,7 @@ impl DiskStore {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => self.copy(&source, &target)?,
             renamed => renamed.map_err(io_error(format!("rename {}", source.display())))?,
         }
-        File::open(&self.persistent).and_then(|dir| dir.sync_all()).map_err(io_error("sync the moved lab"))?;
+        File::open(&self.persistent).and_then(|dir| dir.sync_all()).map_err(io_error("flush the moved lab to disk"))?;
         state::remove(&source).map(|()| displaced)
     }
 
@@ -127,7 +128,7 @@ impl DiskStore {
         state::remove(&partial)?;
         let sync = || -> io::Result<()> { Ok(nix::unistd::syncfs(File::open(&partial)?)?) };
         let copied = mapped_root::copy_as_mapped_root(source, &partial)
-            .and_then(|()| sync().map_err(io_error("sync the copied lab")))
+            .and_then(|()| sync().map_err(io_error("flush the copied lab to disk")))
             .and_then(|()| fs::rename(&partial, target).map_err(io_error(format!("create {}", target.display()))));
         copied.and(state::remove(&partial))
     }
@@ -153,7 +154,7 @@ enum PersistentDirError {
     NotOwned(PathBuf),
     #[error("{} is not a writable directory", .0.display())]
     NotWritable(PathBuf),
-    #[error("{} is on a file system that containers can't run from", .0.display())]
+    #[error("{} is on a file system that doesn't support the overlay mounts that containers need", .0.display())]
     UnsupportedFileSystem(PathBuf),
 }
 
@@ -170,7 +171,7 @@ fn persistent_dir() -> Result<PathBuf, PersistentDirError> {
     if !existing.is_dir() || nix::unistd::access(existing, AccessFlags::W_OK).is_err() {
         return Err(PersistentDirError::NotWritable(existing.to_owned()));
     }
-    // The type of the magic number differs between platforms; its low 32 bits don't.
+    // The magic number's integer type differs between platforms, so compare only its low 32 bits.
     #[allow(clippy::unnecessary_cast, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let capable = statfs(existing).is_ok_and(|found| OVERLAY_CAPABLE.contains(&(found.filesystem_type().0 as u32)));
     if !capable || statvfs(existing).is_ok_and(|found| found.flags().contains(FsFlags::ST_NOEXEC)) {
@@ -219,7 +220,7 @@ fn lock(dir: &Path) -> Result<File, SandboxError> {
 pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
     create_private(to)?;
     let mut attempts = 0..SNAPSHOT_ATTEMPTS;
-    // A file that a node replaces at this moment fails the copy.
+    // The copy fails if a node replaces a file while it is being copied, so retry.
     while let Err(error) = mapped_root::copy_as_mapped_root(&dir.join("nodes"), &to.join("nodes")) {
         state::remove(&to.join("nodes"))?;
         attempts.next().ok_or(error)?;
@@ -235,7 +236,9 @@ pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), Sandb
         let [from, to] = [snapshot, target].map(|top| state::node_dir(top, node).join(disk));
         fs::remove_dir(&to).map_err(io_error(format!("replace {}", to.display())))?;
         match users {
-            Users::Reserved { .. } => copy_tree_as(&from, &to, &|id| users.adopt(id)).map_err(io_error("copy"))?,
+            Users::Reserved { .. } => {
+                copy_tree_as(&from, &to, &|id| users.adopt(id)).map_err(io_error("copy the files"))?
+            }
             Users::Machine | Users::Caller => mapped_root::copy_as_mapped_root(&from, &to)?,
         }
     }

@@ -12,7 +12,7 @@ pub struct Archive {
     pub index: &'static [(&'static str, usize, usize)],
     /// The contents of all files.
     pub bytes: &'static [u8],
-    /// What `bytes` starts with, unless it has been erased.
+    /// The marker that `bytes` starts with. It is missing from `bytes` if the files have been erased.
     pub magic: &'static [u8],
 }
 
@@ -34,7 +34,7 @@ pub fn bytes() -> &'static [u8] {
     std::hint::black_box(ARCHIVE.get().map_or(&[], |archive| archive.bytes))
 }
 
-/// Returns `true` if there are no files, as in a lab's nodes.
+/// Returns `true` if there are no embedded files, as in the copy of the program that runs in a lab's nodes.
 pub fn is_empty() -> bool {
     ARCHIVE.get().is_none_or(|archive| !bytes().starts_with(archive.magic))
 }

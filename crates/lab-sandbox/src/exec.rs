@@ -9,7 +9,7 @@ use nix::sys::socket::{Shutdown, shutdown};
 use crate::protocol::{Reply, Request, Who};
 use crate::{SandboxError, io_error, protocol};
 
-/// How long a node's init may take to start a program. A paused or overloaded node doesn't reply at all.
+/// How long a node's init process may take to start a program. A paused or overloaded node doesn't reply at all.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A program to run in a node.
@@ -85,8 +85,8 @@ impl Running {
         protocol::send(self.socket.as_fd(), &Request::Signal { signal }, &[])
     }
 
-    /// Kills the program's session, as dropping does, and immediately wakes any thread that waits for it, even if the
-    /// node is paused.
+    /// Kills the program's session, as dropping this value does. Also immediately wakes any thread that is waiting for
+    /// the program, even if the node is paused.
     pub fn abandon(&self) {
         // This fails only if the node is already gone.
         let _ = shutdown(self.socket.as_raw_fd(), Shutdown::Both);
@@ -106,5 +106,5 @@ impl Running {
 
 /// Creates a pipe for a program's input or output and returns its read and write ends.
 pub fn pipe() -> Result<(OwnedFd, OwnedFd), SandboxError> {
-    nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create pipe"))
+    nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create a pipe"))
 }

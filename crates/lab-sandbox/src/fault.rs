@@ -32,8 +32,8 @@ pub enum Fault {
         peer: Option<String>,
         /// The direction of the blocked traffic.
         direction: Direction,
-        /// For a riddle, the candidate ports. They are displayed instead of `ports`, so the learner has to find the
-        /// blocked one.
+        /// The candidate ports, if the learner has to find out which port is blocked. They are displayed instead of
+        /// `ports`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         among: Vec<Port>,
     },
@@ -61,7 +61,8 @@ pub enum Fault {
         ms: u32,
         /// The variation of the delay in milliseconds.
         jitter: u32,
-        /// For a riddle, the candidate nodes. They are displayed instead of `node`.
+        /// The candidate nodes, if the learner has to find out which node is slow. They are displayed instead of
+        /// `node`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         among: Vec<String>,
     },
@@ -146,8 +147,8 @@ impl fmt::Display for Port {
     }
 }
 
-/// Picks the port or node that a riddle breaks. The choice depends only on the arguments, so labs are reproducible and
-/// a different `about` gives a different riddle.
+/// Picks the port or node to break in an exercise where the learner has to find the fault. The choice depends only on
+/// the arguments, so labs are reproducible, and a different `about` can give a different choice.
 pub fn riddle<T: fmt::Display + Clone>(about: &str, candidates: &[T]) -> Option<T> {
     let names: Vec<String> = candidates.iter().map(T::to_string).collect();
     let text = format!("{about} {}", names.join(","));
@@ -160,7 +161,7 @@ pub fn riddle<T: fmt::Display + Clone>(about: &str, candidates: &[T]) -> Option<
 }
 
 impl Fault {
-    /// Returns the fault with its riddle's answer revealed.
+    /// Returns the fault without its list of candidates, so that displaying it reveals the affected port or node.
     pub fn solved(&self) -> Self {
         let mut open = self.clone();
         match &mut open {
@@ -219,8 +220,9 @@ impl Fault {
 impl fmt::Display for Fault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let list = |names: &[String]| names.join(", ");
-        let with =
-            |peer: &Option<String>| peer.as_ref().map(|peer| format!(" between it and {peer}")).unwrap_or_default();
+        let with = |peer: &Option<String>| {
+            peer.as_ref().map(|peer| format!(" between this node and {peer}")).unwrap_or_default()
+        };
         match self {
             Self::Block { node, ports, peer, direction, among } => {
                 let listed = if among.is_empty() { ports } else { among };
@@ -254,7 +256,7 @@ impl fmt::Display for Fault {
 
 /// The error from [`add`] when the list of faults is full.
 #[derive(Debug, thiserror::Error)]
-#[error("the limit of {0} faults is reached; remove them with `swarmlab fault heal`")]
+#[error("a lab can have at most {0} faults at a time; remove some with `swarmlab fault heal`")]
 pub struct TooManyFaults(usize);
 
 /// Returns `faults` with `fault` added. Fails if there are too many faults.
@@ -267,7 +269,7 @@ pub fn add(faults: &[Fault], fault: Fault) -> Result<Vec<Fault>, TooManyFaults> 
     Ok(all)
 }
 
-/// Returns the faults that remain after healing `node`, or none if no node is given.
+/// Returns the faults that remain after healing `node`. If no node is given, all faults are healed.
 pub fn heal(faults: &[Fault], node: Option<&str>) -> Vec<Fault> {
     node.map_or_else(Vec::new, |node| faults.iter().filter_map(|fault| fault.without(node)).collect())
 }
@@ -403,7 +405,7 @@ mod tests {
             direction: Direction::In,
             among: Vec::new(),
         };
-        assert_eq!(block.to_string(), "a: 4789/udp, 7946 are blocked between it and b, incoming only");
+        assert_eq!(block.to_string(), "a: 4789/udp, 7946 are blocked between this node and b, incoming only");
         let done = compile(std::slice::from_ref(&block), &nodes());
         assert_eq!(done.keys().collect::<Vec<_>>(), ["a"]);
         assert_eq!(
@@ -421,7 +423,7 @@ mod tests {
     #[test]
     fn a_riddle_blocks_one_port_and_names_it_only_when_solved() {
         let among: Vec<Port> = ["2377/tcp", "7946", "4789/udp"].iter().map(|text| text.parse().unwrap()).collect();
-        // Chapter 6 and its exercises rely on these answers.
+        // Chapter 6 and its exercises rely on exactly these choices.
         let chosen = |node: &str| riddle(node, &among).unwrap().to_string();
         assert_eq!(
             ["worker1", "worker2", "worker3", "worker4"].map(chosen),

@@ -1,5 +1,5 @@
-//! Data types that describe where a lab's published ports are reachable on the learner's machine. The forwarder reports
-//! them to sandbox-init, where other processes query them.
+//! Data types that describe where a lab's published ports are reachable on the learner's machine. The port forwarder
+//! reports this data to the sandbox's init process, from which other processes can request it.
 
 use std::fmt;
 use std::net::IpAddr;

@@ -32,8 +32,8 @@ pub const SOCKET_FD: i32 = 3;
 /// The inherited descriptor of the locked lock file.
 pub const LOCK_FD: i32 = 4;
 
-/// How often the guard of a lab checks that the state directory still exists. Inotify wouldn't report that: at logout the runtime
-/// directory is unmounted lazily, and the sandbox keeps it alive.
+/// How often the guard process checks that the lab's state directory still exists. Inotify wouldn't report its removal:
+/// at logout the runtime directory is unmounted lazily, and the sandbox keeps the mount alive.
 const ORPHAN_CHECK: Duration = Duration::from_secs(1);
 
 /// The entry point of `swarmlab sandbox-init`. `args` are the arguments after the subcommand.
@@ -43,7 +43,9 @@ pub fn main(args: &[OsString]) -> ExitCode {
         (Some("guard"), Some(dir)) => guard(&dir),
         (Some("machine"), Some(socket_dir)) => share::machine(&socket_dir),
         (Some("probe"), Some(dir)) => probe::main(&dir),
-        (Some("remove"), Some(dir)) => exit_code(state::remove_tree(&dir).map_err(io_error(dir.display().to_string()))),
+        (Some("remove"), Some(dir)) => {
+            exit_code(state::remove_tree(&dir).map_err(io_error(format!("remove {}", dir.display()))))
+        }
         (Some("copy"), Some(from)) if args.len() == 3 => exit_code(tree_copy::copy_tree(&from, Path::new(&args[2]))),
         _ => {
             eprintln!("swarmlab sandbox-init is an internal command; don't run it directly");
@@ -80,18 +82,20 @@ fn guard(dir: &Path) -> ExitCode {
     let launched = launch(dir, spec, &socket).inspect_err(|error| {
         let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
     });
-    // Leave sandbox-init as the only holder, so that the runner sees end of file when it exits.
+    // Close this copy of the socket, so that the runner sees end of file as soon as the sandbox's init process exits.
     drop(socket);
     let lock = fs::File::from(lock);
     if let Ok((child, groups)) = launched {
         let orphaned = disk_dir.is_some() && outlives_state_dir(child, dir, &lock);
         if orphaned {
-            // Nobody can reach the sandbox without its sockets, and it would block the next boot from its disks.
+            // The sandbox's sockets were deleted, so no client can reach it. Kill it, or it would block the next boot
+            // from the same disks.
             let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
         }
         while waitpid(child, None) == Err(nix::errno::Errno::EINTR) {}
         if orphaned {
-            // The record of the cgroups is gone, and a directory at that path would belong to another sandbox.
+            // Remove only the cgroups. The file that listed them was deleted with the state directory, and any
+            // directory now at that path belongs to another sandbox.
             return exit_code(groups.iter().try_for_each(|group| cgroup::remove_group(group)));
         }
     }
@@ -101,7 +105,8 @@ fn guard(dir: &Path) -> ExitCode {
     code
 }
 
-/// Waits until sandbox-init exits (false) or its state directory is deleted, as at logout (true).
+/// Waits until the sandbox's init process exits or its state directory is deleted, as happens at logout. Returns `true`
+/// if the directory was deleted.
 fn outlives_state_dir(child: Pid, dir: &Path, lock: &fs::File) -> bool {
     let identity = |file: fs::Metadata| (file.dev(), file.ino());
     let lock_identity = lock.metadata().map(identity).ok();
@@ -113,7 +118,7 @@ fn outlives_state_dir(child: Pid, dir: &Path, lock: &fs::File) -> bool {
     false
 }
 
-/// Starts sandbox-init in new namespaces and returns its PID and cgroups.
+/// Starts the sandbox's init process in new namespaces and returns its PID and cgroups.
 fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, Vec<PathBuf>), SandboxError> {
     let root = state::privileged();
     if root {
@@ -131,7 +136,8 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     }
     let users = Users::of(dir, &spec);
     users.own(dir, &spec, &groups)?;
-    // The lab's users can't resolve the state directory's path, so it becomes their working directory.
+    // The lab's users lack permission to follow the path to the state directory, so make that directory their working
+    // directory.
     let shown = match users {
         Users::Reserved { .. } => Some(users::StagingMounts::enter(dir, &mut spec)?),
         Users::Machine | Users::Caller => None,
@@ -171,7 +177,9 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         .map(child)
         .and_then(|()| cgroup::enter(&groups, child.as_raw()))
         .and_then(|()| spec.share.as_ref().map_or(Ok(()), |share| share::move_uplink(share, child)))
-        .and_then(|()| fs::File::from(go_write).write_all(b"g").map_err(io_error("wake sandbox-init")));
+        .and_then(|()| {
+            fs::File::from(go_write).write_all(b"g").map_err(io_error("tell the sandbox's init process to continue"))
+        });
     if let Err(error) = prepared {
         let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
         let _ = waitpid(child, None);

@@ -1,8 +1,9 @@
-//! A node's host: the part of a node where learners are root and where their shells and containers run.
+//! A node's *host environment* (host for short): the namespaces in which learners are root and in which their shells
+//! and containers run.
 //!
-//! Its user, mount and PID namespaces are nested below those of the node's init and daemon. Root on the host has no
-//! privileges over those two, can't see their processes and can't change their mounts. The host owns the node's network
-//! and UTS namespaces, which the daemon joins.
+//! Its user, mount and PID namespaces are nested below those of the node's init process and daemon. Root on the host
+//! has no privileges over the init process or the daemon, can't see their processes and can't change their mounts. The
+//! host owns the node's network and UTS namespaces, which the daemon joins.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -20,16 +21,18 @@ use crate::node_root::{self, Part};
 use crate::process::{READY, open_null};
 use crate::{NodeSpec, SandboxError, SandboxSpec, id_map, io_error, process};
 
-/// The node init's handle to its host.
+/// A handle to a node's host environment: the namespaces in which shells and containers run. The node's init process
+/// holds it.
 pub struct Host {
-    /// The host's PID 1, which only reaps orphans.
+    /// The process that is PID 1 in these namespaces. It only reaps orphans.
     pub pid: Pid,
     handle: OwnedFd,
     ready: File,
 }
 
 impl Host {
-    /// Creates the host's namespaces and joins its network and UTS namespaces. Returns before its file system is ready.
+    /// Creates the namespaces for the node's shells and containers, and moves this process into the new network and UTS
+    /// namespaces. Returns before the new root file system is ready.
     pub fn start(spec: &SandboxSpec, node: &NodeSpec) -> Result<Self, SandboxError> {
         let (go_read, go) = process::pipe()?;
         let (ready, ready_write) = process::pipe()?;
@@ -39,28 +42,31 @@ impl Host {
             | libc::CLONE_NEWNET
             | libc::CLONE_NEWUTS
             | libc::CLONE_NEWIPC;
-        let pid = process::clone_process(flags).map_err(io_error("create the namespaces of the node's host"))?;
+        let pid = process::clone_process(flags).map_err(io_error("create the namespaces for the node's shells"))?;
         let Some(pid) = pid else {
             drop((go, ready));
             main(spec, node, go_read, ready_write);
         };
         drop((go_read, ready_write));
         id_map::map_identity(pid)?;
-        File::from(go).write_all(b"g").map_err(io_error("wake the node's host"))?;
+        File::from(go).write_all(b"g").map_err(io_error("tell the node's shell environment to continue starting"))?;
         // The child hasn't been reaped, so its PID can't have been reused.
-        let handle = container_runtime::open_process(pid.as_raw()).map_err(io_error("open the node's host"))?;
+        let handle = container_runtime::open_process(pid.as_raw())
+            .map_err(io_error("open a pidfd for the node's shell environment"))?;
         let both = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWUTS;
-        setns(&handle, both).map_err(io_error("enter the network of the node's host"))?;
+        setns(&handle, both).map_err(io_error("enter the node's network namespace"))?;
         Ok(Self { pid, handle, ready })
     }
 
-    /// Waits until the host's file system is ready.
+    /// Waits until the root file system for the node's shells and containers is ready.
     pub fn await_ready(&mut self) -> Result<(), SandboxError> {
         let mut message = Vec::new();
-        self.ready.read_to_end(&mut message).map_err(io_error("wait for the node's host"))?;
+        self.ready.read_to_end(&mut message).map_err(io_error("wait for the node's shell environment to start"))?;
         match message.as_slice() {
             [READY] => Ok(()),
-            [] => Err(SandboxError::Remote("the node's host exited during startup".into())),
+            [] => Err(SandboxError::Remote(
+                "the process that sets up the node's shell environment exited during startup".into(),
+            )),
             why => Err(SandboxError::Remote(String::from_utf8_lossy(why).into_owned())),
         }
     }
@@ -71,33 +77,35 @@ impl Host {
     }
 }
 
-/// Moves a forked process into the host's namespaces. Only its children are in the host's PID namespace.
+/// Moves a forked process into the namespaces of the node's shells and containers. Only the process's children enter
+/// the PID namespace.
 pub fn enter(handle: BorrowedFd<'_>) -> Result<(), Errno> {
-    // This process still holds the init's files, so processes on the host must not be able to inspect it.
+    // This process still holds the open files of the node's init process, so learners' processes must not be able to
+    // inspect it.
     nix::sys::prctl::set_dumpable(false)?;
     let flags =
         CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWIPC;
     setns(handle, flags)
 }
 
-/// Prepares a forked process to inspect the host from outside. It gets the privileges of the host's root, but runs the
-/// node's own programs and is invisible to the host. The daemon's directory `data` is unmounted, so that no symlink can
-/// lead there.
+/// Prepares a forked process to run a check from outside the namespaces of the node's shells and containers. The
+/// process gets the same privileges as root in those namespaces, but runs the node's own programs and is invisible to
+/// learners. The daemon's directory `data` is unmounted, so that no symlink can lead there.
 pub fn judge(handle: BorrowedFd<'_>, data: &std::path::Path) -> Result<(), Errno> {
     nix::sched::unshare(CloneFlags::CLONE_NEWNS)?;
     nix::mount::umount2(data, nix::mount::MntFlags::MNT_DETACH)?;
     setns(handle, CloneFlags::CLONE_NEWUSER)
 }
 
-/// Runs the host's PID 1.
+/// Runs PID 1 of the namespaces that hold the node's shells and containers.
 fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
     let prepare = || -> Result<(), SandboxError> {
         close_all_but(&[2, go.as_raw_fd(), ready.as_raw_fd()]);
         open_null()?;
         if (&go).read(&mut [0]).unwrap_or(0) != 1 {
-            return Err(SandboxError::Remote("the node's init has exited".into()));
+            return Err(SandboxError::Remote("the node's init process has exited".into()));
         }
-        nix::unistd::sethostname(&node.name).map_err(io_error("set hostname"))?;
+        nix::unistd::sethostname(&node.name).map_err(io_error("set the hostname"))?;
         node_root::enter(spec, node, Part::Host)
     };
     let (done, status) = match prepare() {
@@ -116,7 +124,7 @@ fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
     unsafe { libc::_exit(1) }
 }
 
-/// Reaps orphaned processes for as long as the host exists.
+/// Reaps orphaned processes until this process is killed.
 fn reap_orphans() {
     let mut children = SigSet::empty();
     children.add(Signal::SIGCHLD);

@@ -32,14 +32,14 @@ use crate::{NodeSpec, SandboxError, SandboxSpec, backup, io_error, node_init, pr
 
 /// The bridge that connects the nodes.
 const BRIDGE: &str = "lab0";
-/// The bridge's address and the nodes' default gateway. It rejects unroutable packets immediately with ICMP
-/// unreachable.
+/// The bridge's address, which is the nodes' default gateway. The gateway rejects unroutable packets immediately with
+/// ICMP unreachable.
 const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 const PREFIX: u8 = 24;
 /// How long a node's init may take to become ready. It normally takes a few milliseconds.
 const NODE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Runs sandbox-init. This process is PID 1, so its exit terminates the sandbox.
+/// Runs the sandbox's init process. It is PID 1, so its exit terminates the sandbox.
 pub fn main(dir: &Path, spec: &SandboxSpec, socket: &OwnedFd, with_cgroups: bool) -> ! {
     let code = match Init::build(dir, spec, with_cgroups) {
         Ok(mut init) => {
@@ -87,7 +87,8 @@ struct Init<'a> {
     signals: SignalFd,
 }
 
-/// A node init that is starting, with the pipes that release it and carry its progress.
+/// A node's init process that is starting, with one pipe that tells it to continue and one on which it reports
+/// progress.
 struct Starting {
     pid: Pid,
     go: OwnedFd,
@@ -102,13 +103,13 @@ impl<'a> Init<'a> {
             hierarchies.retain(|hierarchy| hierarchy.options != "devices");
         }
         if hierarchies.is_some() {
-            nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP).map_err(io_error("create cgroup namespace"))?;
+            nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP).map_err(io_error("create a cgroup namespace"))?;
         }
         root::enter_sandbox(dir, spec, hierarchies.as_deref())?;
         if let Some(hierarchies) = &hierarchies {
             root::enter_leaf_cgroups(hierarchies)?;
         }
-        nix::unistd::sethostname(&spec.name).map_err(io_error("set hostname"))?;
+        nix::unistd::sethostname(&spec.name).map_err(io_error("set the hostname"))?;
         let mut mask = SigSet::empty();
         for signal in [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
             mask.add(signal);
@@ -117,8 +118,10 @@ impl<'a> Init<'a> {
         let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
             .map_err(io_error("create signalfd"))?;
         let listener = listen(spec, None)?;
-        let runtime =
-            tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io_error("start event loop"))?;
+        let runtime = tokio::runtime::Builder::new_current_thread()
+            .enable_all()
+            .build()
+            .map_err(io_error("start the async runtime"))?;
         let mut init = Self {
             spec,
             hierarchies,
@@ -151,15 +154,16 @@ impl<'a> Init<'a> {
             // If `br_netfilter` is loaded, keep firewall rules from applying to traffic between the nodes.
             sysctls_if_present: vec![("net/bridge/bridge-nf-call-iptables".into(), "0".into())],
             // The kernel only sends ICMP unreachable if forwarding is on, and by default only once a second. Clearing
-            // bit 3 of the rate mask allows a burst of five before the routing limit applies, which can't be set per
-            // namespace.
+            // bit 3 of the rate mask lifts that limit. A separate limit in the routing code still applies after a burst
+            // of five, and it can't be set per namespace.
             sysctls: vec![("net/ipv4/ip_forward".into(), "1".into()), ("net/ipv4/icmp_ratemask".into(), "6160".into())],
             ..NetPlan::default()
         };
         self.runtime.block_on(async { NetNamespace::current()?.apply(&plan).await }).map(drop).map_err(network_error)
     }
 
-    /// Starts all nodes in parallel: clones them, connects them, then waits for them.
+    /// Starts all nodes in parallel: creates their init processes, connects them to the network, then waits until they
+    /// are ready.
     fn start_all(&mut self) -> Result<(), SandboxError> {
         let mut started = Vec::new();
         for node in self.spec.local_nodes() {
@@ -196,15 +200,15 @@ impl<'a> Init<'a> {
     fn clone_node(&self, node: &NodeSpec) -> Result<Starting, SandboxError> {
         let (go_read, go) = process::pipe()?;
         let (ready, ready_write) = process::pipe()?;
-        // Create the socket outside the node's view, so that nothing in the node can replace it.
+        // Create the socket at a path that the node can't see, so that nothing in the node can replace it.
         let listener = listen(self.spec, Some(node))?;
         let mut flags = libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
         if self.spec.trusted {
-            // In an untrusted sandbox, the node's host creates these namespaces.
+            // In an untrusted sandbox, these namespaces are created later, by `Host::start`.
             flags |= libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
         }
         let pid =
-            process::clone_process(flags).map_err(io_error(format!("create namespaces of node {}", node.name)))?;
+            process::clone_process(flags).map_err(io_error(format!("create the namespaces of node {}", node.name)))?;
         let Some(pid) = pid else {
             drop(go);
             drop(ready);
@@ -230,7 +234,7 @@ impl<'a> Init<'a> {
         self.runtime
             .block_on(async {
                 let here = NetNamespace::current()?;
-                // A killed node's namespace, and so its veth pair, can linger for a moment.
+                // Delete any leftover veth pair, because a killed node's network namespace can linger for a moment.
                 here.delete_link(&port).await?;
                 let mut veth = LinkPlan::new(
                     &port,
@@ -286,7 +290,7 @@ impl<'a> Init<'a> {
                 return;
             }
             if attached && ready[ready.len() - 1] {
-                // `Detach` is the runner's only message after the spec. Anything else means that it is gone.
+                // `Detach` is the runner's only message after the spec. Anything else means that the runner has exited.
                 let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
                 // Detach before replying, so that the runner can exit as soon as it has the reply.
                 attached = false;
@@ -369,8 +373,8 @@ impl<'a> Init<'a> {
         }
         let owns_delay_line = |node: &Node| node.delay_line.is_some_and(|(_, line)| line == pid);
         if let Some(index) = self.nodes.iter().position(owns_delay_line) {
-            // The delay line was killed, perhaps by the OOM killer. Drop the fault instead of leaving the node
-            // disconnected.
+            // The process that delays the node's packets was killed, perhaps by the OOM killer. Remove the fault
+            // instead of leaving the node disconnected.
             let node = &mut self.nodes[index];
             node.delay_line = None;
             let name = &node.spec.name;
@@ -415,10 +419,14 @@ impl<'a> Init<'a> {
             }
             Request::BackUp { node } | Request::Restore { node } => {
                 if self.nodes[self.index(node)?].state != State::Dead {
-                    let why = format!("{node} is using its disk: run `swarmlab fault kill {node}` first");
+                    let why = format!(
+                        "{node} must be switched off for a backup or restore: run `swarmlab fault kill {node}` first"
+                    );
                     return Err(SandboxError::Refused(why));
                 }
-                let archive = files.pop().ok_or_else(|| SandboxError::Remote("no archive was sent".into()))?;
+                let archive = files
+                    .pop()
+                    .ok_or_else(|| SandboxError::Remote("the request didn't include a backup file".into()))?;
                 let data = super::state::node_dir(Path::new(root::STATE), node).join("data");
                 let copy = if matches!(request, Request::BackUp { .. }) { backup::pack } else { backup::unpack };
                 copy(node, &data, archive.into()).map(|()| Reply::Done)
@@ -452,7 +460,9 @@ impl<'a> Init<'a> {
             Request::Shutdown => Ok(Reply::Done),
             Request::Detach => Err(SandboxError::Remote("only the process that booted a sandbox can detach it".into())),
             Request::Spawn { .. } | Request::Signal { .. } | Request::Socket { .. } | Request::SetForwards { .. } => {
-                Err(SandboxError::Remote("programs are run by the nodes, not by sandbox-init".into()))
+                Err(SandboxError::Remote(
+                    "a request to run a program must go to a node, not to the sandbox's init process".into(),
+                ))
             }
         }
     }
@@ -461,7 +471,8 @@ impl<'a> Init<'a> {
         self.nodes.iter().find(|node| node.spec.name == name).map(|node| node.state)
     }
 
-    /// Applies `wanted` on every node that is powered on. If one node fails, the others are rolled back.
+    /// Applies the faults in `wanted` on every node that is powered on. If that fails on one node, the changes on the
+    /// other nodes are rolled back.
     fn set_faults(&mut self, wanted: Vec<Fault>) -> Result<Reply, SandboxError> {
         let before = fault::compile(&self.faults, &self.spec.nodes);
         let after = fault::compile(&wanted, &self.spec.nodes);
@@ -474,8 +485,8 @@ impl<'a> Init<'a> {
         for (done, index) in changed.iter().enumerate() {
             if let Err(error) = self.apply_node_faults(*index, &faults_for(&after, *index)) {
                 for index in &changed[..=done] {
-                    // The rollback should succeed because it worked before. If not, the original error is the useful
-                    // one.
+                    // The rollback should succeed, because these faults were applied before. If it fails, the original
+                    // error is still the one to report.
                     let _ = self.apply_node_faults(*index, &faults_for(&before, *index));
                 }
                 return Err(error);
@@ -582,7 +593,8 @@ fn unknown(node: &str) -> SandboxError {
     SandboxError::Remote(format!("no node named {node:?}"))
 }
 
-/// Creates the listening socket of sandbox-init or of a node's init, at a path that the node can't reach or replace.
+/// Creates the listening socket for the init process of the sandbox or of a node, at a path that the node can't reach
+/// or replace.
 fn listen(spec: &SandboxSpec, node: Option<&NodeSpec>) -> Result<OwnedFd, SandboxError> {
     let state = Path::new(root::STATE);
     if spec.share.is_none() {
@@ -595,17 +607,17 @@ fn listen(spec: &SandboxSpec, node: Option<&NodeSpec>) -> Result<OwnedFd, Sandbo
     Ok(listener)
 }
 
-/// Returns the names of a node's bridge port and of the interfaces of its delay line.
+/// Returns the interface names of a node's bridge port and of the devices that are used to delay its packets.
 fn line_names(index: usize) -> LineNames {
     let named = |kind: &str| format!("{kind}{}", index + 1);
     let (port, between, near, far) = (named("port"), named("slow"), named("near"), named("far"));
     LineNames { port, bridge: BRIDGE.into(), between, near, far }
 }
 
-/// Runs the process that delays packets, until sandbox-init kills it.
+/// Runs the process that delays packets, until the sandbox's init process kills it.
 fn delay_line(line: DelayLine, delay: Delay) -> ! {
     let _ = nix::sys::prctl::set_name(c"delay-line");
-    // Close the inherited descriptors, or this process would keep sandbox-init's connections open.
+    // Close the inherited descriptors, or this process would keep its parent's connections open.
     let ends = line.ends().map(|end| end.as_raw_fd());
     container_runtime::close_all_but(&ends);
     let seed = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH).map_or(0, |now| now.as_micros());
@@ -625,14 +637,14 @@ fn open_socket(protocol: Protocol) -> Result<OwnedFd, SandboxError> {
 }
 
 fn release(starting: &Starting) -> Result<(), SandboxError> {
-    nix::unistd::write(&starting.go, b"g").map(drop).map_err(io_error("wake node init"))
+    nix::unistd::write(&starting.go, b"g").map(drop).map_err(io_error("tell the node's init process to continue"))
 }
 
-/// Waits for a node init to send the byte `expected`. Anything else on the pipe is an error message.
+/// Waits for a node's init process to send the byte `expected`. Anything else on the pipe is an error message.
 fn await_status(node: &NodeSpec, starting: &Starting, expected: u8) -> Result<(), SandboxError> {
     let failed = |why: String| SandboxError::Remote(format!("node {}: {why}", node.name));
     if !protocol::wait_readable(starting.ready.as_fd(), Instant::now() + NODE_TIMEOUT) {
-        return Err(failed("its init didn't become ready in time".into()));
+        return Err(failed("its init process didn't become ready in time".into()));
     }
     let mut message = String::new();
     let mut first = [0u8; 1];
@@ -643,7 +655,7 @@ fn await_status(node: &NodeSpec, starting: &Starting, expected: u8) -> Result<()
             let _ = (&starting.ready).read_to_string(&mut message);
             Err(failed(message))
         }
-        _ => Err(failed("its init exited during startup".into())),
+        _ => Err(failed("its init process exited during startup".into())),
     }
 }
 

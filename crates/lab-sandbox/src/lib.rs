@@ -72,18 +72,18 @@ pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};
 pub use root::NODE_STATE;
 
-/// How long a boot may take until all nodes' namespaces are ready. It takes about 50 ms on an idle machine.
+/// How long a boot may take to set up all nodes' namespaces. It takes about 50 ms on an idle machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long a graceful shutdown may take before the guard is killed.
+/// How long a graceful shutdown may take before the sandbox's supervisor (the guard process) is killed.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// An error from creating or using a sandbox.
 #[derive(Debug, thiserror::Error)]
 pub enum SandboxError {
     /// A system call or a file operation failed.
-    #[error("{what}: {source}")]
+    #[error("couldn't {what}: {source}")]
     Io {
-        /// The operation that failed.
+        /// The operation that failed, as a verb phrase that follows "couldn't".
         what: String,
         /// Why it failed.
         source: io::Error,
@@ -123,15 +123,16 @@ pub struct SandboxSpec {
     pub tools: Vec<(String, PathBuf)>,
     /// The mount point of a node's `data` directory, such as `/var/lib/swarmlab`.
     pub data_at: PathBuf,
-    /// Whether root in the nodes maps to the caller even if the caller is the machine's root. Otherwise the lab gets
-    /// its own users, which are unprivileged outside.
+    /// Whether root in the nodes maps to the calling user even if that user is the machine's root. If this is `false`,
+    /// a lab that root starts gets its own user IDs, which are unprivileged outside the sandbox.
     pub trusted: bool,
     /// Whether to reuse the disks of a stopped sandbox with this name, if there is one.
     pub resume: bool,
     /// The [disk directory](disks), unless the disks are in the state directory.
     #[serde(default)]
     pub disks: Option<PathBuf>,
-    /// Limits that must be enforced, or the boot fails. Without them the sandbox may use most of the machine.
+    /// Resource limits. The boot fails if they can't be enforced. Without them the sandbox may use most of the
+    /// machine's resources.
     pub budget: Option<Budget>,
     /// Set if this sandbox holds only one of the lab's nodes.
     #[serde(default)]
@@ -145,7 +146,7 @@ impl SandboxSpec {
     }
 }
 
-/// The subcommand of this program that creates the nodes and cleans up, from outside the sandbox.
+/// The swarmlab subcommand that supervises a sandbox from outside: it creates the nodes and cleans up afterwards.
 #[derive(Debug, Clone)]
 pub struct Supervisor {
     /// The arguments. The state directory is appended to them.
@@ -171,12 +172,13 @@ pub struct NodeSpec {
 /// A handle to a running sandbox.
 pub struct Sandbox {
     dir: PathBuf,
-    /// The guard and the socket that shuts the sandbox down when closed. `None` once detached.
+    /// The supervising guard process, and a socket that shuts the sandbox down when it is closed. `None` once the
+    /// sandbox is detached.
     guard_link: Mutex<Option<(Child, OwnedFd)>>,
 }
 
 impl Sandbox {
-    /// Boots, and waits until every node has its namespaces, network and files.
+    /// Boots a sandbox and waits until every node has its namespaces, network and files.
     pub fn boot(spec: &SandboxSpec) -> Result<Self, SandboxError> {
         Self::boot_with(&Supervisor::GUARD, spec, None)
     }
@@ -189,11 +191,11 @@ impl Sandbox {
         snapshot: Option<&Path>,
     ) -> Result<Self, SandboxError> {
         let base = state::base_dir()?;
-        // This comes first because an earlier sandbox on these disks may still be cleaning up.
+        // Lock the disks first, because an earlier sandbox that used them may still be cleaning up.
         let disk_lock = spec.disks.as_deref().map(|dir| disks::claim(dir, &spec.nodes)).transpose()?;
         for (name, remains) in state::reap(&base) {
             if let Err(error) = remains {
-                tracing::warn!(sandbox = name, %error, "couldn't remove leftover state");
+                tracing::warn!(sandbox = name, %error, "couldn't remove the files that an earlier sandbox left behind");
             }
         }
         let (dir, lock) = state::create(&base, spec)?;
@@ -229,7 +231,7 @@ impl Sandbox {
                 Ok(())
             });
         }
-        let guard = command.spawn().map_err(io_error("start sandbox-init"))?;
+        let guard = command.spawn().map_err(io_error("start the sandbox's init process"))?;
         drop(theirs);
         drop(lock);
         let sandbox = Self { dir, guard_link: Mutex::new(Some((guard, ours))) };
@@ -243,7 +245,7 @@ impl Sandbox {
         if let Some((_, socket)) = guard_link.as_ref() {
             send_request(socket.as_fd(), &Request::Detach, &[])?;
         }
-        // The guard runs unsupervised from here on.
+        // From here on, this process no longer tracks the guard process.
         guard_link.take();
         Ok(())
     }
@@ -258,9 +260,9 @@ impl Sandbox {
         match protocol::recv_timeout::<Reply>(socket.as_fd(), BOOT_TIMEOUT)? {
             Some((Reply::Done, _)) => Ok(()),
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
-            Some(_) => Err(SandboxError::Remote("unexpected reply during boot".into())),
+            Some(_) => Err(SandboxError::Remote("received an unexpected reply during boot".into())),
             None => Err(SandboxError::Remote(format!(
-                "sandbox-init exited during boot: {}",
+                "the sandbox's init process exited during boot: {}",
                 std::fs::read_to_string(self.dir.join("sandbox.log")).unwrap_or_default().trim()
             ))),
         }
@@ -343,7 +345,7 @@ impl Sandbox {
         self.request(&Request::Fault { fault: fault.clone() }).map(drop)
     }
 
-    /// Removes the network faults that involve `node`, or all of them.
+    /// Removes the network faults that involve `node`, or all network faults if `node` is `None`.
     pub fn heal(&self, node: Option<&str>) -> Result<(), SandboxError> {
         self.request(&Request::Heal { node: node.map(str::to_owned) }).map(drop)
     }
@@ -370,7 +372,7 @@ impl Sandbox {
 
     fn request_with(&self, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
         let socket = protocol::connect(&self.dir.join("init.sock"))
-            .map_err(io_error("connect to sandbox-init (has the sandbox exited?)"))?;
+            .map_err(io_error("connect to the sandbox's init process (has the sandbox exited?)"))?;
         send_request(socket.as_fd(), request, files)
     }
 
@@ -393,7 +395,8 @@ impl Sandbox {
                 let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
                 let pid = nix::unistd::Pid::from_raw(guard.id().cast_signed());
                 if !state::wait_for_exit(pid, deadline) {
-                    // Its children die with the namespaces, and the next start removes anything left over.
+                    // The guard's child processes die with the namespaces, and the next start removes anything left
+                    // over.
                     let _ = guard.kill();
                 }
                 let _ = guard.wait();
@@ -411,7 +414,8 @@ impl Sandbox {
             }
         }
         if let Some(lock) = state::open_lock(&self.dir)? {
-            // The guard was killed, so wait for sandbox-init to exit and clean up here.
+            // The guard process was killed and can't clean up, so wait for the sandbox's init process to exit and clean
+            // up here.
             state::wait_for_unlock(lock, SHUTDOWN_TIMEOUT)?;
             state::clean_up(&self.dir)?;
         }
@@ -423,14 +427,14 @@ impl Sandbox {
     }
 }
 
-/// Sends a request to sandbox-init and returns its reply.
+/// Sends a request to the sandbox's init process and returns its reply.
 fn send_request(socket: BorrowedFd<'_>, request: &Request, files: &[BorrowedFd<'_>]) -> Result<Reply, SandboxError> {
     protocol::send(socket, request, files)?;
     match protocol::recv_timeout::<Reply>(socket, BOOT_TIMEOUT)? {
         Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
         Some((Reply::Refused { message }, _)) => Err(SandboxError::Refused(message)),
         Some((reply, _)) => Ok(reply),
-        None => Err(SandboxError::Remote("sandbox-init has exited".into())),
+        None => Err(SandboxError::Remote("the sandbox's init process has exited".into())),
     }
 }
 

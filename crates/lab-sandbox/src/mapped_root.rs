@@ -1,4 +1,4 @@
-//! Runs file operations as a sandbox's root, which can access the files of all its users.
+//! Runs file operations as a sandbox's root user, who can access the files of all users in the sandbox.
 
 use std::fs;
 use std::io::{Read, Write};
@@ -10,10 +10,10 @@ use nix::unistd::Pid;
 use crate::process::{self, pipe};
 use crate::{SandboxError, id_map, io_error, tree_copy};
 
-/// Copies a directory that may hold files of any of a sandbox's users, and keeps their owners.
+/// Copies a directory whose files may belong to any user in a sandbox, and preserves the files' owners.
 pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
     if process::privileged() {
-        return tree_copy::copy_tree(from, to).map_err(io_error("copy"));
+        return tree_copy::copy_tree(from, to).map_err(io_error("copy the files"));
     }
     run_as_mapped_root("copy", &[from, to])
 }
@@ -57,6 +57,6 @@ pub fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxErro
         Ok(Ok(output)) if output.status.success() => Ok(()),
         Ok(Ok(output)) => Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
         Ok(Err(error)) => Err(failed(error.to_string())),
-        Err(_) => Err(failed("helper thread panicked".into())),
+        Err(_) => Err(failed("the thread that runs the file operation panicked".into())),
     }
 }

@@ -11,11 +11,11 @@ use crate::{SandboxError, io_error};
 
 /// Makes the mount at `root` this process's `/` and detaches the old root.
 pub fn pivot(root: &Path) -> Result<(), SandboxError> {
-    nix::unistd::chdir(root).map_err(io_error("enter new root"))?;
+    nix::unistd::chdir(root).map_err(io_error("enter the new root file system"))?;
     // This stacks the old root on the new one, so it can be unmounted without a temporary directory.
-    nix::unistd::pivot_root(".", ".").map_err(io_error("change root"))?;
-    umount2(".", MntFlags::MNT_DETACH).map_err(io_error("leave old root"))?;
-    nix::unistd::chdir("/").map_err(io_error("enter new root"))
+    nix::unistd::pivot_root(".", ".").map_err(io_error("change the root file system"))?;
+    umount2(".", MntFlags::MNT_DETACH).map_err(io_error("unmount the old root file system"))?;
+    nix::unistd::chdir("/").map_err(io_error("enter the new root file system"))
 }
 
 /// Changes a mount's propagation type.
@@ -65,7 +65,7 @@ pub fn bind_read_only(source: &Path, target: &Path) -> Result<(), SandboxError> 
 /// Makes a mount recursively read-only. A non-empty `propagation`, such as `MS_SLAVE`, also sets its propagation type.
 pub fn make_read_only(target: &Path, propagation: MsFlags) -> Result<(), SandboxError> {
     let path = std::ffi::CString::new(target.as_os_str().as_encoded_bytes())
-        .map_err(|error| io_error("mount path")(io::Error::other(error)))?;
+        .map_err(|error| io_error("use the mount path")(io::Error::other(error)))?;
     let attributes = nix::libc::mount_attr {
         attr_set: nix::libc::MOUNT_ATTR_RDONLY,
         attr_clr: 0,

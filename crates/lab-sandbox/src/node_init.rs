@@ -67,7 +67,7 @@ fn prepare(
     open_null()?;
     await_go(&go)?;
     if hierarchies.is_some() {
-        nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP).map_err(io_error("create cgroup namespace"))?;
+        nix::sched::unshare(CloneFlags::CLONE_NEWCGROUP).map_err(io_error("create a cgroup namespace"))?;
     }
     node_root::prepare(node, hierarchies)?;
     if let Some(hierarchies) = hierarchies {
@@ -75,7 +75,7 @@ fn prepare(
     }
     let mut host = None;
     if spec.trusted {
-        nix::unistd::sethostname(&node.name).map_err(io_error("set hostname"))?;
+        nix::unistd::sethostname(&node.name).map_err(io_error("set the hostname"))?;
     } else {
         host = Some(Host::start(spec, node)?);
     }
@@ -98,7 +98,7 @@ fn prepare(
 fn await_go(mut go: &std::fs::File) -> Result<(), SandboxError> {
     match std::io::Read::read(&mut go, &mut [0u8; 1]) {
         Ok(1) => Ok(()),
-        _ => Err(SandboxError::Remote("sandbox-init has exited".into())),
+        _ => Err(SandboxError::Remote("the sandbox's init process has exited".into())),
     }
 }
 
@@ -110,7 +110,7 @@ struct Client {
 
 struct Server {
     hostname: String,
-    /// The node's host, unless the sandbox is trusted.
+    /// The separate namespaces for the node's shells and containers, or `None` if the sandbox is trusted.
     host: Option<Host>,
     /// The daemon's data directory.
     data: PathBuf,
@@ -185,7 +185,8 @@ impl Server {
                 true
             }
             _ => {
-                let message = "a node's init only runs programs, one per connection".to_owned();
+                let message =
+                    "a node's init process only accepts requests to run a program, one per connection".to_owned();
                 protocol::send(socket, &Reply::Failed { message }, &[]).is_ok()
             }
         }
@@ -265,7 +266,8 @@ impl Program<'_> {
         let mut code = [0u8; 4];
         let mut pid = child;
         if std::io::Read::read_exact(&mut number, &mut code).is_ok() {
-            // The child started the program with `CLONE_PARENT` and exited, so reap it and track the program instead.
+            // The child started the program with `CLONE_PARENT` and exited, so reap the child and track the program
+            // instead.
             let _ = waitpid(child, None);
             pid = Pid::from_raw(i32::from_ne_bytes(code));
         }
@@ -277,8 +279,8 @@ impl Program<'_> {
         Ok((pid, pty.map(|pty| pty.master)))
     }
 
-    /// Moves the forked process into the namespaces for its role. A guest forks again, because only children enter a
-    /// new PID namespace, and writes the new PID to the pipe.
+    /// Moves the forked process into the namespaces for its role. For a user's program ([`Who::Guest`]), the process
+    /// forks again, because only children enter a new PID namespace, and writes the new PID to the pipe.
     fn enter_namespaces(&self, number: OwnedFd) -> Result<(), Errno> {
         let Some(host) = self.host else { return Ok(()) };
         match self.who {
@@ -309,7 +311,7 @@ impl Program<'_> {
         .map(|(key, value)| (key.to_owned(), value.to_owned()))
         .into();
         if let (Some(host), Who::Daemon | Who::Judge) = (self.host, self.who) {
-            // Files in the host's home directory must not influence the daemon or a check.
+            // Files that learners put in the node's home directory must not influence the daemon or a check.
             all.retain(|(key, _)| key != "HOME");
             all.push(("HOME".into(), "/".into()));
             all.push((container_runtime::HOST.into(), host.pid.to_string()));
@@ -356,8 +358,9 @@ fn execute(
         if libc::chdir(cwd.as_ptr()) < 0 {
             return Errno::last();
         }
-        // Rust ignores SIGPIPE and the init blocks SIGCHLD, and programs expect neither. A script's `&` or `nohup`
-        // ignores the other signals, which every descendant inherits, so Ctrl-C would do nothing on a node.
+        // Reset signal handling, because programs expect the defaults. Rust ignores SIGPIPE, and the node's init
+        // process blocks SIGCHLD. If a script started swarmlab with `&` or `nohup`, the other signals are ignored too
+        // and every descendant inherits that, so Ctrl-C would do nothing on a node.
         for signal in [libc::SIGPIPE, libc::SIGINT, libc::SIGQUIT, libc::SIGHUP] {
             libc::signal(signal, libc::SIG_DFL);
         }
@@ -368,7 +371,7 @@ fn execute(
     let mut last = Errno::ENOENT;
     for candidate in candidates {
         let Err(errno) = nix::unistd::execve(candidate, argv, envp);
-        // Like a shell, keep searching, but remember that a match couldn't be executed.
+        // Like a shell, keep searching `PATH`, but remember that a matching file couldn't be executed.
         if !matches!(errno, Errno::ENOENT | Errno::ENOTDIR) {
             last = errno;
         }

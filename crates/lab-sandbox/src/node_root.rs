@@ -1,8 +1,8 @@
 //! Builds a node's root file system from a copy of the sandbox's, with a writable overlay on `/etc` and fresh `/run`,
 //! `/tmp`, `/var`, `/home` and `/root`.
 //!
-//! A node has two parts, each with its own root. Shells and containers run on the node's host. The daemon and the lab's
-//! checks run where the host can't reach them.
+//! A node has two parts, each with its own root file system. Shells and containers run in the *host* part. The daemon
+//! and the lab's checks run in the *daemon* part, which processes in the host part can't reach.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -20,16 +20,17 @@ use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, state};
 
 /// The directory in which Docker pins its network namespaces.
 const NAMESPACES: &str = "/run/docker/netns";
-/// The daemon's writable view of the pinned namespaces, in [`SHARED`]. [`NETNS_READ_ONLY`] is the host's read-only view.
+/// The daemon's writable view of the pinned namespaces, in [`SHARED`]. The node's shells get the read-only view
+/// [`NETNS_READ_ONLY`].
 const NETNS_WRITABLE: &str = "netns";
 const NETNS_READ_ONLY: &str = "netns-seen";
 /// The name of the volumes directory in the daemon's data directory.
 const VOLUMES: &str = "volumes";
 
-/// Part of a node.
+/// The part of a node that a root file system is built for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// Host and daemon combined, so root on the node has the daemon's privileges.
+    /// The whole node: shells, containers and the daemon run together, so root on the node has the daemon's privileges.
     Whole,
     /// The part that runs shells and containers.
     Host,
@@ -37,8 +38,9 @@ pub enum Part {
     Daemon,
 }
 
-/// Sets up the mounts that both parts share and those that are read-only for the host. Call this before creating the
-/// host's namespaces: the kernel locks mounts that are copied into a less privileged namespace.
+/// Sets up the mounts that both [parts](Part) of a node share, and those that are read-only for shells and containers.
+/// Call this before creating the namespaces of [`Part::Host`]: the kernel locks mounts that are copied into a less
+/// privileged namespace.
 pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
     change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
     mount_kernel(Path::new("/proc"), "proc")?;
@@ -52,7 +54,7 @@ pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), San
         make_dir(&shared.join(name))?;
     }
     bind_read_only(&state.join(state::INSIDE), &shared.join(state::INSIDE))?;
-    // The daemon pins namespaces here while it runs, and the mounts propagate to the host.
+    // The daemon pins namespaces here while it runs, and the mounts propagate to the node's shells.
     mount_tmpfs(&shared.join(NETNS_WRITABLE), "mode=755")?;
     change_mount(&shared.join(NETNS_WRITABLE), MsFlags::MS_SHARED)?;
     bind(&shared.join(NETNS_WRITABLE), &shared.join(NETNS_READ_ONLY), MsFlags::empty())?;
@@ -85,7 +87,7 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
         bind(&shared.join(names), Path::new(NAMESPACES), MsFlags::empty())?;
     }
     make_etc(spec, node)?;
-    // `/root` is a disk too, so its files and the shell history survive a power loss.
+    // `/root` is part of the node's disk too, so its files and the shell history survive a power loss.
     let (home, root) = (state.join("home"), Path::new("/root"));
     if part == Part::Daemon {
         bind_read_only(&home, root)?;
@@ -100,7 +102,8 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
     Ok(())
 }
 
-/// Mounts the daemon's data directory. The host gets only the volumes, at the same path.
+/// Mounts the daemon's data directory. The part of the node that runs shells and containers gets only the volumes, at
+/// the same path.
 fn mount_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), SandboxError> {
     make_dir(&spec.data_at)?;
     if part != Part::Whole {
@@ -108,12 +111,12 @@ fn mount_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), Sandbox
         make_dir(&volumes)?;
         bind(&data.join(VOLUMES), &volumes, MsFlags::empty())?;
     }
-    // This covers the volumes mount, which becomes visible again when `host::judge` unmounts the data directory.
+    // This mount hides the volumes mount, which becomes visible again when `host::judge` unmounts the data directory.
     if part == Part::Host { Ok(()) } else { bind(data, &spec.data_at, MsFlags::empty()) }
 }
 
-/// Pivots to a new root and detaches the sandbox's with all its mounts. Unmounting then reveals nothing underneath, and
-/// writes to `/` or `/dev` are private.
+/// Pivots to a new root file system and detaches the sandbox's root with all its mounts. After that, unmounting a
+/// directory reveals nothing underneath, and writes to `/` or `/dev` are private.
 fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
     let root = Path::new("/mnt");
     mount_tmpfs(root, "mode=755")?;
@@ -150,7 +153,7 @@ fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
 /// Bind-mounts the swarmlab binary and recreates the symlinks next to it.
 fn copy_tools(from: &Path, to: &Path) -> Result<(), SandboxError> {
     make_dir(to)?;
-    for entry in fs::read_dir(from).map_err(io_error("list the tools"))?.flatten() {
+    for entry in fs::read_dir(from).map_err(io_error("list the programs to install in the node"))?.flatten() {
         let here = to.join(entry.file_name());
         match fs::read_link(entry.path()) {
             Ok(target) => link_at(&target, &here)?,
@@ -219,9 +222,10 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
     let options = |extra: &str| format!("lowerdir=/etc,upperdir=/run/.etc/upper,workdir=/run/.etc/work{extra}");
     let overlay =
         |options: String| mount(Some("overlay"), "/etc", Some("overlay"), MsFlags::empty(), Some(options.as_str()));
-    // User namespaces need `userxattr`. The machine's root retries without it on kernels that reject it.
+    // In a user namespace, overlayfs needs the `userxattr` option. If the kernel rejects the option and this process is
+    // the machine's root, retry without it.
     if overlay(options(",userxattr")).or_else(|_| overlay(options(""))).is_err() {
-        // Without overlayfs, bind-mount each file over the machine's, if that exists.
+        // Without overlayfs, bind-mount each file over the machine's file of the same name, if there is one.
         for (name, _) in &files {
             let target = Path::new("/etc").join(name);
             if target.exists() {

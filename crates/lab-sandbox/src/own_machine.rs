@@ -1,5 +1,6 @@
 //! Runs a node directly on this machine, with the machine's network, files and users. The node has its own PID
-//! namespace, so all its processes die with the launcher, however that exits. The caller configures the daemon.
+//! namespace, so all its processes die when the process that launched it exits for any reason. The caller configures
+//! the daemon.
 
 use std::fs;
 use std::io::Read;

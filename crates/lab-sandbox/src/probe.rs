@@ -40,7 +40,7 @@ pub fn run() -> Result<Vec<Ability>, SandboxError> {
         .output();
     drop(lock);
     let removed = state::remove(&dir);
-    let output = output.map_err(io_error("start the probe"))?;
+    let output = output.map_err(io_error("start the process that tests kernel features"))?;
     removed?;
     let text = String::from_utf8_lossy(&output.stdout);
     Ok(text
@@ -135,7 +135,8 @@ fn mount_fresh(dir: &Path, kind: &str) -> Result<(), std::io::Error> {
     Ok(mount(Some(kind), &mount_point, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC, options)?)
 }
 
-/// Runs a test in a child process. Only children enter the new PID namespace, and it dies with the first one.
+/// Runs a test in a child process. Only children enter the new PID namespace, and the namespace is destroyed when the
+/// first child exits.
 fn in_child(try_it: impl FnOnce()) {
     match process::clone_process(0) {
         Ok(None) => {

@@ -26,7 +26,7 @@ pub fn privileged() -> bool {
 
 /// Creates a pipe whose ends are closed on exec.
 pub fn pipe() -> Result<(fs::File, OwnedFd), SandboxError> {
-    let (read, write) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create pipe"))?;
+    let (read, write) = nix::unistd::pipe2(nix::fcntl::OFlag::O_CLOEXEC).map_err(io_error("create a pipe"))?;
     Ok((fs::File::from(read), write))
 }
 

@@ -23,14 +23,15 @@ const COPY: &str = "node-";
 /// copy can be made.
 pub fn put(dir: &Path) -> PathBuf {
     if embedded::is_empty() {
-        // This binary is already such a copy, booting a sandbox inside a node's machine.
+        // This binary is already a copy without the book. It is booting a sandbox inside the container that runs a
+        // node.
         return PathBuf::from("/proc/self/exe");
     }
     let here = dir.join(PROGRAM);
     match install(cache().as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
-            tracing::warn!(%error, "couldn't strip the binary, so the book and its solutions are readable in the nodes");
+            tracing::warn!(%error, "couldn't erase the book from the nodes' copy of swarmlab, so its solutions are readable there");
             let _ = fs::remove_file(&here);
             PathBuf::from("/proc/self/exe")
         }
@@ -80,7 +81,7 @@ pub fn cache() -> Option<PathBuf> {
     nix::unistd::access(&cache, nix::unistd::AccessFlags::W_OK).ok().map(|()| cache)
 }
 
-/// Removes the copies of other builds. Running labs keep theirs through hard links.
+/// Removes the cached binaries of other builds. A running lab keeps its binary, because it has a hard link to it.
 fn remove_other_builds(cache: &Path, copy: &Path) {
     for entry in fs::read_dir(cache).into_iter().flatten().flatten() {
         if entry.file_name().to_string_lossy().starts_with(COPY) && entry.path() != copy {
@@ -119,14 +120,16 @@ fn range_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
 /// A string that differs between any two builds of this program.
 pub fn build_identity() -> &'static str {
     static IDENTITY: LazyLock<String> = LazyLock::new(|| {
-        // If the program can't be read at all, no other process gets this identity, so nothing stale is ever reused.
+        // If the program can't be read at all, use an identity that is unique to this process, so that nothing stale is
+        // ever reused.
         let unique = |_| format!("{}-{}", std::process::id(), jiff::Timestamp::now());
         build_id().or_else(|_| program_digest()).unwrap_or_else(unique)
     });
     &IDENTITY
 }
 
-/// For linkers that write no build ID, or one of another length. This takes longer because it reads the whole program.
+/// Hashes the program, as a fallback for linkers that write no build ID or an ID of an unexpected length. This takes
+/// longer because it reads the whole program.
 fn program_digest() -> io::Result<String> {
     use sha2::Digest;
     let mut digest = sha2::Sha256::new();
@@ -142,7 +145,7 @@ fn build_id() -> io::Result<String> {
     let length = File::open("/proc/self/exe")?.read(&mut start)?;
     let at = start[..length].windows(HEAD.len()).position(|window| window == HEAD);
     let id = at.and_then(|at| start.get(at + HEAD.len()..at + HEAD.len() + 20));
-    let id = id.ok_or_else(|| io::Error::other("the program has no build id"))?;
+    let id = id.ok_or_else(|| io::Error::other("the swarmlab binary has no build ID"))?;
     Ok(hex::encode(id))
 }
 

@@ -1,4 +1,4 @@
-//! The protocol between sandbox-init, the node inits and their clients.
+//! The protocol between the init processes of the sandbox and its nodes, and their clients.
 //!
 //! Each JSON message is one packet on a `SOCK_SEQPACKET` Unix socket, with file descriptors attached. Packets keep a
 //! message and its descriptors together and need no framing.
@@ -26,7 +26,8 @@ const MAX_MESSAGE: usize = 160 * 1024;
 /// The maximum number of descriptors per message: stdin, stdout, stderr and a few more.
 const MAX_FILES: usize = 8;
 
-/// A request. `Spawn` and `Signal` go to a node's init, and the rest to sandbox-init.
+/// A request. `Spawn` and `Signal` go to a node's init process, and the other requests go to the sandbox's init
+/// process.
 #[derive(Debug, Serialize, Deserialize)]
 pub enum Request {
     /// Runs a program. Unless `tty` is set, the attached files become its descriptors 0, 1, 2 and so on.
@@ -65,7 +66,7 @@ pub enum Request {
     SetForwards { forwards: Forwards },
     /// Lists the forwarded ports.
     Forwards,
-    /// Lets the sandbox outlive the runner. Only valid on the boot socket.
+    /// Lets the sandbox outlive the process that booted it. Only valid on the socket that was used for the boot.
     Detach,
     /// Shuts the sandbox down.
     Shutdown,
@@ -74,11 +75,11 @@ pub enum Request {
 /// The role of a program in a node, which determines its namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Who {
-    /// A user's program, which runs on the node's host.
+    /// A user's program, which runs in the same namespaces as the node's shells.
     Guest,
-    /// The node's daemon, which the host can't reach.
+    /// The node's daemon, which users' programs can't reach.
     Daemon,
-    /// A check that inspects the host. The host can't reach it either.
+    /// A lab check that inspects the node. Users' programs can't reach it.
     Judge,
 }
 
@@ -122,7 +123,7 @@ pub struct DownNode {
 /// Creates a pair of connected sockets.
 pub fn pair() -> Result<(OwnedFd, OwnedFd), SandboxError> {
     socketpair(AddressFamily::Unix, SockType::SeqPacket, None, SockFlag::SOCK_CLOEXEC)
-        .map_err(io_error("create socket pair"))
+        .map_err(io_error("create a socket pair"))
 }
 
 /// Listens at `path`, replacing any existing socket.
@@ -168,7 +169,7 @@ pub fn send<T: Serialize>(fd: BorrowedFd<'_>, message: &T, files: &[BorrowedFd<'
     let control = if raw.is_empty() { &[][..] } else { &rights[..] };
     sendmsg::<()>(fd.as_raw_fd(), &[IoSlice::new(&bytes)], control, MsgFlags::MSG_NOSIGNAL, None)
         .map(drop)
-        .map_err(io_error("send to the sandbox"))
+        .map_err(io_error("send a message to the sandbox"))
 }
 
 /// Receives one message with its files; `None` at the end of the connection.
@@ -183,7 +184,7 @@ pub fn recv<T: DeserializeOwned>(fd: BorrowedFd<'_>) -> Result<Option<(T, Vec<Ow
             match recvmsg::<()>(fd.as_raw_fd(), &mut slices, Some(&mut control), MsgFlags::MSG_CMSG_CLOEXEC) {
                 Err(Errno::EINTR) => continue,
                 Err(Errno::ECONNRESET) => return Ok(None),
-                other => break other.map_err(io_error("receive from the sandbox"))?,
+                other => break other.map_err(io_error("receive a message from the sandbox"))?,
             }
         };
         let mut files = Vec::new();
@@ -209,7 +210,7 @@ fn await_message(fd: BorrowedFd<'_>) -> Result<usize, SandboxError> {
         match nix::sys::socket::recv(fd.as_raw_fd(), &mut [], MsgFlags::MSG_PEEK | MsgFlags::MSG_TRUNC) {
             Err(Errno::EINTR) => {}
             Err(Errno::ECONNRESET) => return Ok(0),
-            other => return other.map_err(io_error("receive from the sandbox")),
+            other => return other.map_err(io_error("receive a message from the sandbox")),
         }
     }
 }

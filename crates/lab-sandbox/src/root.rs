@@ -16,14 +16,15 @@ use crate::mounts::{
 };
 use crate::{SandboxError, SandboxSpec, etc, io_error, program, state, users};
 
-/// The mount point of the state directory. Only sandbox-init keeps it; nodes unmount it.
+/// The mount point of the state directory. Only the sandbox's init process keeps this mount; nodes unmount it.
 pub const STATE: &str = "/.state";
-/// Returns the socket directory of a sandbox that holds only a [share](super::share) of a lab.
+/// Returns the socket directory of a sandbox that holds [only one node](super::share) of a lab.
 pub fn doors() -> std::path::PathBuf {
     Path::new(STATE).join("doors")
 }
 
-/// The temporary mount point for what a node's two parts share while their roots are built.
+/// A temporary mount point for the files that a node's daemon and shells share. It is used while their root file
+/// systems are built.
 pub const SHARED: &str = "/.handed";
 /// The first directory of `PATH`. It holds the swarmlab binary and the engine's tools.
 pub const TOOLS: &str = "/swarmlab/bin";
@@ -107,8 +108,8 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
         for name in state::DISKS {
             let (disk, sized) = (state::node_dir(state, &node.name).join(name), disks.join(&node.name).join(name));
             make_dir(&disks.join(&node.name))?;
-            // It's empty unless the sandbox boots from a snapshot.
-            super::tree_copy::copy_tree(&disk, &sized).map_err(io_error("fill a disk"))?;
+            // The disk is empty unless the sandbox boots from a snapshot.
+            super::tree_copy::copy_tree(&disk, &sized).map_err(io_error("copy the snapshot to a node's disk"))?;
             bind(&sized, &disk, MsFlags::empty())?;
         }
     }
@@ -193,14 +194,14 @@ pub fn mount_devpts(dev: &Path) -> Result<(), SandboxError> {
     .map_err(io_error("mount /dev/pts"))
 }
 
-/// Mounts the cgroup hierarchies. Without root there are none, and runtimes get an empty tmpfs in which their cgroups
-/// have no effect.
+/// Mounts the cgroup hierarchies. Without root, the sandbox has no cgroups, so container runtimes get an empty tmpfs in
+/// which their cgroups have no effect.
 pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
     if !mount_point.is_dir() {
         return Ok(());
     }
-    // Pure v2 needs the tmpfs too: a node inherits the sandbox's mount, and the kernel won't mount a file system on
-    // itself.
+    // A system with only cgroup v2 needs the tmpfs too: a node inherits the sandbox's mount, and the kernel won't mount
+    // a file system on itself.
     mount_tmpfs(mount_point, "mode=755")?;
     for hierarchy in cgroups.into_iter().flatten() {
         let target = mount_point.join(&hierarchy.folder);
@@ -224,7 +225,7 @@ pub fn enter_leaf_cgroups(hierarchies: &[Hierarchy]) -> Result<(), SandboxError>
     for hierarchy in hierarchies.iter().filter(|h| h.options.is_empty()) {
         let top = Path::new(CGROUP).join(&hierarchy.folder);
         let leaf = top.join("init");
-        cgroup::make_group(&leaf).map_err(io_error("create leaf cgroup"))?;
+        cgroup::make_group(&leaf).map_err(io_error("create a leaf cgroup"))?;
         // PID 0 means the writing process, in any PID namespace.
         cgroup::enter(&[leaf], 0)?;
         cgroup::enable_controllers(&top);

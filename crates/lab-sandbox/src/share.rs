@@ -20,9 +20,9 @@ use serde::{Deserialize, Serialize};
 use crate::protocol::{self, Reply};
 use crate::{Sandbox, SandboxError, SandboxSpec, io_error};
 
-/// The socket on which the switch waits for the machine, in [`Share::doors`].
+/// The socket on which the lab's coordinator (`switch`) waits for the node's machine to connect, in [`Share::doors`].
 pub const SWITCH_SOCKET: &str = "switch.sock";
-/// The socket of the machine's sandbox-init, in [`Share::doors`].
+/// The socket of the sandbox's init process, in [`Share::doors`].
 pub const SANDBOX_SOCKET: &str = "sandbox.sock";
 /// The socket of the node's init, in [`Share::doors`].
 pub const NODE_SOCKET: &str = "init.sock";
@@ -43,11 +43,12 @@ pub struct Share {
     pub doors: PathBuf,
 }
 
-/// The entry point of `swarmlab sandbox-init machine DIR`. Boots the sandbox that the switch asks for and runs until
-/// the switch disconnects.
+/// The entry point of `swarmlab sandbox-init machine DIR`. Boots the sandbox that the lab's coordinator (`switch`)
+/// requests, and runs until the coordinator disconnects.
 pub fn machine(socket_dir: &Path) -> ExitCode {
     let serve = || -> Result<(), SandboxError> {
-        let switch = protocol::connect(&socket_dir.join(SWITCH_SOCKET)).map_err(io_error("connect to the switch"))?;
+        let switch = protocol::connect(&socket_dir.join(SWITCH_SOCKET))
+            .map_err(io_error("connect to the process that coordinates the lab's nodes"))?;
         let Some((spec, _)) = protocol::recv::<SandboxSpec>(switch.as_fd())? else { return Ok(()) };
         let sandbox = match Sandbox::boot(&spec) {
             Ok(sandbox) => sandbox,
@@ -56,7 +57,7 @@ pub fn machine(socket_dir: &Path) -> ExitCode {
             }
         };
         protocol::send(switch.as_fd(), &Reply::Done, &[])?;
-        // The switch sends nothing more, so this returns when it disconnects.
+        // The coordinator sends no further messages, so this call returns when it disconnects.
         let _ = protocol::recv::<Reply>(switch.as_fd());
         sandbox.shutdown()
     };
@@ -75,13 +76,17 @@ pub fn make_world_accessible(path: &Path) -> Result<(), SandboxError> {
     fs::set_permissions(path, fs::Permissions::from_mode(0o777)).map_err(io_error(format!("open {}", path.display())))
 }
 
-/// Moves the uplink interface into sandbox-init's network namespace.
+/// Moves the interface that leads to the other nodes into the sandbox's network namespace.
 pub fn move_uplink(share: &Share, init: Pid) -> Result<(), SandboxError> {
-    let runtime =
-        tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io_error("start event loop"))?;
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .map_err(io_error("start the async runtime"))?;
     let moved = async {
         let target = NetNamespace::of_pid(init.as_raw().cast_unsigned())?;
         NetNamespace::current()?.move_link(&share.uplink, &target).await
     };
-    runtime.block_on(moved).map_err(|error| SandboxError::Remote(format!("move the uplink into the sandbox: {error}")))
+    runtime
+        .block_on(moved)
+        .map_err(|error| SandboxError::Remote(format!("couldn't move the network interface into the sandbox: {error}")))
 }

@@ -26,7 +26,7 @@ pub const SPEC: &str = "sandbox.json";
 /// The subdirectories that make up a node's disk: the daemon's data and `/root`.
 pub const DISKS: [&str; 2] = ["data", "home"];
 /// The subdirectory that a node sees at [`NODE_STATE`](super::NODE_STATE). The node can't reach the logs, configuration
-/// files and sockets next to it, so they are safe to open from outside.
+/// files and sockets next to this subdirectory, so those files are safe to open from outside.
 pub const INSIDE: &str = "inside";
 /// The name prefix of directories that are being removed.
 pub const REMOVING_PREFIX: &str = ".going-";
@@ -76,8 +76,8 @@ pub fn node_dir(dir: &Path, node: &str) -> PathBuf {
     dir.join("nodes").join(node)
 }
 
-/// Gives a file to the owner of its directory, which is the lab's root if swarmlab runs as root. Symlinks are not
-/// followed.
+/// Changes a file's owner to the owner of its directory, which is the lab's root user if swarmlab runs as root.
+/// Symlinks are not followed.
 pub fn hand_over(path: &Path) -> io::Result<()> {
     let owner = fs::symlink_metadata(path.parent().unwrap_or(path))?.uid();
     if owner == nix::unistd::geteuid().as_raw() {
@@ -112,11 +112,11 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     let (dir, lock) = create_locked(base, &spec.name)?;
     for node in &spec.nodes {
         for folder in seen(&node_dir(&dir, &node.name)) {
-            fs::create_dir_all(folder).map_err(io_error("create node directory"))?;
+            fs::create_dir_all(folder).map_err(io_error("create a node's directory"))?;
         }
     }
     for mount_point in [dir.join("root"), budget::disks(&dir)] {
-        fs::create_dir(mount_point).map_err(io_error("create mount point"))?;
+        fs::create_dir(mount_point).map_err(io_error("create a mount point"))?;
     }
     let text =
         serde_json::to_vec_pretty(spec).map_err(|error| SandboxError::Remote(format!("encode spec: {error}")))?;
@@ -124,7 +124,7 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     Ok((dir, lock))
 }
 
-/// Creates a directory that counts as live while any copy of the returned file is open.
+/// Creates and locks a directory. It counts as in use while any copy of the returned file is open.
 pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), SandboxError> {
     let dir = base.join(name);
     let _serial = serialize(base)?;
@@ -144,12 +144,12 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
         .write(true)
         .mode(0o600)
         .open(dir.join("lock"))
-        .map_err(io_error("create lock"))?;
-    // `Flock` would unlock on drop for every process that shares the file. Block, because a liveness check may briefly
-    // hold the lock.
+        .map_err(io_error("create the lock file"))?;
+    // Don't use `Flock`, because dropping it would release the lock for every process that shares the file. Wait for
+    // the lock, because a process that checks whether the sandbox is running may hold it briefly.
     #[allow(deprecated)]
     nix::fcntl::flock(std::os::fd::AsRawFd::as_raw_fd(&lock), FlockArg::LockExclusive)
-        .map_err(io_error("lock state directory"))?;
+        .map_err(io_error("lock the state directory"))?;
     Ok((dir, lock))
 }
 
@@ -167,7 +167,7 @@ pub fn discard(base: &Path, name: &str) -> Result<(), SandboxError> {
 
 /// Removes a stopped sandbox's sockets, logs and records, and keeps its disks and backup.
 pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
-    // These are still there if the guard was killed together with the sandbox.
+    // The cgroups still exist if the guard process, which normally removes them, was killed together with the sandbox.
     cgroup::remove_recorded(dir);
     program::forget(dir);
     let clear = |folder: &Path, stays: &[&str]| -> io::Result<()> {
@@ -189,10 +189,12 @@ pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
         .map_err(io_error(format!("clean up {}", dir.display())))
 }
 
-/// Takes the lock that serializes creating and reaping, so that a new directory isn't reaped before it is locked.
+/// Takes the lock that serializes creating state directories and removing stale ones, so that a new directory isn't
+/// removed before it is locked.
 pub fn serialize(base: &Path) -> Result<Flock<File>, SandboxError> {
-    let file = File::create(base.join(".lock")).map_err(io_error("open state lock"))?;
-    Flock::lock(file, FlockArg::LockExclusive).map_err(|(_, errno)| io_error("lock state")(errno))
+    let file = File::create(base.join(".lock")).map_err(io_error("open the lock file for all sandboxes"))?;
+    Flock::lock(file, FlockArg::LockExclusive)
+        .map_err(|(_, errno)| io_error("lock the directory that holds all sandboxes")(errno))
 }
 
 /// Opens a sandbox's lock file, if it exists.
@@ -280,12 +282,12 @@ pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     if remove_tree(dir).is_ok() {
         return Ok(());
     }
-    // Containers leave files of other mapped users and directories without permissions. Only root of an equivalent user
-    // namespace can remove those.
+    // Containers leave behind files that belong to other mapped users, and directories with no permissions. Only root
+    // in a user namespace with the same ID mapping can remove those.
     remove_as_mapped_root(dir)
 }
 
-/// Removes a directory that may hold files of any of a sandbox's users.
+/// Removes a directory whose files may belong to any user in a sandbox.
 fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
     if privileged() {
         return remove_tree(dir).map_err(io_error(format!("remove {}", dir.display())));
@@ -327,7 +329,7 @@ pub fn remove_tree(dir: &Path) -> io::Result<()> {
     fs::remove_dir(dir)
 }
 
-/// Waits for any process to exit. Returns `false` if the deadline passes first.
+/// Waits for a process to exit, even if it isn't a child of this process. Returns `false` if the deadline passes first.
 pub fn wait_for_exit(pid: Pid, deadline: Instant) -> bool {
     match container_runtime::open_process(pid.as_raw()) {
         Ok(process) => protocol::wait_readable(process.as_fd(), deadline),
@@ -343,8 +345,8 @@ pub fn wait_for_unlock(lock: File, timeout: Duration) -> Result<(), SandboxError
     lock.unlock().map_err(io_error("unlock the state directory"))
 }
 
-/// Locks a file until every copy of it is closed; `None` if it is still locked after `timeout`. The kernel has no lock with a
-/// timeout, hence the thread.
+/// Locks a file until every copy of its descriptor is closed. Returns `None` if another process still holds the lock
+/// after `timeout`. The kernel has no lock with a timeout, so this waits on a separate thread.
 pub fn lock_within(file: File, timeout: Duration) -> Result<Option<File>, SandboxError> {
     let (sender, receiver) = std::sync::mpsc::channel();
     std::thread::spawn(move || {

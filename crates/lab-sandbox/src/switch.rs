@@ -1,5 +1,6 @@
-//! The switch coordinates a lab in which each node has its own machine. It listens in place of sandbox-init and relays
-//! requests to each machine's [sandbox](super::share), so clients see no difference. The caller provides the machines.
+//! The *switch* coordinates a lab in which each node has its own machine, such as a Docker container. It listens in
+//! place of the sandbox's init process and relays requests to each machine's [sandbox](super::share), so clients see no
+//! difference. The caller provides the machines.
 
 use std::fs;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -41,7 +42,7 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
     let Some((runner, lock)) = guard::inherited() else { return std::process::ExitCode::from(2) };
     let mut begin = || -> Result<(Switch, OwnedFd), SandboxError> {
         let Some((mut spec, _)) = protocol::recv::<SandboxSpec>(runner.as_fd())? else {
-            return Err(SandboxError::Remote("the runner has exited".into()));
+            return Err(SandboxError::Remote("the process that started the lab has exited".into()));
         };
         let switch = Switch::start(dir, uplink, &mut spec, machines)?;
         Ok((switch, protocol::listen_at(&dir.join("init.sock"))?))
@@ -119,7 +120,11 @@ impl Switch {
                 Some((Reply::Failed { message } | Reply::Refused { message }, _)) => message,
                 _ => read_log(&machine.doors),
             };
-            return Err(SandboxError::Remote(format!("the machine of {}: {}", machine.node, why.trim())));
+            return Err(SandboxError::Remote(format!(
+                "the machine for {} failed to boot: {}",
+                machine.node,
+                why.trim()
+            )));
         }
         Ok(Self { machines: started, forwards: Mutex::default() })
     }
@@ -160,7 +165,7 @@ impl Switch {
                 self.forward(node, request)
             }
             Request::BackUp { node } | Request::Restore { node } => self.forward_with(node, request, files),
-            // The first machine has the gateway.
+            // The first node's machine provides the lab's gateway, so the socket is opened there.
             Request::Socket { .. } => self.forward(&self.machines[0].node, request),
             Request::Fault { fault } => self.broadcast_change(fault.at(), request).map(|()| done),
             Request::Heal { .. } => self.broadcast_change(None, request).map(|()| done),
@@ -175,9 +180,9 @@ impl Switch {
             }
             Request::Shutdown => Ok(done),
             Request::Detach => Err(SandboxError::Remote("only the process that booted a sandbox can detach it".into())),
-            Request::Spawn { .. } | Request::Signal { .. } => {
-                Err(SandboxError::Remote("programs are run by the nodes, not by the switch".into()))
-            }
+            Request::Spawn { .. } | Request::Signal { .. } => Err(SandboxError::Remote(
+                "a request to run a program must go to a node, not to the lab's coordinator".into(),
+            )),
         }
     }
 
@@ -201,7 +206,8 @@ impl Switch {
         for (done, node) in nodes.iter().enumerate() {
             let Err(error) = self.forward(node, request) else { continue };
             for node in &nodes[..done] {
-                // The rollback should succeed because it worked before. If not, the original error is the useful one.
+                // The rollback should succeed, because these faults were applied before. If it fails, the original
+                // error is still the one to report.
                 let _ = self.forward(node, &Request::Heal { node: None });
                 for fault in &before {
                     let _ = self.forward(node, &Request::Fault { fault: fault.clone() });
@@ -218,8 +224,8 @@ fn read_log(socket_dir: &Path) -> String {
     fs::read_to_string(socket_dir.join(LOG)).unwrap_or_default().trim().to_owned()
 }
 
-/// Creates a machine's socket directory. It is world-accessible because the machine runs as another user; its parent
-/// keeps everyone else out.
+/// Creates a machine's socket directory. It is world-accessible because the machine runs as another user. The parent
+/// directory's permissions keep everyone else out.
 fn create_socket_dir(node: &Path) -> Result<PathBuf, SandboxError> {
     let socket_dir = node.join("doors");
     fs::DirBuilder::new().mode(0o700).create(&socket_dir).map_err(io_error("create the socket directory"))?;
@@ -284,7 +290,7 @@ fn serve_client(switch: &Switch, client: &OwnedFd, shutdown_pipe: &OwnedFd) {
     forwards.take_if(|(owner_fd, _)| *owner_fd == client.as_raw_fd());
 }
 
-/// The files that a machine needs from this computer.
+/// The files from this computer that a node's container needs.
 pub struct Parts {
     /// Read-only bind mounts, as (source, target).
     pub shown: Vec<(PathBuf, PathBuf)>,

@@ -50,7 +50,8 @@ pub fn copy_tree_as(from: &Path, to: &Path, owner: &dyn Fn(u32) -> u32) -> io::R
         };
         copy().map_err(|error| named(&source, error))?;
     }
-    // Children come first: filling a directory changes its time, and its mode may forbid filling it.
+    // Process a directory's contents before the directory: adding files changes its modification time, and its mode may
+    // forbid adding files.
     for (source, target, metadata) in copied.iter().rev() {
         copy_metadata(source, target, metadata, owner).map_err(|error| named(source, error))?;
     }
@@ -87,7 +88,7 @@ fn copy_contents(mut source: &File, mut target: &File, length: u64) -> io::Resul
 }
 
 fn copy_metadata(source: &Path, target: &Path, metadata: &Metadata, owner: &dyn Fn(u32) -> u32) -> io::Result<()> {
-    // The owner comes first because changing it clears setuid bits and file capabilities.
+    // Set the owner first, because changing it clears setuid bits and file capabilities.
     std::os::unix::fs::lchown(target, Some(owner(metadata.uid())), Some(owner(metadata.gid())))?;
     copy_attributes(&c_path(source)?, &c_path(target)?)?;
     if !metadata.is_symlink() {
@@ -108,7 +109,7 @@ fn copy_attributes(source: &CStr, target: &CStr) -> io::Result<()> {
     }
     for name in names.split_inclusive(|byte| *byte == 0) {
         let name = CStr::from_bytes_with_nul(name).map_err(io::Error::other)?;
-        // Security modules label a file according to its location.
+        // Security modules such as SELinux label a file according to its location, so don't copy their labels.
         if name.to_bytes().starts_with(b"security.") && name != c"security.capability" {
             continue;
         }

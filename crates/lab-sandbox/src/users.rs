@@ -41,8 +41,8 @@ pub enum Users {
 }
 
 impl Users {
-    /// Chooses the mapping for a sandbox. Existing disks keep their range, even if they or the state directory have
-    /// moved.
+    /// Chooses the user mapping for a sandbox. Existing disks keep their ID range, even if the disks or the state
+    /// directory have moved.
     pub fn of(dir: &Path, spec: &SandboxSpec) -> Self {
         let owner = fs::metadata(spec.disks.as_deref().unwrap_or(dir).join("nodes")).map(|nodes| nodes.uid());
         let used = owner.ok().filter(|uid| {
@@ -58,7 +58,7 @@ impl Users {
         }
     }
 
-    /// Translates a user or group ID from another sandbox's reserved range to this one's.
+    /// Translates a user or group ID from another sandbox's reserved range to this sandbox's range.
     pub fn adopt(self, id: u32) -> u32 {
         match self {
             Self::Reserved { first } if id >= FIRST_RESERVED_ID => first + id % IDS_PER_SANDBOX,
@@ -71,7 +71,7 @@ impl Users {
         if self == Self::Machine { 0 } else { nix::libc::CLONE_NEWUSER }
     }
 
-    /// Gives the sandbox's directories and cgroups to its root, if that is a reserved ID.
+    /// Makes the sandbox's root user the owner of its directories and cgroups, if that user has a reserved ID.
     pub fn own(self, dir: &Path, spec: &SandboxSpec, groups: &[PathBuf]) -> Result<(), SandboxError> {
         let Self::Reserved { first } = self else { return Ok(()) };
         let mut folders = vec![dir.to_owned(), dir.join("root"), dir.join("nodes")];
@@ -122,8 +122,8 @@ impl Users {
     }
 }
 
-/// Keeps the guard in a temporary mount namespace, in which any user can reach the binary and the bind sources through
-/// the working directory. Dropping this leaves the namespace.
+/// Keeps the guard process in a temporary mount namespace, in which any user can reach the swarmlab binary and the
+/// sources of the bind mounts through the working directory. Dropping this value leaves the namespace.
 pub struct StagingMounts {
     original_namespace: fs::File,
 }
@@ -131,9 +131,10 @@ pub struct StagingMounts {
 impl StagingMounts {
     /// Enters the namespace, sets up the mounts and rewrites the paths in `spec` to match.
     pub fn enter(dir: &Path, spec: &mut SandboxSpec) -> Result<Self, SandboxError> {
-        let original_namespace = fs::File::open("/proc/self/ns/mnt").map_err(io_error("open mount namespace"))?;
-        unshare(CloneFlags::CLONE_NEWNS).map_err(io_error("create mount namespace"))?;
-        // From here on, dropping `shown` leaves the namespace on every path.
+        let original_namespace =
+            fs::File::open("/proc/self/ns/mnt").map_err(io_error("open the current mount namespace"))?;
+        unshare(CloneFlags::CLONE_NEWNS).map_err(io_error("create a mount namespace"))?;
+        // From here on, every return path drops `shown`, which leaves the namespace.
         let shown = Self { original_namespace };
         let mount = |source: Option<&Path>, target: &Path, kind: Option<&str>, flags| {
             mount(source, target, kind, flags, None::<&str>)
@@ -173,8 +174,8 @@ impl StagingMounts {
     }
 }
 
-/// Creates a world-accessible TUN/TAP device, as udev does. That is safe because it only affects the opener's own
-/// network namespaces. Without udev, only the machine's root can open the original.
+/// Creates a world-accessible TUN/TAP device, as udev does. That is safe because a process that opens the device can
+/// only affect its own network namespaces. Without udev, only the machine's root can open the original device.
 fn create_tap_device(mount_point: &Path) -> Result<(), SandboxError> {
     let Ok(device) = fs::metadata(Path::new("/dev").join(TAP)) else { return Ok(()) };
     let here = mount_point.join(TAP);

@@ -10,7 +10,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::Bytes;
 use serde_json::Value;
 
-/// The maximum response size, far above that of `GET /nodes` on the largest cluster.
+/// The maximum response size. It is far larger than the response to `GET /nodes` on the largest cluster.
 const MAX_BODY: usize = 8 << 20;
 
 /// An error from a Docker API request.
@@ -61,12 +61,16 @@ fn send(
             .map_err(|error| ApiError::Transport(error.to_string()))?;
         runtime.block_on(with_timeout(timeout, exchange(socket, method, path, kind, body)))
     };
-    // Runtimes can't nest, so use a thread inside one. Avoid it otherwise, because it costs more than the request.
+    // Tokio runtimes can't nest, so use a separate thread if a runtime is already running. Otherwise avoid the thread,
+    // because starting it costs more than the request.
     if tokio::runtime::Handle::try_current().is_err() {
         return run();
     }
     std::thread::scope(|scope| {
-        scope.spawn(run).join().unwrap_or_else(|_| Err(ApiError::Transport("the request panicked".into())))
+        scope
+            .spawn(run)
+            .join()
+            .unwrap_or_else(|_| Err(ApiError::Transport("the thread that sent the request panicked".into())))
     })
 }
 
@@ -76,7 +80,7 @@ pub async fn get(socket: &Path, path: &str, timeout: Duration) -> Result<Value, 
 }
 
 async fn with_timeout<T>(timeout: Duration, call: impl Future<Output = Result<T, ApiError>>) -> Result<T, ApiError> {
-    let late = || ApiError::Transport(format!("no answer within {} s", timeout.as_secs_f32()));
+    let late = || ApiError::Transport(format!("no response within {} s", timeout.as_secs_f32()));
     tokio::time::timeout(timeout, call).await.map_err(|_| late())?
 }
 
@@ -97,7 +101,8 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
     let bytes =
         Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|error| transport(&error))?.to_bytes();
     let json: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
-    // 304 means that there was nothing to do, as for a container that its restart policy has already started.
+    // Status 304 means that there was nothing to do, for example when starting a container that is already running
+    // because of its restart policy.
     if status.is_success() || status == hyper::StatusCode::NOT_MODIFIED {
         // A streaming response can report an error in any line, even after a success status.
         let error = |line: &Value| line["error"].as_str().map(str::to_owned);

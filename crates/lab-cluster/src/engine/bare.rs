@@ -1,4 +1,5 @@
-//! The `bare` engine: nodes without a daemon, for testing the sandbox and measuring its share of the boot time.
+//! The `bare` engine: nodes without a daemon, for testing the sandbox and measuring how much of the boot time the
+//! sandbox takes.
 
 use std::path::{Path, PathBuf};
 
@@ -16,7 +17,7 @@ impl Engine for Bare {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
-        Some(format!("bare nodes run no engine, so there is no {feature}"))
+        Some(format!("the bare engine runs no daemon on its nodes, so it doesn't support `{feature}`"))
     }
 
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {

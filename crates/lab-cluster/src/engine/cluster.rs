@@ -89,7 +89,7 @@ pub fn end(name: &str) -> Result<(), EngineError> {
         Ok(cluster) => cluster.shutdown(),
         Err(EngineError::Booting { .. }) => match Sandbox::find(name)? {
             Some(sandbox) => Ok(sandbox.shutdown()?),
-            // The boot was aborted in the meantime.
+            // The cluster's boot was aborted in the meantime, so there is nothing to shut down.
             None => Ok(()),
         },
         Err(error) => Err(error),
@@ -106,7 +106,7 @@ pub struct Layout {
     pub data_at: PathBuf,
     /// Programs to link into the first directory of `PATH`.
     pub tools: Vec<(String, PathBuf)>,
-    /// Whether root in the nodes must be the machine's root when root starts the cluster.
+    /// Whether root in the nodes must be the machine's real root user, if the cluster is started as root.
     pub trusted: bool,
     /// The process that creates the nodes.
     pub supervisor: Supervisor,
@@ -179,7 +179,8 @@ pub fn boot(
     Ok(Box::new(cluster))
 }
 
-/// If the machine can't run labs at all, replaces a boot error with doctor's findings and the alternatives.
+/// If the machine can't run labs at all, replaces a boot error with the findings of `swarmlab doctor` and with other
+/// ways to run the lab.
 fn explain(error: SandboxError) -> EngineError {
     if matches!(error, SandboxError::Refused(_)) {
         return error.into();
@@ -192,8 +193,9 @@ fn explain(error: SandboxError) -> EngineError {
     missing.push(machine::Finding {
         id: "page",
         severity: machine::Severity::Missing,
-        what: "alternative: the book's web edition runs its labs in the page and only needs a browser".into(),
-        remedy: "ask your teacher for its address; \"On the web\" in README.md says how to publish one".into(),
+        what: "alternative: the book's web edition runs its labs in the browser, with nothing to install".into(),
+        remedy: "ask your teacher for the web edition's URL; \"On the web\" in README.md explains how to publish it"
+            .into(),
     });
     missing.extend(local_docker::instead());
     EngineError::Machine(missing)
@@ -275,7 +277,8 @@ impl SandboxCluster {
         Ok(())
     }
 
-    /// Updates a lab's saved state after a fault, so that a power loss doesn't repair it. Other clusters have no saved state.
+    /// Updates a lab's saved state after a fault, so that the fault is still active after this machine loses power.
+    /// Clusters that aren't a learner's lab have no saved state.
     fn save_faults(&self) -> Result<(), EngineError> {
         let dir = self.sandbox.disk_dir()?;
         if dir.join(state::KEPT).exists() { SavedState::while_running(self).write(&dir) } else { Ok(()) }
@@ -283,7 +286,7 @@ impl SandboxCluster {
 
     fn stop_forwarder(&self) {
         if let Some(mut forwarder) = self.forwarder.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // The forwarder exits with the sandbox, so this mainly reaps it.
+            // The port forwarder exits when the sandbox does, so this mainly reaps its process.
             let _ = forwarder.kill();
             let _ = forwarder.wait();
         }
@@ -341,7 +344,7 @@ impl Cluster for SandboxCluster {
                 .is_some()
                 .then(|| terminal.try_clone())
                 .transpose()
-                .map_err(|source| SandboxError::Io { what: "use the terminal".into(), source })?;
+                .map_err(|source| SandboxError::Io { what: "use the command's terminal".into(), source })?;
             (running, Streams::new(input, terminal, None, options))
         } else {
             let (stdin_read, stdin) = pipe()?;
@@ -528,7 +531,7 @@ impl Streams {
                 }
                 timed_out = true;
                 let _ = running.signal(libc::SIGKILL);
-                // A killed command exits quickly, but a paused node never reports that, so limit the wait.
+                // A killed command exits quickly, but a paused node never reports the exit, so limit the wait.
                 deadline = Instant::now() + std::time::Duration::from_secs(2);
                 continue;
             }
@@ -551,7 +554,11 @@ impl Streams {
             match Errno::result(ready) {
                 Ok(_) | Err(Errno::EINTR) => {}
                 Err(errno) => {
-                    return Err(SandboxError::Io { what: "wait for a command".into(), source: errno.into() }.into());
+                    return Err(SandboxError::Io {
+                        what: "wait for the command's output".into(),
+                        source: errno.into(),
+                    }
+                    .into());
                 }
             }
             if fds[0].revents != 0 {

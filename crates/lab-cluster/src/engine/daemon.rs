@@ -29,8 +29,9 @@ pub trait Daemon: Send + Sync {
         true
     }
 
-    /// The command that lets a copy of a node's disk boot with its tasks running, if there is one. It writes the directory
-    /// [`node_daemon::CHECKPOINT`] in the daemon's data.
+    /// Returns the command that checkpoints a node, if the daemon has such a command. A copy of the node's disk can
+    /// then boot with its tasks running. The command writes the [`node_daemon::CHECKPOINT`] directory in the daemon's
+    /// data directory.
     fn checkpoint(&self) -> Option<Vec<String>> {
         None
     }
@@ -41,8 +42,8 @@ pub trait Daemon: Send + Sync {
     }
 }
 
-/// How to start a daemon. Its log, configuration and socket are passed as descriptors, because a path in the node could
-/// be replaced by a user.
+/// How to start a daemon. Its log, configuration and socket are passed as file descriptors rather than paths, because a
+/// user on the node could replace the file at a path.
 pub struct Start {
     /// The command line.
     pub argv: Vec<String>,
@@ -97,7 +98,7 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
     Ok(Some(Starting { node: node.name.clone(), running, socket, log }))
 }
 
-/// Runs a command with the daemon's view of the node, and waits for it to succeed.
+/// Runs a command in the same namespaces as the node's daemon, and waits for it. Fails if the command fails.
 pub fn run_beside(sandbox: &Sandbox, node: &str, argv: Vec<String>) -> Result<(), SandboxError> {
     let log = File::options().append(true).open(sandbox.node_dir(node).join("daemon.log"));
     let log = log.map_err(|source| SandboxError::Io { what: format!("open the log of node {node}"), source })?;
@@ -126,7 +127,7 @@ impl Starting {
                 if fds[0].any().unwrap_or(false) {
                     return Err(self.died());
                 }
-                Err(self.failed(format!("its socket isn't responding: {error}")))
+                Err(self.failed(format!("its Docker socket isn't responding: {error}")))
             }
         }
     }

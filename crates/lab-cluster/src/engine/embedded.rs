@@ -51,7 +51,7 @@ pub enum NodeDaemon {
 struct Config {
     /// Hostname, and the node's name in a swarm.
     node_name: String,
-    /// Address of eth0.
+    /// The address of the node's `eth0` interface.
     advertise_addr: Ipv4Addr,
     /// Where to listen for other nodes.
     listen_addr: Ipv4Addr,
@@ -101,8 +101,9 @@ impl Daemon for NodeDaemon {
             election_timeout_ms: node.election_timeout.map(|time| time.as_millis()),
             settings: node.settings.clone(),
         };
-        let config = serde_json::to_string_pretty(&config)
-            .map_err(|error| SandboxError::Remote(format!("write the configuration of {}: {error}", node.name)))?;
+        let config = serde_json::to_string_pretty(&config).map_err(|error| {
+            SandboxError::Remote(format!("couldn't write the daemon configuration for {}: {error}", node.name))
+        })?;
         let argv = ["swarmlab", "node-daemon", "--config", "/dev/stdin"].map(str::to_owned).into();
         Ok(Some(Start { argv, config }))
     }

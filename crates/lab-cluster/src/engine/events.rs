@@ -9,7 +9,7 @@ use std::path::{Path, PathBuf};
 
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
 
-/// The maximum number of reads per node and poll, so that an endless stream can't stall the caller.
+/// The maximum number of reads from one node in each poll, so that an endless stream can't stall the caller.
 const MAX_READS: usize = 64;
 
 /// Returns the request path for events that change state. Exec events are excluded because every health check causes
@@ -19,7 +19,7 @@ fn changes() -> String {
     lab::encode_query(&format!("/events?filters={}", serde_json::json!({ "event": actions })))
 }
 
-/// The nodes' event streams, keyed by Docker socket. A node that is down has none.
+/// The nodes' event streams, keyed by Docker socket. A node that is down has no stream.
 #[derive(Debug, Default)]
 pub struct Events(BTreeMap<PathBuf, Option<UnixStream>>);
 

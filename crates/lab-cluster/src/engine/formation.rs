@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::{EngineError, NodePlan, Progress, Role, api};
 
-/// The timeout for one init or join. A join takes well under a second on an idle machine.
+/// The timeout for one request to initialize or join a swarm. A join takes well under a second on an idle machine.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Docker's default heartbeat period.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
@@ -22,8 +22,9 @@ pub struct Joiner<'a> {
     pub socket: PathBuf,
 }
 
-/// Initializes a swarm on the first node and joins the others. Workers join in parallel, and managers one at a time
-/// because each changes the Raft quorum. Returns once the first manager reports all nodes as ready.
+/// Initializes a swarm on the first node and joins the other nodes to it. Workers join in parallel. Managers join one
+/// at a time, because each new manager changes the Raft quorum. Returns once the first manager reports all nodes as
+/// ready.
 pub fn form_swarm(
     nodes: &[Joiner<'_>],
     heartbeat: Duration,
@@ -112,7 +113,7 @@ fn await_ready(first: &Joiner<'_>, count: usize) -> Result<(), EngineError> {
             return Err(EngineError::Api {
                 node: first.node.name.clone(),
                 what: "GET /nodes".into(),
-                why: format!("{ready} of {count} nodes ready after {} s", JOIN_TIMEOUT.as_secs()),
+                why: format!("only {ready} of {count} nodes were ready after {} s", JOIN_TIMEOUT.as_secs()),
             });
         }
         std::thread::sleep(POLL_INTERVAL);

@@ -12,14 +12,14 @@ use lab_sandbox::state;
 /// The timeout for `GET /info`.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Suggests this engine to a user who can't create namespaces, if a usable Docker Engine is running.
+/// Suggests the `docker` engine to a user who can't create namespaces, if a usable Docker Engine is running.
 pub fn instead() -> Option<Finding> {
     usable().ok()?;
     let remedy = if cfg!(feature = "docker") { "" } else { "cargo build --release --features docker, then " };
     Some(Finding {
         id: "docker",
         severity: Severity::Missing,
-        what: "alternative: Docker is running here, so the nodes can be containers".into(),
+        what: "alternative: Docker is running here, so the nodes can run as Docker containers".into(),
         remedy: format!("{remedy}run the same command with --engine docker"),
     })
 }
@@ -28,7 +28,7 @@ fn missing(what: String, remedy: &str) -> Finding {
     Finding { id: "docker", severity: Severity::Missing, what, remedy: format!("{remedy}; or use --engine embedded") }
 }
 
-/// Returns the finding for a build without the `docker` feature.
+/// Returns the finding that reports that swarmlab was built without the `docker` feature.
 pub fn not_built() -> Finding {
     missing("this swarmlab was built without the docker engine".into(), "cargo build --release --features docker")
 }
@@ -36,7 +36,7 @@ pub fn not_built() -> Finding {
 /// Returns the address of the learner's Docker Engine, if it can run nodes.
 pub fn usable() -> Result<String, Finding> {
     let found = docker_endpoint::find(&Default::default(), &|name| std::env::var(name).ok());
-    let host = found.map_err(|why| missing(why, "docker context use default"))?.to_string();
+    let host = found.map_err(|why| missing(why, "run `docker context use default`"))?.to_string();
     check(&host).map(|()| host)
 }
 
@@ -45,7 +45,7 @@ fn check(host: &str) -> Result<(), Finding> {
     let Some(socket) = host.strip_prefix("unix://").map(Path::new) else {
         let what =
             format!("Docker is at {host}, but it must be local so that its containers can use this machine's programs");
-        return Err(missing(what, "unset DOCKER_HOST, or docker context use default"));
+        return Err(missing(what, "unset DOCKER_HOST, or run `docker context use default`"));
     };
     if state::base_dir().is_ok_and(|base| socket.starts_with(base)) {
         let what = format!("{host} is a lab node, not your own Docker Engine");
@@ -68,7 +68,7 @@ fn check(host: &str) -> Result<(), Finding> {
     })?;
     if info["OperatingSystem"].as_str().is_some_and(|system| system.contains("Docker Desktop")) {
         let what = "Docker Desktop runs containers in a virtual machine, where they can't use this machine's programs";
-        return Err(missing(what.into(), "docker context use default, if Docker Engine is also installed"));
+        return Err(missing(what.into(), "if Docker Engine is also installed, run `docker context use default`"));
     }
     Ok(())
 }

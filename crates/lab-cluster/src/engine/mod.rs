@@ -43,7 +43,7 @@ pub use lab_sandbox::{Direction, DownNode, Fault, FaultState, Forward, Forwards,
 /// How long a node may take to start responding on its socket.
 pub const READY_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// How a cluster's life is bound to the process that booted it.
+/// Whether a cluster outlives the process that booted it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Lifetime {
@@ -61,7 +61,7 @@ pub enum Role {
     Manager,
     /// `worker1`, ...: joins as a worker.
     Worker,
-    /// `node1`, ...: an engine outside any swarm.
+    /// `node1`, ...: a standalone node that isn't in any swarm.
     Plain,
 }
 
@@ -74,9 +74,10 @@ pub struct ClusterSpec {
     pub managers: usize,
     /// Number of workers.
     pub workers: usize,
-    /// Number of engines outside any swarm.
+    /// The number of standalone nodes, which aren't in any swarm.
     pub plain: usize,
-    /// Whether managers and workers are joined into a swarm, or left to the lab's own `swarm init`.
+    /// Whether the managers and workers are joined into a swarm at boot. If not, the lab runs `docker swarm init`
+    /// itself.
     pub form_swarm: bool,
     /// Whether the cluster outlives this process.
     pub lifetime: Lifetime,
@@ -90,9 +91,11 @@ pub struct ClusterSpec {
     pub election_timeout: Option<Duration>,
     /// The heartbeat period of the formed swarm, or `None` for Docker's five seconds.
     pub heartbeat: Option<Duration>,
-    /// Whether it is a learner's lab, whose disks survive logout, reboot and power loss until [`Cluster::shutdown`].
+    /// Whether the cluster is a learner's lab, whose disks survive logout, reboot and power loss until
+    /// [`Cluster::shutdown`].
     pub persistent: bool,
-    /// Whether a persistent cluster resumes from the disks that [`Cluster::halt`] kept. Otherwise they are deleted.
+    /// Whether a persistent cluster resumes from the disks that [`Cluster::halt`] kept. If not, those disks are
+    /// deleted.
     pub resume: bool,
     /// A [snapshot](Cluster::snapshot) that the cluster boots from, instead of resuming.
     pub snapshot: Option<PathBuf>,
@@ -135,10 +138,15 @@ impl ClusterSpec {
             && self.name.len() <= 24
             && self.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
         if !name_ok {
-            return Err(EngineError::Spec(format!("cluster name {:?}: use 1 to 24 letters, digits or '-'", self.name)));
+            return Err(EngineError::Spec(format!(
+                "invalid cluster name {:?}: use 1 to 24 letters, digits or '-'",
+                self.name
+            )));
         }
         if total == 0 || total > MAX_NODES {
-            return Err(EngineError::Spec(format!("can't create a cluster of {total} nodes: use 1 to {MAX_NODES}")));
+            return Err(EngineError::Spec(format!(
+                "can't create a cluster of {total} nodes: a cluster must have 1 to {MAX_NODES} nodes"
+            )));
         }
         if self.managers == 0 && self.workers > 0 && self.form_swarm {
             return Err(EngineError::Spec(
@@ -153,12 +161,12 @@ impl ClusterSpec {
 /// The maximum cluster size. More nodes would teach nothing new and would strain a single machine.
 pub const MAX_NODES: usize = 50;
 
-/// One node as planned or running.
+/// One node of a cluster that is about to boot or is running.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NodePlan {
     /// Hostname, also the node's name in the swarm.
     pub name: String,
-    /// Manager, worker or plain engine.
+    /// Whether the node is a manager, a worker or standalone.
     pub role: Role,
     /// Address on the lab network.
     pub address: Ipv4Addr,
@@ -170,7 +178,7 @@ pub struct NodePlan {
     pub election_timeout: Option<Duration>,
 }
 
-/// Daemon settings in the format of Docker's `daemon.json`, which both daemons read.
+/// Daemon settings in the format of Docker's `daemon.json`. Both dockerd and swarmlab's node daemon read them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct DaemonSettings {
     /// Engine labels for placement constraints, such as `disk=ssd`.
@@ -222,7 +230,7 @@ pub enum EngineError {
     /// The request is invalid or unsupported.
     #[error("{0}")]
     Spec(String),
-    /// The machine lacks something; each finding carries its remedy (as `swarmlab doctor` prints).
+    /// The machine lacks something that labs need. Each finding includes the remedy that `swarmlab doctor` prints.
     #[error("this machine cannot run labs yet:\n{}", crate::machine::describe(.0))]
     Machine(Vec<crate::machine::Finding>),
     /// The sandbox failed.
@@ -264,7 +272,7 @@ pub enum EngineError {
         /// The cluster's name.
         name: String,
     },
-    /// No such detached cluster.
+    /// No detached cluster with this name is running.
     #[error("no cluster named {name:?} is running{}", .known.as_deref().map(|k| format!(" (running: {k})")).unwrap_or_default())]
     NoSuchCluster {
         /// The name asked for.
@@ -300,12 +308,12 @@ pub struct ExecOptions {
     pub env: Vec<(String, String)>,
     /// The working directory, or `None` for `/root`.
     pub cwd: Option<PathBuf>,
-    /// Whether the command inspects the node for a check. If so, users on the node can't see or influence it, and it
-    /// changes nothing.
+    /// Whether the command inspects the node for one of the lab's checks. If so, users on the node can't see or
+    /// influence the command, and the command changes nothing on the node.
     pub judges: bool,
     /// Whether to run the command in a 24x80 terminal. All output then goes to `stdout`.
     pub tty: bool,
-    /// Kill the command's whole session after this long.
+    /// How long the command may run before all processes in its session are killed.
     pub timeout: Duration,
     /// Keep at most this many bytes of each stream; the rest is read and dropped.
     pub output_limit: usize,
@@ -349,16 +357,16 @@ pub trait Engine: Send + Sync {
     /// Returns the engine's name, such as `embedded`.
     fn name(&self) -> &'static str;
 
-    /// Returns the reason why `feature` is unavailable on this engine and machine, if it is. Steps that need it are
-    /// then skipped rather than failed.
+    /// Returns the reason why `feature` is unavailable on this engine and machine, or `None` if it is available. Steps
+    /// that need an unavailable feature are skipped rather than failed.
     ///
     /// The features are `vip` (virtual IPs and published ports, for which Docker Engine needs IPVS), `delay` (delaying
     /// packets between nodes) and `encryption` (encrypted overlay networks, for which Docker Engine needs ESP in the
     /// kernel).
     fn lacks(&self, feature: &str) -> Option<String>;
 
-    /// Checks the words of a lab's commands before the boot. An engine that uses an existing swarm fails if one of them
-    /// names an object there.
+    /// Checks for name conflicts before the cluster boots, given all the words in a lab's commands. An engine that uses
+    /// an existing swarm fails if any word is the name of an object in that swarm.
     fn check_name_conflicts(&self, _words: &BTreeSet<&str>) -> Result<(), EngineError> {
         Ok(())
     }
@@ -370,7 +378,7 @@ pub trait Engine: Send + Sync {
 /// Information about an existing swarm that the lab uses but doesn't own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ExternalSwarm {
-    /// Whether its nodes match the lab's in number and names.
+    /// Whether the swarm has the same number of nodes as the lab expects, with the same names.
     pub same_machines: bool,
 }
 
@@ -413,10 +421,10 @@ pub trait Cluster: Send + Sync {
     /// Runs an interactive shell on this process's terminal and returns its exit code.
     fn shell(&self, node: &str) -> Result<i32, EngineError>;
 
-    /// Opens an interactive shell on a new terminal of (rows, columns), with extra environment variables. The caller
-    /// displays it.
+    /// Opens an interactive shell with extra environment variables, on a new terminal whose size is given as (rows,
+    /// columns). The caller displays the terminal.
     fn open_shell(&self, _node: &str, _size: (u16, u16), _env: &[(String, String)]) -> Result<NodeShell, EngineError> {
-        Err(EngineError::Spec(format!("the {} engine doesn't support embedded terminals", self.engine())))
+        Err(EngineError::Spec(format!("the {} engine can't open a shell in a built-in terminal", self.engine())))
     }
 
     /// Simulates a power loss: kills all of the node's processes and keeps its disk.
@@ -429,8 +437,8 @@ pub trait Cluster: Send + Sync {
     /// restarts the daemon if it was killed.
     fn start_node(&self, node: &str) -> Result<(), EngineError>;
 
-    /// Backs up the swarm state of a manager that is powered off. The cluster keeps the latest backup out of the nodes'
-    /// reach.
+    /// Backs up the swarm state of a manager that is powered off. The cluster keeps the latest backup where the nodes
+    /// can't access it.
     fn back_up(&self, _node: &str) -> Result<(), EngineError> {
         Err(self.without_disks())
     }
@@ -450,7 +458,7 @@ pub trait Cluster: Send + Sync {
         Err(self.without_faults())
     }
 
-    /// Removes the network faults that involve a node, or all of them.
+    /// Removes the network faults that involve the given node, or all network faults if no node is given.
     fn heal(&self, _node: Option<&str>) -> Result<(), EngineError> {
         Err(self.without_faults())
     }
@@ -460,7 +468,8 @@ pub trait Cluster: Send + Sync {
         Err(self.without_faults())
     }
 
-    /// Returns `true` if the cluster was booted for untrusted commands. Its ports aren't forwarded to this machine.
+    /// Returns `true` if the cluster was booted for untrusted commands. Such a cluster's ports aren't forwarded to this
+    /// machine.
     fn is_strict(&self) -> bool {
         false
     }
@@ -475,8 +484,9 @@ pub trait Cluster: Send + Sync {
         EngineError::Spec(format!("the {} engine doesn't support network faults", self.engine()))
     }
 
-    /// Copies an idle cluster that isn't strict to a new directory. A cluster that boots from the copy has the same tasks, containers and
-    /// faults, but its processes start over. Returns false if the engine can't do that.
+    /// Copies the cluster to a new directory. The cluster must be idle and not [strict](Self::is_strict). A cluster
+    /// that boots from the copy has the same tasks, containers and faults, but its processes start over. Returns
+    /// `false` if the engine doesn't support snapshots.
     fn snapshot(&self, _to: &Path) -> Result<bool, EngineError> {
         Ok(false)
     }

@@ -31,7 +31,7 @@ impl NodeShell {
     }
 }
 
-/// Opens a shell on a new terminal of (rows, columns), with extra environment variables.
+/// Opens a shell with extra environment variables, on a new terminal whose size is given as (rows, columns).
 pub fn open(
     sandbox: &Sandbox,
     node: &str,
@@ -43,12 +43,13 @@ pub fn open(
 
 fn start(sandbox: &Sandbox, node: &str, size: (u16, u16), spec: SpawnSpec<'_>) -> Result<NodeShell, EngineError> {
     let mut running = sandbox.spawn(node, &SpawnSpec { tty: Some(size), ..spec })?;
-    let terminal =
-        running.take_terminal().ok_or_else(|| SandboxError::Remote("the node didn't return a terminal".into()))?;
+    let terminal = running
+        .take_terminal()
+        .ok_or_else(|| SandboxError::Remote("the node didn't return a terminal for the shell".into()))?;
     Ok(NodeShell { terminal, running })
 }
 
-/// Sets a terminal's size, which also notifies the programs on it.
+/// Sets a terminal's size, which also notifies the programs that run in the terminal.
 pub fn resize(terminal: BorrowedFd<'_>, (rows, columns): (u16, u16)) {
     let size = libc::winsize { ws_row: rows, ws_col: columns, ws_xpixel: 0, ws_ypixel: 0 };
     // SAFETY: `size` outlives the call.
@@ -88,7 +89,8 @@ pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running,
     Ok((sandbox.spawn(node, &spec)?, output.into()))
 }
 
-/// Runs a program on this process's standard streams, through a new terminal if they are terminals.
+/// Runs a program with this process's standard streams. If those streams are terminals, the program gets a new terminal
+/// that is relayed to them.
 fn attached(sandbox: &Sandbox, node: &str, mut spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
     let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
     if !stdin.is_terminal() || !stdout.is_terminal() {

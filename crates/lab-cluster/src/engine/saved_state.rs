@@ -16,7 +16,7 @@ use versioned_file::{self, FileFormat, FormatError};
 /// The timeout for one API request.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The file's format. Its version also covers the layout of the surrounding directory.
+/// The format of the saved-state file. Its version also covers the layout of the directory that contains the file.
 const FORMAT: FileFormat = FileFormat { name: "the lab's saved state", version: 1, max_bytes: 4 << 20 };
 
 /// The contents of the file [`state::KEPT`].
@@ -27,10 +27,12 @@ pub struct SavedState {
     /// The engine that wrote the disks. Release 0.1.0 didn't record it.
     #[serde(default)]
     pub engine: Option<String>,
-    /// Whether the lab was running. In a lab that isn't running now, it means that the lab ended without `stop`.
+    /// Whether the lab was running when this state was saved. If this is set and the lab isn't running now, the lab
+    /// ended without `swarmlab stop`.
     #[serde(default)]
     pub running: bool,
-    /// The standalone containers that were running at `stop`, by node. Managers replace the containers of tasks.
+    /// The standalone containers that were running at `swarmlab stop`, by node. Task containers aren't listed, because
+    /// the managers replace them.
     containers: BTreeMap<String, Vec<String>>,
     /// Network faults, and nodes that were off or paused.
     broken: FaultState,
@@ -66,8 +68,8 @@ impl SavedState {
         Ok(versioned_file::write(&path, self).map_err(|source| SandboxError::Io { what, source })?)
     }
 
-    /// Reapplies the network faults and switches off the nodes that were off, before any daemon has started, so that the swarm never
-    /// sees them healed. Returns those nodes.
+    /// Reapplies the network faults and powers off the nodes that were off. This happens before any daemon has started,
+    /// so that the swarm never sees the cluster without its faults. Returns the nodes that were powered off.
     pub fn break_early(&mut self, sandbox: &Sandbox) -> Result<Vec<String>, SandboxError> {
         self.broken.faults.drain(..).try_for_each(|fault| sandbox.fault(&fault))?;
         let off: Vec<String> =
@@ -96,8 +98,8 @@ impl SavedState {
         }
     }
 
-    /// The standalone containers that were running when the lab lost power. A daemon that finds such a container at startup
-    /// records that it exited just then.
+    /// Returns the standalone containers that were running when the lab lost power. They can be recognized because a
+    /// daemon that finds such a container at startup records its own startup as the container's exit time.
     fn interrupted(&self, cluster: &dyn Cluster, booted: Timestamp) -> BTreeMap<String, Vec<String>> {
         let mut containers = self.standalone(cluster, "/containers/json?all=1");
         for (node, ids) in &mut containers {
@@ -110,7 +112,8 @@ impl SavedState {
         containers
     }
 
-    /// The IDs of the containers listed at `path` that don't belong to a task, on the nodes that are up and answer.
+    /// Returns the IDs of the containers that the API request `path` lists, except for task containers. Nodes that are
+    /// down or don't respond are skipped.
     fn standalone(&self, cluster: &dyn Cluster, path: &str) -> BTreeMap<String, Vec<String>> {
         let up = cluster.nodes().iter().filter(|node| !self.broken.nodes.iter().any(|down| down.name == node.name));
         up.filter_map(|node| {

@@ -28,16 +28,16 @@ pub fn discard(name: &str) -> Result<(), EngineError> {
     Ok(DiskStore::open()?.discard(name)?)
 }
 
-/// What a cluster boots from. The default is empty disks in its state directory.
+/// The disks that a cluster boots from. By default they are empty and are stored in the cluster's state directory.
 #[derive(Default)]
 pub struct BootDisks {
-    /// The disk directory, unless that is the state directory.
+    /// The directory that holds the disks, or `None` if they are in the state directory.
     pub dir: Option<PathBuf>,
     /// The state to restore, if the cluster resumes.
     pub saved: Option<SavedState>,
 }
 
-/// Finds the disks of a persistent cluster that resumes, or deletes the old ones of a cluster that doesn't.
+/// Finds a persistent cluster's disks if the cluster is resuming. Otherwise deletes its old disks.
 pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, EngineError> {
     let store = DiskStore::open()?;
     if let Some(why) = store.volatile().filter(|_| daemon.keeps_disks()) {
@@ -56,8 +56,10 @@ pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, Eng
 
 /// Reads a lab's saved state and checks that this cluster can boot from its disks. Nothing is changed.
 fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Option<SavedState>, SandboxError> {
-    let rebuild =
-        format!("move {} away and run `swarmlab start`, which rebuilds the lab from your progress", dir.display());
+    let rebuild = format!(
+        "move {} somewhere else and run `swarmlab start`, which rebuilds the lab from your saved progress",
+        dir.display()
+    );
     let saved = SavedState::read(dir).map_err(|error| SandboxError::Refused(error.with_remedy(&rebuild)))?;
     let Some(saved) = saved else { return Ok(None) };
     if !daemon.keeps_disks() || saved.engine.as_ref().is_some_and(|engine| engine != daemon.engine()) {
@@ -85,19 +87,24 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
     Ok(Some(saved))
 }
 
-/// Moves the labs that were stopped in the runtime directory. A lab that can't be moved stays usable where it is.
+/// Moves the disks of stopped labs from the runtime directory to the persistent directory. A lab that can't be moved
+/// stays usable where it is.
 pub fn move_to_persistent(store: &DiskStore) {
     if let Err(error) = store.sweep() {
         tracing::warn!(%error, "leftover disks could not be deleted");
     }
-    // A damaged or newer lab stays untouched; resuming it reports why.
+    // Skip a lab whose saved state is damaged or from a newer swarmlab. The problem is reported when the lab is
+    // resumed.
     for name in store.unmoved().into_iter().filter(|name| SavedState::read(&store.dir_of(name)).is_ok()) {
         let to = store.path().display();
         match store.move_lab(&name) {
             Ok(displaced) => {
                 eprintln!("Moved the disks of {name} to {to}, where they survive logout and reboot.");
                 if let Some(path) = displaced {
-                    eprintln!("Another lab of that name was already there. It is now in {}.", path.display());
+                    eprintln!(
+                        "Another lab with the same name was already in that directory, so it was moved to {}.",
+                        path.display()
+                    );
                 }
             }
             Err(error) => eprintln!(

@@ -1,5 +1,6 @@
-//! Opens sockets in the sandbox's network for a process outside it. sandbox-init creates them and passes them out, and
-//! a socket stays in the network namespace in which it was created.
+//! Opens sockets in the sandbox's network for a process outside the sandbox. The sandbox's init process (sandbox-init)
+//! creates the sockets and sends them to that process. This works because a socket stays in the network namespace in
+//! which it was created.
 
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
@@ -13,32 +14,32 @@ use lab_sandbox::{InitConnection, Protocol, SandboxError};
 /// The connection timeout. A node that is powered off never responds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// An error from reaching sandbox-init or a node.
+/// An error from connecting to the sandbox's init process or to a node.
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     #[error(transparent)]
     Sandbox(#[from] SandboxError),
     #[error(transparent)]
     Task(#[from] tokio::task::JoinError),
-    #[error("no node is ready")]
+    #[error("no node is ready to accept the connection")]
     NoNode,
     #[error("{0}: {1}")]
     Connect(IpAddr, std::io::Error),
-    #[error("{0}: no answer within {seconds} s", seconds = CONNECT_TIMEOUT.as_secs())]
+    #[error("{0}: no response within {seconds} s", seconds = CONNECT_TIMEOUT.as_secs())]
     Timeout(IpAddr),
 }
 
-/// Asks sandbox-init for sockets.
+/// Requests sockets in the lab's network from the sandbox's init process.
 #[derive(Clone)]
 pub struct Dialer(Arc<Mutex<InitConnection>>);
 
 impl Dialer {
-    /// Creates a dialer that uses this connection to sandbox-init.
+    /// Creates a dialer that uses this connection to the sandbox's init process.
     pub fn new(connection: InitConnection) -> Self {
         Self(Arc::new(Mutex::new(connection)))
     }
 
-    /// Runs a request to sandbox-init on a blocking thread. It normally takes milliseconds.
+    /// Sends a request to the sandbox's init process from a blocking thread. A request normally takes milliseconds.
     pub async fn ask<T: Send + 'static>(
         &self,
         request: impl FnOnce(&InitConnection) -> Result<T, SandboxError> + Send + 'static,

@@ -52,7 +52,7 @@ fn run(dir: &Path, listen: Option<IpAddr>) -> Result<(), SandboxError> {
         exit_watch.wait_for_exit();
         std::process::exit(0);
     });
-    let io = |source| SandboxError::Io { what: "start event loop".into(), source };
+    let io = |source| SandboxError::Io { what: "start the async runtime".into(), source };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(io)?;
     runtime.block_on(serve(dir, &nodes, listen, Dialer::new(connection)));
     Ok(())
@@ -152,10 +152,11 @@ struct Listeners {
 }
 
 impl Listeners {
-    /// Opens and closes listeners to match `ports`, and returns where each port is reachable. A port keeps its local
-    /// number while it is published.
+    /// Opens and closes listeners to match `ports`, and returns where each port is reachable. A port keeps the same
+    /// local port number for as long as it is published.
     fn set(&mut self, ports: &Ports) -> Vec<Forward> {
-        // Close first, because a new listener may need an old one's port. Failed listeners are retried.
+        // Close old listeners first, because a new listener may need the same port. Listeners that failed to open are
+        // dropped too, so that they are retried.
         self.open.retain(|key, relay| ports.contains_key(key) && relay.is_ok());
         for key in ports.keys() {
             if !self.open.contains_key(key) {

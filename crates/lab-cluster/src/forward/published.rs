@@ -113,8 +113,8 @@ pub struct NodeView {
 
 /// Merges all nodes' published ports, and returns them with the addresses of the routing mesh.
 ///
-/// For each swarm, the latest report from a connected manager wins. If none is connected, the latest stale report is
-/// used, because services keep running without their managers.
+/// For each swarm, the latest report from a connected manager wins. If no manager is connected, the latest stale report
+/// is used, because services keep running without their managers.
 pub fn merge(nodes: &BTreeMap<String, NodeView>) -> (Ports, Vec<IpAddr>) {
     let mut swarms: BTreeMap<&str, (bool, u64, &SwarmView)> = BTreeMap::new();
     let mut ports = Ports::new();

@@ -72,7 +72,7 @@ pub struct RelayContext {
 
 impl Relay {
     /// Listens on `port` at all `addresses` and forwards to port `published` of the targets. Addresses that this
-    /// machine lacks, such as IPv6 ones, are skipped unless none is left.
+    /// machine lacks, such as IPv6 addresses, are skipped. Fails if that leaves no address to listen on.
     pub fn open(
         addresses: &[IpAddr],
         port: u16,
@@ -161,7 +161,7 @@ async fn forward_connection(mut client: TcpStream, published: u16, targets: &Sha
                 targets.lock().unwrap_or_else(PoisonError::into_inner).last_good = Some(peer.ip());
             }
             let _ = (client.set_nodelay(true), node.set_nodelay(true));
-            // Ignore the result, because both sides see the connection close.
+            // Ignore the result, because the client and the node both see the connection close anyway.
             let _ = tokio::io::copy_bidirectional(&mut client, &mut node).await;
         }
         Err(why) => {
@@ -261,7 +261,7 @@ mod tests {
         assert_eq!(targets.order(), [ip(1), ip(3)]);
     }
 
-    /// Creates the shared resources with a sandbox-init that never replies.
+    /// Creates the relays' shared resources, connected to a fake sandbox init process that never replies.
     fn relay_context(dir: &std::path::Path) -> (OwnedFd, RelayContext) {
         let (family, kind) = (AddressFamily::Unix, SockType::SeqPacket);
         let init = socket(family, kind, SockFlag::SOCK_CLOEXEC, None).unwrap();

@@ -21,9 +21,10 @@ const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 const DEBOUNCE: Duration = Duration::from_millis(30);
 /// The polling interval while a port is being allocated, which not every daemon reports with an event.
 const PENDING_INTERVAL: Duration = Duration::from_millis(200);
-/// The minimum interval between queries without an event. They are needed because a slow reader loses events.
+/// The minimum interval between periodic queries. These queries are needed in addition to events, because a slow reader
+/// loses events.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// On a slow machine, that interval grows to this multiple of a query's duration, up to [`MAX_POLL_INTERVAL`].
+/// On a slow machine, the polling interval grows to this multiple of a query's duration, up to [`MAX_POLL_INTERVAL`].
 const POLL_BACKOFF_FACTOR: u32 = 1000;
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(120);
 
@@ -141,7 +142,7 @@ fn only_node_events(events: &[u8]) -> bool {
     events.all(|event| event.is_ok_and(|event| event["Type"] == "node"))
 }
 
-/// Queries a node. The flag says whether to query it again soon.
+/// Queries a node's published ports. The returned `bool` is `true` if the node should be queried again soon.
 async fn query(name: &str, socket: &Path) -> Result<(Report, bool), ApiError> {
     let get = |path: &'static str| api::get(socket, path, TIMEOUT);
     let container_ports = containers(name, &get("/containers/json").await?);

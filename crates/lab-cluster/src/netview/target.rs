@@ -29,7 +29,7 @@ pub enum TargetError {
     InspectNetwork(ApiError),
     #[error("{0} has no namespace on this node: none of its tasks runs here")]
     NoNamespace(String),
-    #[error("{0} has neither a namespace nor a bridge of its own")]
+    #[error("{0} has no network namespace or bridge of its own, so there is nothing to show")]
     UnsupportedDriver(String),
     #[error("no network `{name}` on this node{suggestion}")]
     NoSuchNetwork { name: String, suggestion: String },
@@ -126,8 +126,8 @@ async fn node_namespace() -> Result<Target, TargetError> {
     })
 }
 
-/// Returns network names by ID. This includes the containers' networks, because a node may have the namespace of a
-/// network that it doesn't list.
+/// Returns network names by ID. This includes the networks that containers are attached to, because a node may have a
+/// namespace for a network that is missing from its network list.
 async fn networks() -> Result<BTreeMap<String, String>, ApiError> {
     let (listed, containers) = (get("/networks").await?, get("/containers/json").await?);
     let mut names = BTreeMap::new();
@@ -189,7 +189,7 @@ async fn network(wanted: &str) -> Result<Target, TargetError> {
     }
 }
 
-/// Finds a network that has a namespace on this node but isn't listed by it.
+/// Finds a network that has a namespace on this node but is missing from the node's network list.
 async fn unlisted(wanted: &str) -> Result<Target, TargetError> {
     let names = networks().await.unwrap_or_default();
     let matched = names.iter().find(|(id, name)| *name == wanted || id.starts_with(wanted));

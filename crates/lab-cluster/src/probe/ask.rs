@@ -1,4 +1,5 @@
-//! The runner's side of the probe: runs it in a node, isolated like other checks, and parses its output.
+//! Runs `swarmlab probe` in a node on behalf of the lab runner, and parses its output. Like other checks, the probe is
+//! isolated from the node's users.
 
 use std::time::Duration;
 

@@ -13,7 +13,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// An error from entering a container's network namespace.
 #[derive(Debug, thiserror::Error)]
-#[error("enter the container's network: {0}")]
+#[error("couldn't enter the container's network namespace: {0}")]
 pub struct EnterNetworkError(std::io::Error);
 
 /// A running container of this node.

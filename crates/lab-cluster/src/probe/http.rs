@@ -30,7 +30,7 @@ pub enum ResolveError {
     NoDnsServer(String),
     #[error("{0}: {1}")]
     Dns(String, String),
-    #[error("{0}: the name doesn't resolve")]
+    #[error("{0}: couldn't resolve the hostname")]
     NotFound(String),
 }
 

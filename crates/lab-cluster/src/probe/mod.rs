@@ -94,7 +94,7 @@ async fn replies(url: &str, count: u32, inside: Option<&Container>) -> Option<()
         };
         print_json(&reply)?;
         if matches!(reply, Reply::Err(_)) {
-            // One failure decides the check, so further requests would only waste time.
+            // One failed request decides the check's result, so further requests would only waste time.
             break;
         }
     }

@@ -1,5 +1,5 @@
-//! `swarmlab docker-containers DIR`, which supervises a lab of the `docker` engine. It uses `testcontainers` to create
-//! a skeleton image, an internal network and one container per node.
+//! `swarmlab docker-containers DIR`, which supervises a lab that runs on the `docker` engine. It uses `testcontainers`
+//! to create a skeleton image, an internal network and one container per node.
 //!
 //! If this process dies, the containers exit and remove themselves. Only the network remains, until the next lab
 //! starts.
@@ -31,7 +31,7 @@ const LABEL: &str = "org.swarmlab.lab";
 /// The state directory in a container. It is a tmpfs, because overlayfs can't be stacked on the container's own file
 /// system.
 const STATE: &str = "/state";
-/// The mount options of that tmpfs.
+/// The mount options of the tmpfs at [`STATE`].
 const STATE_OPTIONS: &str = "exec,mode=755";
 /// The mount point of the lab's directories in a container.
 const BIND_ROOT: &str = "/shown";
@@ -96,7 +96,7 @@ fn docker_error(what: &str, why: &dyn std::fmt::Display) -> SandboxError {
 /// Imports the image if necessary, creates the network and returns the image's tag.
 async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
     let docker = docker_client_instance().await.map_err(|error| docker_error("respond", &error))?;
-    let archive = image(parts).map_err(|error| docker_error("get an image", &error))?;
+    let archive = image(parts).map_err(|error| docker_error("get the files for the node image", &error))?;
     let tag = format!("{:.12x}", Sha256::digest(&archive));
     if docker.inspect_image(&format!("{IMAGE}:{tag}")).await.is_err() {
         let options = CreateImageOptionsBuilder::default().from_src("-").repo(IMAGE).tag(&tag).build();
@@ -113,7 +113,8 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
             config: Some(vec![IpamConfig {
                 subnet: Some("10.77.0.0/24".into()),
                 gateway: Some("10.77.0.1".into()),
-                // Keep the containers' own addresses, which are unused, apart from the nodes' addresses.
+                // Docker also gives each container an address, which the lab doesn't use. Keep those addresses out of
+                // the range that the nodes use.
                 ip_range: Some("10.77.0.128/25".into()),
                 ..IpamConfig::default()
             }]),
@@ -124,10 +125,10 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
     };
     docker.create_network(network).await.map_err(|error| {
         let why = error.to_string();
-        // Docker has no error code for this, only the message.
+        // Docker has no error code for overlapping subnets, so check the message.
         if why.contains("overlaps") {
             return SandboxError::Refused(format!(
-                "{why}: is another lab running on this Docker Engine? Only one can run at a time; `docker network ls` shows its name"
+                "{why}: is another lab running on this Docker Engine? Only one lab can run at a time; run `docker network ls` to see its name"
             ));
         }
         docker_error("create a network", &why)
@@ -168,7 +169,7 @@ fn image(parts: &Parts) -> std::io::Result<Vec<u8>> {
     archive.into_inner()
 }
 
-/// Describes the container that acts as a node's machine.
+/// Describes the Docker container that one node runs in.
 fn machine(
     lab: &str,
     tag: &str,
@@ -201,7 +202,7 @@ fn machine(
 
 /// Sets the options that `testcontainers` has no methods for.
 fn configure_host(config: &mut HostConfig) {
-    // Leave nothing behind, however the container exits.
+    // Have Docker remove the container no matter how it exits, so that nothing is left behind.
     config.auto_remove = Some(true);
     config.tmpfs = Some(HashMap::from([(STATE.to_owned(), STATE_OPTIONS.to_owned())]));
     (config.masked_paths, config.readonly_paths) = (Some(Vec::new()), Some(Vec::new()));

@@ -101,7 +101,8 @@ const PROGRAMS: &[&str] = &[
 pub fn archive_path() -> Result<PathBuf, SandboxError> {
     let failed = |source: io::Error| SandboxError::Io { what: "read the swarmlab binary's metadata".into(), source };
     let binary = fs::metadata("/proc/self/exe").map_err(failed)?;
-    // Size and modification time identify the build. Changes to the machine's programs are rare and harmless.
+    // The binary's size and modification time identify the build. The key ignores the machine's programs, because
+    // changes to them are rare and harmless.
     let key = format!("{:x}-{:x}-{:x}", binary.size(), binary.mtime(), binary.mtime_nsec());
     Ok(cache_dir().join(format!("lab-images-{key}.tar")))
 }
@@ -114,7 +115,7 @@ pub fn archive() -> Result<Vec<u8>, SandboxError> {
         return Ok(bytes);
     }
     let bytes = build().map_err(failed("pack the lab images from this machine's programs".into()))?;
-    // Ignore errors: without the cache, the next call just builds it again.
+    // Ignore errors: if the archive isn't cached, the next call just builds it again.
     if fs::create_dir_all(&folder).is_ok() {
         for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {
             if entry.file_name().to_string_lossy().starts_with("lab-images-") {
@@ -171,7 +172,7 @@ fn layer() -> io::Result<Vec<u8>> {
     ] {
         append(&mut tar, name, 0o644, text.as_bytes(), text.len())?;
     }
-    // Mirror the machine's symlinks into `/usr`.
+    // Recreate the machine's symlinks that point into `/usr`, such as `/bin`.
     for name in ["bin", "sbin", "lib", "lib32", "lib64", "libx32"] {
         if let Ok(target) = fs::read_link(Path::new("/").join(name)) {
             link(&mut tar, name, &target)?;

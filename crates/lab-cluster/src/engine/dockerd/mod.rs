@@ -25,7 +25,8 @@ mod userland;
 const STATE: &str = "/var/lib/docker";
 /// The timeout for loading the lab images into one node.
 const LOAD_TIMEOUT: Duration = Duration::from_secs(120);
-/// The benchmark sets this variable and loads the images itself, to time the daemons separately.
+/// If this environment variable is set, the lab images aren't loaded. The benchmark sets it and loads the images
+/// itself, so that it can time the daemons' startup separately.
 const WITHOUT_IMAGES: &str = "SWARMLAB_BENCH_WITHOUT_IMAGES";
 /// The directories in which distributions and Docker's packages install programs.
 const FOLDERS: [&str; 5] = ["/usr/local/bin", "/usr/bin", "/usr/local/sbin", "/usr/sbin", "/bin"];
@@ -45,8 +46,9 @@ impl Engine for Dockerd {
                  none"
                     .to_owned()
             }),
-            "encryption" => (!has_module("esp4"))
-                .then(|| "Docker Engine needs ESP for encryption, and this kernel doesn't support it".to_owned()),
+            "encryption" => (!has_module("esp4")).then(|| {
+                "Docker Engine needs IPsec (ESP) for encrypted networks, and this kernel doesn't support it".to_owned()
+            }),
             // The lab's own network has the same kernel requirements on every engine.
             other => machine::kernel_lacks(other),
         }
@@ -56,7 +58,7 @@ impl Engine for Dockerd {
         let found = [program("dockerd"), program("containerd"), program("runc"), program("docker")];
         let [Some(_), Some(_), Some(_), Some(docker)] = found else {
             return Err(EngineError::Machine(vec![missing(
-                "dockerd, containerd, runc and the docker command are not all installed",
+                "at least one of these programs isn't installed: dockerd, containerd, runc, docker",
                 "sudo apt-get install docker.io (its service can stay disabled), or use --engine embedded",
             )]));
         };
@@ -106,7 +108,7 @@ fn program(name: &str) -> Option<PathBuf> {
 struct Config<'a> {
     #[serde(flatten)]
     settings: &'a DaemonSettings,
-    /// Versions before 23 require this for `metrics-addr`.
+    /// Docker Engine versions before 23 only accept `metrics-addr` in experimental mode.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     experimental: bool,
 }
@@ -138,8 +140,9 @@ impl Daemon for Daemons {
     fn command(&self, node: &NodePlan) -> Result<Option<Start>, SandboxError> {
         // Pass a separate configuration, because `/etc/docker/daemon.json` is meant for the machine's own daemon.
         let config = Config { settings: &node.settings, experimental: node.settings.metrics_addr.is_some() };
-        let config = serde_json::to_string_pretty(&config)
-            .map_err(|error| SandboxError::Remote(format!("write the configuration of {}: {error}", node.name)))?;
+        let config = serde_json::to_string_pretty(&config).map_err(|error| {
+            SandboxError::Remote(format!("couldn't write the daemon configuration for {}: {error}", node.name))
+        })?;
         let socket = format!("unix://{NODE_STATE}/docker.sock");
         // Socket activation (sd_listen_fds(3)) requires `LISTEN_PID` to be the daemon's PID, so a shell sets it.
         let argv = [

@@ -15,7 +15,7 @@ pub enum RemoteError {
     Http(hyper::Error),
     #[error(transparent)]
     InvalidRequest(#[from] hyper::http::Error),
-    #[error("no answer within {} s", .0.as_secs())]
+    #[error("no response within {} s", .0.as_secs())]
     Timeout(Duration),
     #[error("timed out reading the response")]
     BodyTimeout,
@@ -27,15 +27,15 @@ pub enum RemoteError {
     #[error("{message} (HTTP {status})")]
     ListNodes { status: StatusCode, message: String },
     #[error(
-        "the swarm has a {kind} `{name}` already, and the chapter uses that name. {owner}: remove it \
+        "the swarm already has a {kind} named `{name}`, and the chapter uses that name. {owner}: remove it \
              (`docker {kind} rm {name}`), or use another swarm"
     )]
     NameTaken { kind: &'static str, name: String, owner: String },
     #[error(transparent)]
     PackImages(#[from] SandboxError),
-    #[error("its nodes don't have the lab's images. Copy this file to each node and load it with `docker load -i`: {}", .0.display())]
+    #[error("the swarm's nodes don't have the lab's images. Copy this file to each node and load it with `docker load -i`: {}", .0.display())]
     ImagesMissing(PathBuf),
-    #[error("load the lab's images: {0}")]
+    #[error("couldn't load the lab's images: {0}")]
     LoadImages(Box<Self>),
     #[error(transparent)]
     Listen(std::io::Error),

@@ -1,5 +1,5 @@
-//! The `remote` engine, which uses an existing swarm, located as the `docker` CLI does. It lets a class scale beyond
-//! one machine.
+//! The `remote` engine, which uses an existing swarm and finds it the same way as the `docker` CLI. With this engine, a
+//! class isn't limited to the capacity of one machine.
 //!
 //! The lab's commands run locally in a sandbox with a single node, `manager1`, whose only outside connection is a
 //! [`proxy`] to the swarm's API. Steps that need faults or shells on the swarm's machines are skipped.
@@ -28,7 +28,7 @@ use proxy::Proxy;
 use rules::{CREATABLE, LABEL};
 use upstream::Upstream;
 
-/// The path of one lab image. If it exists, the others are assumed to exist too.
+/// The API path of one lab image. If the swarm has this image, it is assumed to have the other lab images too.
 const SAMPLE_IMAGE: &str = "/images/swarmlab/web:1.0/json";
 
 /// The engine that uses an existing swarm.
@@ -55,7 +55,9 @@ impl Engine for Remote {
                         continue;
                     }
                     let owner = match kind.run(&object) {
-                        Some(run) => format!("It belongs to a run that was killed or is still running ({LABEL}={run})"),
+                        Some(run) => {
+                            format!("It belongs to another lab run that was killed or is still running ({LABEL}={run})")
+                        }
                         None => "It doesn't belong to the lab, so it wasn't changed".to_owned(),
                     };
                     return Err(RemoteError::NameTaken { kind: kind.word(), name: name.to_owned(), owner });
@@ -68,7 +70,8 @@ impl Engine for Remote {
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
         if spec.lifetime == Lifetime::Detached {
             return Err(EngineError::Spec(
-                "a lab on an external swarm can't outlive its command: use `swarmlab run` without --keep".into(),
+                "a lab on an external swarm can't keep running after swarmlab exits: use `swarmlab run` without --keep"
+                    .into(),
             ));
         }
         if !spec.form_swarm {
@@ -84,7 +87,7 @@ impl Engine for Remote {
         let inside = outside.with_file_name(state::INSIDE).join("docker.sock");
         let run = format!("{}-{:08x}", spec.name, tag());
         let proxy = Proxy::open(swarm, run, loaded_images, &[&outside, &inside])
-            .map_err(|error| EngineError::Spec(format!("open a socket for the lab's commands: {error}")))?;
+            .map_err(|error| EngineError::Spec(format!("couldn't open a socket for the lab's commands: {error}")))?;
         Ok(Box::new(RemoteCluster { proxy, sandbox, external }))
     }
 }
@@ -101,19 +104,22 @@ fn find() -> Result<Upstream, EngineError> {
     found.map(Upstream).map_err(EngineError::Spec)
 }
 
-/// Blocks on requests to the swarm and adds that context to their error.
+/// Blocks until `work`, which sends requests to the swarm, is done. An error gets a prefix that says that it concerns
+/// the swarm.
 fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, EngineError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| EngineError::Spec(format!("start an event loop: {error}")))?;
-    runtime.block_on(work).map_err(|why| EngineError::Spec(format!("the swarm that `docker` connects to: {why}")))
+    let runtime = runtime.map_err(|error| EngineError::Spec(format!("couldn't start the async runtime: {error}")))?;
+    runtime
+        .block_on(work)
+        .map_err(|why| EngineError::Spec(format!("couldn't use the swarm that `docker` connects to: {why}")))
 }
 
 /// Compares the swarm's nodes with the lab's, and loads the lab images into a single-node swarm that lacks them. The
-/// flag says whether it loaded them.
+/// returned `bool` is `true` if the images were loaded.
 async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(ExternalSwarm, bool), RemoteError> {
     let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
     let Value::Array(nodes) = nodes else {
-        let why = nodes["message"].as_str().unwrap_or("it didn't return a list of nodes");
+        let why = nodes["message"].as_str().unwrap_or("the manager didn't return a list of nodes");
         return Err(RemoteError::ListNodes { status, message: why.to_owned() });
     };
     let (status, _) = swarm.ask(&Method::GET, SAMPLE_IMAGE, Bytes::new()).await?;

@@ -56,7 +56,7 @@ struct State {
     run: String,
     /// Whether this run loaded the lab images into the swarm.
     loaded_images: bool,
-    /// Held while an object is being created, so that the cleanup doesn't miss it.
+    /// A lock that is held while an object is being created, so that the cleanup doesn't miss the new object.
     creating: tokio::sync::Mutex<()>,
 }
 
@@ -67,7 +67,8 @@ impl Proxy {
         for path in sockets {
             let listener = std::os::unix::net::UnixListener::bind(path)?;
             listener.set_nonblocking(true)?;
-            // The lab runs as other users. The parent directory keeps everyone else out.
+            // The lab's processes run as other users, so they need this permission. The parent directory's permissions
+            // keep everyone else out.
             std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o666))?;
             listeners.push(listener);
         }
@@ -174,7 +175,8 @@ impl State {
             ApiCall::List(kind) => self.list(kind, &format!("{version}{path}{query}")).await,
             ApiCall::Create(kind) => {
                 let spec = self.with_run_label(kind, body).await?;
-                // Use a separate task, so that the cleanup waits for this object even if the client disconnects.
+                // Use a separate Tokio task, so that the cleanup waits for this object to be created even if the client
+                // disconnects.
                 let creating = tokio::spawn(async move {
                     let _creating = self.creating.lock().await;
                     self.swarm.ask(&method, &format!("{version}{path}{query}"), spec).await
@@ -293,7 +295,7 @@ impl State {
         Ok(())
     }
 
-    /// Deletes the objects at `paths`. If one is still in use, waits briefly and returns `false`.
+    /// Deletes the objects at `paths`. If an object is still in use, waits briefly and returns `false`.
     async fn remove(&self, paths: &[String], deadline: Instant) -> Result<bool, RemoteError> {
         let mut used = None;
         for path in paths {
@@ -307,7 +309,7 @@ impl State {
             None => Ok(true),
             Some(why) if Instant::now() > deadline => Err(why),
             Some(_) => {
-                // Its last task is still exiting, and there is no event to wait for.
+                // The last task that uses the object is still exiting, and there is no event to wait for.
                 tokio::time::sleep(RETRY_INTERVAL).await;
                 Ok(false)
             }
@@ -321,7 +323,7 @@ pub async fn list(swarm: &Upstream, kind: Kind) -> Result<Vec<Value>, RemoteErro
     match all {
         Value::Array(all) if status.is_success() => Ok(all),
         refused => Err(RemoteError::Refused(
-            refused["message"].as_str().unwrap_or("it didn't return a list of objects").to_owned(),
+            refused["message"].as_str().unwrap_or("the manager didn't return a list of objects").to_owned(),
         )),
     }
 }

@@ -81,7 +81,8 @@ impl Kind {
         named["Name"].as_str().unwrap_or_default()
     }
 
-    /// Returns the run that owns an object, if any. Tasks have no label and belong to their service.
+    /// Returns the ID of the lab run that owns an object, if any. Tasks have no run label, because they belong to their
+    /// service.
     pub fn run(self, object: &Value) -> Option<&str> {
         let labelled = if self == Self::Network { object } else { &object["Spec"] };
         labelled["Labels"][LABEL].as_str()
@@ -95,7 +96,7 @@ impl Kind {
 
 /// Classifies a request, or returns `None` if it is forbidden. `path` must not include the API version or query.
 pub fn classify<'a>(method: &str, path: &'a str) -> Option<ApiCall<'a>> {
-    // Names never contain these, and the server might normalize them into a different path.
+    // Object names never contain these patterns, and the server might normalize such a path into a different one.
     if ["..", "//", "%"].iter().any(|pattern| path.contains(pattern)) {
         return None;
     }
@@ -152,8 +153,8 @@ pub enum Forbidden {
     Feature(&'static str),
 }
 
-/// Returns the reason to reject a spec that asks for a node's files, privileges or too many replicas. Also collects the
-/// networks that it refers to.
+/// Returns the reason to reject a spec if it asks for access to a node's files, for privileges or for too many
+/// replicas. Also collects the networks that the spec refers to.
 fn find_violation(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
     let entries = match value {
         Value::Array(all) => return all.iter().find_map(|item| find_violation(item, networks)),

@@ -35,7 +35,7 @@ impl Upstream {
         match status.is_success() {
             true => Ok(()),
             false => Err(RemoteError::Refused(
-                body_json["message"].as_str().unwrap_or("the images were rejected").to_owned(),
+                body_json["message"].as_str().unwrap_or("the swarm's manager rejected the images").to_owned(),
             )),
         }
     }
