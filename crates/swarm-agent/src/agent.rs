@@ -1,4 +1,5 @@
-//! The agent's top-level state machine, which maintains the dispatcher session and routes inputs to the worker.
+//! The agent's top-level state machine. It maintains the session with the leader's dispatcher and routes inputs to the
+//! `Worker`, which tracks the node's tasks.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -15,7 +16,7 @@ use crate::worker::Worker;
 pub struct Config {
     /// The node's description.
     pub description: NodeDescription,
-    /// The managers known from joining or from the last session.
+    /// The managers that the node learned about when it joined the swarm or during its last session.
     pub managers: Vec<ManagerPeer>,
     /// The seed for random choices (backoff and the order of managers).
     pub seed: u64,
@@ -68,7 +69,8 @@ enum Leaving {
     Done,
 }
 
-/// The number of silent heartbeat periods after which the agent drops the session. The dispatcher uses the same limit.
+/// The agent drops the session after this many heartbeat periods without a message from the dispatcher. The dispatcher
+/// uses the same limit.
 const SILENT_PERIODS: u32 = 3;
 
 impl Agent {
@@ -311,8 +313,8 @@ impl Agent {
         self.heartbeat.period = period.clamp(Duration::from_millis(10), Duration::from_secs(24 * 3600));
     }
 
-    /// Schedules the next heartbeat at a random point in the second half of the period, so that agents don't
-    /// synchronize.
+    /// Schedules the next heartbeat at a random point in the second half of the period, so that agents don't all send
+    /// their heartbeats at the same time.
     fn schedule_heartbeat(&mut self, now: Timestamp) {
         let half = self.heartbeat.period / 2;
         let jitter = Duration::from_millis(self.random.below(half.as_millis() as u64 + 1));
@@ -346,7 +348,8 @@ impl Agent {
         self.with_worker(|worker, reporter, out| worker.unassign_all(now, reporter, out));
     }
 
-    /// Sends pending statuses and completes a pending leave. Runs after each input or tick.
+    /// Sends pending task statuses and, if the node is leaving the swarm, finishes leaving when it can. Runs after each
+    /// input or tick.
     fn flush(&mut self, now: Timestamp) {
         if let (Link::Open, Some(session)) = (&self.link, self.session) {
             loop {

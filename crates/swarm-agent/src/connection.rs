@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use swarm_types::*;
 
-/// The initial and maximum backoff, from SwarmKit. They are short enough that a lab doesn't notice a leader change, and
-/// long enough that a thousand agents don't overwhelm a manager that has just started.
+/// The initial and maximum backoff, from SwarmKit. They are short enough that a leader change doesn't disrupt a lab,
+/// and long enough that a thousand agents don't overwhelm a manager that has just started.
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(8);
 
@@ -51,7 +51,7 @@ impl Managers {
         &self.known
     }
 
-    /// Records a redirect to the leader. It is followed only once, because it may be stale.
+    /// Records a redirect to the leader. The redirect is followed only once, because it may be stale.
     pub fn hint(&mut self, leader: Option<ManagerPeer>) {
         self.hint = leader;
     }

@@ -54,7 +54,8 @@ pub enum RuntimeEvent {
         pid: i32,
         /// The ports published in host mode, with their assigned numbers.
         host_ports: Vec<PortConfig>,
-        /// Whether the task must pass a health check to count as running. If so, `Healthy` or `Unhealthy` follows.
+        /// Whether the task must pass a health check to count as running. If so, a `Healthy` or `Unhealthy` event
+        /// follows.
         health_check: bool,
     },
     /// The health check succeeded.
@@ -101,7 +102,8 @@ pub enum Output {
     Forget(TaskId),
     /// The managers' latest information about this node and the swarm.
     Session(Box<SessionFacts>),
-    /// The complete list of networks that the node needs: those of its tasks and those that it is attached to itself.
+    /// The complete list of networks that the node needs: the networks of its tasks, and the networks that the node
+    /// itself is attached to.
     ///
     /// The node's own addresses are in the `attachments` of [`SessionFacts::node`]. The list is emitted with the first
     /// complete set of assignments and on every change, before any commands that depend on it. A network may disappear
@@ -147,7 +149,7 @@ pub enum RuntimeCommand {
         task: TaskId,
     },
     /// Inspect the container after a daemon restart and resume monitoring it. Respond with `Prepared`, `Started`
-    /// (followed by `Healthy` if it is), `Exited` or `Removed`.
+    /// (followed by `Healthy` if the container is healthy), `Exited` or `Removed`.
     Recover {
         /// The task.
         task: Arc<Task>,

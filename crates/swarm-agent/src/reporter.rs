@@ -6,8 +6,8 @@ use swarm_types::*;
 
 use crate::limits::MAX_STATUSES_PER_MESSAGE;
 
-/// Statuses that the managers haven't stored yet. A task's newer status replaces an older one, even if that was never
-/// sent.
+/// Task statuses that the managers haven't stored yet. A task's newer status replaces its older status, even if the
+/// older status was never sent.
 #[derive(Debug, Default)]
 pub(crate) struct Reporter {
     pending: BTreeMap<TaskId, Report>,

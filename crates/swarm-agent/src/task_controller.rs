@@ -59,7 +59,7 @@ pub(crate) enum Missing {
 pub(crate) struct Effects {
     /// The commands to send to the runtime.
     pub commands: Vec<RuntimeCommand>,
-    /// Whether the status or assignment changed and must be reported and persisted.
+    /// Whether the task's status or assignment changed, so that it must be reported and persisted.
     pub changed: bool,
     /// Whether the task is fully cleaned up and can be forgotten.
     pub gone: bool,
@@ -71,7 +71,7 @@ pub(crate) struct TaskController {
     status: TaskStatus,
     assigned: bool,
     container: Container,
-    /// Whether the health check failed, which makes the stop in progress a failure.
+    /// Whether the health check failed. If so, the task is reported as failed once its container has stopped.
     unhealthy: bool,
 }
 
@@ -79,7 +79,8 @@ impl TaskController {
     /// Creates a controller for a task that is new to this node.
     pub fn assigned(task: Arc<Task>) -> Self {
         let status = task.status.clone();
-        // A state past `ASSIGNED` means that this node had the task before its disk was lost or restored.
+        // If a newly assigned task is already past `ASSIGNED`, this node must have had the task before the node's disk
+        // was lost or restored from a backup.
         let container = if status.state > TaskState::Assigned { Container::Unknown } else { Container::None };
         Self { task, status, assigned: true, container, unhealthy: false }
     }
@@ -108,7 +109,8 @@ impl TaskController {
         self.assigned
     }
 
-    /// Applies an update from the managers. The desired state only advances, even if messages arrive out of order.
+    /// Applies an update from the managers. The desired state never moves backward, even if messages arrive out of
+    /// order.
     pub fn update(&mut self, task: Arc<Task>) {
         let desired = self.task.desired_state.max(task.desired_state);
         self.assigned = true;
@@ -124,7 +126,7 @@ impl TaskController {
         self.assigned = false;
     }
 
-    /// Rejects the task without attempting it. Returns `false` if it has already started.
+    /// Rejects the task without trying to run it. Returns `false` if the task has already started.
     pub fn reject(&mut self, now: Timestamp, reason: &str) -> bool {
         if self.status.state >= TaskState::Starting {
             return false;
@@ -150,8 +152,8 @@ impl TaskController {
                 }
                 self.container_status().container_id = container_id;
                 if self.status.state > TaskState::Ready && !self.status.state.is_terminal() {
-                    // Our record says that the task started, but the runtime says that it didn't, so the record
-                    // predates a crash.
+                    // The stored status says that the task started, but the runtime says that its container hasn't, so
+                    // the status must date from before a crash.
                     self.fail(now, TaskState::Failed, "task: container was not started".to_owned());
                 }
                 true
@@ -359,7 +361,7 @@ impl TaskController {
         self.status.err.clear();
     }
 
-    /// Fails the task. As in Docker, the message is left unchanged to show how far the task got.
+    /// Marks the task as failed. As in Docker, the status message is left unchanged to show how far the task got.
     fn fail(&mut self, now: Timestamp, state: TaskState, err: String) {
         if state < self.status.state {
             return;

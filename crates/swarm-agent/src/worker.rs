@@ -16,9 +16,9 @@ pub(crate) struct Worker {
     networks: BTreeMap<NetworkId, Arc<Network>>,
     secrets: BTreeMap<SecretId, Arc<Secret>>,
     configs: BTreeMap<ConfigId, Arc<Config>>,
-    /// Whether a complete set has arrived since startup. After that, a missing dependency is an error.
+    /// Whether a complete set of assignments has arrived since startup. Once it has, a missing dependency is an error.
     complete_seen: bool,
-    /// The sequence number of the last set applied in this session.
+    /// The sequence number of the last set of assignments applied in this session.
     sequence: Option<u64>,
 }
 
@@ -107,7 +107,8 @@ impl Worker {
                 match controller {
                     std::collections::btree_map::Entry::Occupied(mut entry) => {
                         let known = entry.get_mut();
-                        // Report the status again if the managers' copy is behind, as it can be after a leader change.
+                        // Report the status again if the managers' copy is out of date, which can happen after a leader
+                        // change.
                         if task.status.state < known.status().state {
                             reporter.observe(id, known.status().clone());
                         }
@@ -206,7 +207,8 @@ impl Worker {
             reporter.observe(id, controller.status().clone());
         }
         if effects.changed || change != Change::None {
-            // Persist before issuing commands, so that the daemon finds the task again if it crashes in between.
+            // Persist the task before issuing runtime commands, so that the daemon finds the task again after a crash
+            // between the two steps.
             outputs.push(Output::Persist(Box::new(StoredTask { task: controller.observed(), assigned })));
         }
         outputs.extend(effects.commands.into_iter().map(Output::Runtime));
@@ -233,7 +235,7 @@ enum Change {
     Status,
 }
 
-/// The error returned when incremental assignments don't follow the set that the node has.
+/// The error returned when an incremental update is based on a different set of assignments than the node has.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("assignments are out of sequence: they apply to set {applies_to}, but this node has {have:?}")]
 pub(crate) struct OutOfSequence {

@@ -403,7 +403,7 @@ fn any_event() -> impl Strategy<Value = RuntimeEvent> {
 }
 
 proptest! {
-    /// A task's reported state only advances, whatever events the runtime sends and in whatever order.
+    /// A task's reported state never moves backward, no matter which events the runtime sends or in what order.
     #[test]
     fn reported_states_only_advance(
         steps in proptest::collection::vec((any_event(), 0u8..8), 1..40)

@@ -42,7 +42,7 @@ pub trait Component {
 
 /// The maximum number of actions in one proposal.
 ///
-/// A component with more actions returns the first batch and is polled again after it is applied. SwarmKit allows 200
-/// changes per transaction, each carrying a whole task. Our limit is higher because actions that share data are compact
-/// in the log, and each proposal costs a scan of all nodes and a disk write.
+/// A component with more actions returns the first batch and is polled again after that batch is applied. SwarmKit
+/// allows 200 changes per transaction, each carrying a whole task. Our limit is higher because actions that share data
+/// are compact in the log, and each proposal costs a scan of all nodes and a disk write.
 pub const MAX_ACTIONS: usize = 4_000;

@@ -47,7 +47,7 @@ pub enum ConstraintError {
 impl Constraint {
     /// Parses one expression.
     pub fn parse(expression: &str) -> Result<Self, ConstraintError> {
-        // Like SwarmKit, prefer `==` over `!=` regardless of which appears first.
+        // If the expression contains both operators, split at `==` even if `!=` comes first, as SwarmKit does.
         let (negated, parts) = match (expression.split_once("=="), expression.split_once("!=")) {
             (Some(parts), _) => (false, parts),
             (None, Some(parts)) => (true, parts),

@@ -1,5 +1,5 @@
-//! Determines whether a task matches its service's current spec. The orchestrator replaces tasks that don't, and
-//! clients that watch an update list those that do.
+//! Determines whether a task matches its service's current spec. The orchestrator replaces outdated tasks, and clients
+//! list the up-to-date tasks to track an update's progress.
 
 use std::sync::Arc;
 
@@ -8,8 +8,8 @@ use swarm_types::*;
 use crate::constraint;
 use crate::store::Store;
 
-/// Returns whether a node satisfies a spec's placement constraints. Constraints are validated when stored, but one that
-/// doesn't parse (written by another version) matches no node.
+/// Returns whether a node satisfies a spec's placement constraints. Constraints are validated before they are stored.
+/// If a constraint still fails to parse (because another version of swarmlab stored it), no node matches.
 pub(crate) fn matches_constraints(spec: &TaskSpec, node: &Node) -> bool {
     let Some(placement) = &spec.placement else { return true };
     constraint::parse_all(&placement.constraints).is_ok_and(|all| constraint::all_match(&all, node))
@@ -17,8 +17,8 @@ pub(crate) fn matches_constraints(spec: &TaskSpec, node: &Node) -> bool {
 
 /// Returns whether a task must be replaced to match its service's spec.
 ///
-/// A new spec version isn't enough, because changing a service's labels or replica count doesn't affect its tasks.
-/// Neither does changing the placement, as long as the task's node still satisfies it.
+/// A new spec version alone doesn't require a replacement, because changing a service's labels or replica count doesn't
+/// affect its tasks. Neither does changing the placement, as long as the task's node satisfies the new constraints.
 pub(crate) fn is_dirty(service: &Service, task: &Task, store: &Store) -> bool {
     if task.spec_version == service.spec_version {
         return false;

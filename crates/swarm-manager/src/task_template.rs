@@ -95,8 +95,8 @@ impl TaskContext {
         }
     }
 
-    /// Expands a templated secret or config for this task. The `env`, `secret` and `config` functions read the task's
-    /// variables, secrets and configs by the names that the task sees.
+    /// Expands a templated secret or config for this task. The template functions `env`, `secret` and `config` look up
+    /// the task's environment variables, secrets and configs by the names that they have inside the container.
     ///
     /// # Errors
     /// Returns Docker's error message if a template can't be expanded. Also fails if the content isn't UTF-8 or expands

@@ -25,7 +25,7 @@ pub(crate) struct ClientRequest {
 #[derive(Debug, Clone)]
 enum Subject {
     Create,
-    /// An update from the first revision to the second.
+    /// An update of a service, with the old and the new revision number.
     Update(ServiceId, u64, u64),
     Remove(ServiceId),
     Node,
@@ -39,7 +39,7 @@ enum Subject {
 enum KnownState {
     /// The service has existed since store version `since` and has at least this revision.
     Exists { since: Version, revision: u64 },
-    /// Its removal was requested, and the outcome is not known yet.
+    /// The client asked to remove the service and doesn't know the outcome yet.
     Unknown,
     /// The service was removed at store version `since`.
     Removed { since: Version },
@@ -87,8 +87,8 @@ impl Client {
         }
     }
 
-    /// Starts the final phase: reactivate all nodes, remove failing services, and create one last service no earlier
-    /// than `calm`.
+    /// Starts the final phase, in which the client reactivates all nodes, removes failing services, and creates one
+    /// last service at time `calm` or later.
     pub fn start_final_phase(&mut self, calm: Timestamp) {
         self.final_phase = Some(calm);
     }
@@ -97,7 +97,7 @@ impl Client {
         !self.last_created
     }
 
-    /// Returns whether a requested role change may still take effect.
+    /// Returns whether a requested promotion or demotion may still take effect.
     pub fn awaits_roles(&self) -> bool {
         self.roles > 0
     }
@@ -138,7 +138,8 @@ impl Client {
             self.last_created = true;
             return None;
         }
-        // Failing services would restart forever without testing anything new. All other services must converge.
+        // Remove services whose tasks always fail, because they would restart forever without testing anything new. All
+        // other services must converge.
         let failing = store.services().iter().find(|s| {
             let image = s.spec.task.container.image.as_str();
             // A service stays pending forever if another request took its port or network in the meantime.
@@ -378,7 +379,7 @@ impl Client {
         spec
     }
 
-    /// Builds an update that changes only the revision label. `service` may be a stale read.
+    /// Builds an update that changes only the revision label. `service` may be an outdated copy of the service.
     pub fn revise(&mut self, service: &Service) -> ClientRequest {
         let spec = self.revised(service);
         update(service, spec)
@@ -439,7 +440,8 @@ impl Client {
         version: Version,
         now: Timestamp,
     ) -> Option<String> {
-        // Reads and immediate rejections may be answered before the request is registered. Neither changes any state.
+        // A read or an immediately rejected request may be answered before it is added to `waiting`. That is harmless,
+        // because neither changes any state.
         let subject = self.waiting.remove(&(host, request))?;
         let outcome = match &answer {
             Ok(_) => WriteOutcome::Done,
@@ -452,7 +454,8 @@ impl Client {
             Ok(Answer::Control(response)) => response,
             Ok(_) => return None,
             Err(error) => {
-                // Without a leader the role change may still be in the Raft log, so it stays pending.
+                // After an `Unavailable` error, the role change may still be in the Raft log, so keep counting it as
+                // pending.
                 if let (Subject::Role, true) = (subject, error.kind != ControlErrorKind::Unavailable) {
                     self.roles -= 1;
                 }
@@ -476,7 +479,8 @@ impl Client {
         None
     }
 
-    /// Checks that a change acknowledged at some version is in every store at that version or later.
+    /// Checks that each acknowledged change is present in every store that has reached the version at which the change
+    /// was acknowledged.
     pub fn check_durability(&self, managers: &[(usize, &Manager)]) -> Result<(), String> {
         for (host, manager) in managers {
             let store = manager.store();

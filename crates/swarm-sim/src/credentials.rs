@@ -42,8 +42,8 @@ impl Credentials {
         format!("{}{}", self.root, cross_signer.unwrap_or_default())
     }
 
-    /// Installs a new certificate. During a session the trusted root is kept, because the session may have announced a
-    /// newer one.
+    /// Installs a new certificate. If the node has a session, it keeps its trusted root, because the managers may have
+    /// announced a newer root in that session.
     pub fn renew(&mut self, new: Self, in_session: bool) {
         let trusts = if in_session { std::mem::take(&mut self.trusts) } else { new.trusts.clone() };
         *self = Self { trusts, ..new };
@@ -51,7 +51,7 @@ impl Credentials {
 
     /// Returns whether two nodes accept each other's certificates.
     pub fn accept(&self, other: &Self) -> bool {
-        // A node whose issuer is cross-signed by the old root also trusts that issuer.
+        // If a node's certificate comes from a new root that the old root cross-signed, the node trusts both roots.
         let trusted = |one: &Self, by: &Self| {
             let shown = [Some(&one.root), one.cross_signer.as_ref()];
             shown.contains(&Some(&by.trusts)) || by.cross_signer.is_some() && shown.contains(&Some(&by.root))

@@ -1,5 +1,5 @@
-//! Simulated disks. All writes survive a process crash. After a power failure, only synced writes and a random prefix
-//! of the rest survive.
+//! Simulated disks. All writes survive a process crash. After a power failure, the synced writes survive, along with a
+//! random number of the oldest unsynced writes.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ impl ManagerDisk {
         Self { synced: state, tail: Vec::new() }
     }
 
-    /// Returns whether the disk holds enough state to force a new cluster.
+    /// Returns whether the disk holds enough state for `docker swarm init --force-new-cluster`.
     pub fn has_state(&self) -> bool {
         self.synced.snapshot.is_some()
     }
@@ -31,7 +31,8 @@ impl ManagerDisk {
 
     /// Completes write `number`. If it has `sync` set, it and all earlier writes become durable.
     pub fn done(&mut self, number: u64) {
-        // Use a binary search: every heartbeat is an empty write, so an idle hour leaves thousands.
+        // Use a binary search, because every heartbeat adds an empty write, so `tail` has thousands of entries after an
+        // idle hour.
         let this = self.tail.binary_search_by_key(&number, |persist| persist.number).ok();
         if let Some(last) = this.filter(|this| self.tail[*this].sync) {
             for persist in self.tail.drain(..=last) {
@@ -40,7 +41,7 @@ impl ManagerDisk {
         }
     }
 
-    /// Simulates a power failure by dropping a random suffix of the unsynced writes.
+    /// Simulates a power failure by dropping a random number of the newest unsynced writes.
     pub fn power_failure(&mut self, random: &mut IdSource) {
         let keep = usize::try_from(random.below(self.tail.len() as u64 + 1)).unwrap_or(0);
         self.tail.truncate(keep);

@@ -1,6 +1,6 @@
-//! Addresses that have two owners, which a restore from a backup can't avoid for a while.
+//! Tracks addresses that have two owners, which is unavoidable for a while after a restore from a backup.
 //!
-//! Traffic to such an address may reach either owner, so the checks make an exception for it, and for nothing else.
+//! Traffic to such an address may reach either owner, so the simulator's checks allow that for these addresses only.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -9,7 +9,7 @@ use swarm_types::NetworkId;
 
 use crate::gossip::GossipSim;
 
-/// A set of disputed addresses. The default is empty.
+/// The addresses that currently have two owners. Empty by default.
 #[derive(Debug, Default)]
 pub(crate) struct Disputes(BTreeSet<(NetworkId, IpAddr)>);
 
@@ -45,8 +45,8 @@ impl Disputes {
         self.0.contains(&(network, ip))
     }
 
-    /// Returns whether any of one owner's addresses is disputed. An endpoint's IPv4 and IPv6 addresses share a MAC
-    /// address, so they go to the same place.
+    /// Returns whether any of an endpoint's or service's addresses has a second owner. An endpoint's IPv4 and IPv6
+    /// addresses share a MAC address, so traffic to both goes to the same place.
     pub fn affect(&self, network: NetworkId, addresses: &[IpAddr]) -> bool {
         addresses.iter().any(|ip| self.contains(network, *ip))
     }

@@ -1,9 +1,9 @@
 //! The gossip simulation. Each host runs a [`Gossip`] over the same faulty network as the managers, and publishes every
 //! change to its endpoints ([`crate::endpoints`]).
 //!
-//! Gossip has its own event queue and random source, so it doesn't affect what managers and agents experience under a
-//! seed. Every event is checked for a withdrawn record reappearing. [`crate::world::views`] checks what hosts know
-//! about each other. Encryption is not modelled.
+//! Gossip has its own event queue and random source, so it doesn't change what happens to managers and agents for a
+//! given seed. After every event, the simulator checks that no withdrawn record has reappeared. [`crate::world::views`]
+//! checks what hosts know about each other. Encryption is not modelled.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::net::{IpAddr, SocketAddr};
@@ -18,7 +18,7 @@ use crate::host::Host;
 use crate::network::Network;
 
 const PORT: u16 = 7946;
-/// The time within which all hosts converge once nothing changes.
+/// The time limit for all hosts to have the same gossip records after the last change.
 const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// A host that started less than this long ago may not have republished all of its records.
 const REPUBLISH_TIME: Duration = Duration::from_secs(30);
@@ -41,7 +41,7 @@ pub(crate) struct Published {
     pub since: Timestamp,
 }
 
-/// One host's gossip.
+/// The gossip state of one host.
 pub(crate) struct HostGossip {
     /// The host's current or last node ID. It changes when the host leaves the swarm and rejoins.
     pub node: Option<NodeId>,
@@ -56,9 +56,9 @@ pub(crate) struct HostGossip {
     pub past: VecDeque<(Timestamp, EndpointRecord)>,
     /// The endpoints that this host has published and then withdrawn.
     withdrawn: BTreeSet<Key>,
-    /// Other nodes' endpoints whose withdrawal this host has seen.
+    /// Endpoints of other nodes that this host knows were withdrawn.
     seen_withdrawn: BTreeSet<(NodeId, Key)>,
-    /// Whether the host has yet to publish anything since it started.
+    /// `true` from when the host starts until it first publishes its endpoints.
     restarted: bool,
     /// The number of gossip events received from other hosts.
     pub events_received: u64,
@@ -72,7 +72,7 @@ pub(crate) struct HostGossip {
     last_disrupted: BTreeMap<usize, Timestamp>,
 }
 
-/// All hosts' gossip, and the packets between them.
+/// The gossip state of all hosts, and the packets in transit between them.
 pub(crate) struct GossipSim {
     pub now: Timestamp,
     pub members: Vec<HostGossip>,
@@ -113,7 +113,7 @@ impl GossipSim {
             members: (0..hosts).map(|_| member()).collect(),
             in_flight: BTreeMap::new(),
             serial: 0,
-            // Keep this random stream independent of the one that the world derives from the same seed.
+            // Keep this random stream independent of the stream that `World` derives from the same seed.
             random: IdSource::from_seed(seed ^ 0x6055_1900_6055_1900),
             digest: Digest::default(),
             violation: None,
@@ -125,7 +125,7 @@ impl GossipSim {
         Duration::from_secs(if self.is_slow { 2 } else { 1 })
     }
 
-    /// Returns the maximum time until a dead host is dropped.
+    /// Returns the maximum time until the other hosts remove a dead host from their peer lists.
     ///
     /// Each of `n` peers is probed within `2n - 1` periods (Das, Gupta and Motivala, "SWIM", section 4.3). The probe
     /// takes one more period. The peer is then suspected and has time to refute the suspicion.
@@ -175,7 +175,7 @@ impl GossipSim {
         self.stop(host, now);
     }
 
-    /// Stops gossip on a host that is out of the swarm and discards its records.
+    /// Stops gossip on a host that is no longer in the swarm, and discards the host's records.
     pub fn forget(&mut self, host: usize, now: Timestamp) {
         self.stop(host, now);
         if let Some(member) = self.members.get_mut(host) {
@@ -186,7 +186,7 @@ impl GossipSim {
 
     /// Passes the current managers and endpoints to a host's gossip.
     pub fn sync_host(&mut self, number: usize, host: &Host, now: Timestamp, network: &Network) {
-        // The gossip clock may be ahead of the world's. In that case, send at the later time.
+        // The gossip simulation's clock may be ahead of the main simulation's clock, so use the later of the two times.
         let now = self.now.max(now);
         let Some(member) = self.members.get_mut(number).filter(|member| member.gossip.is_some()) else { return };
         let mut inputs = Vec::new();
@@ -227,7 +227,7 @@ impl GossipSim {
             let seeds: BTreeSet<IpAddr> = member.managers.iter().filter_map(ip).collect();
             let others = || (0..self.members.len()).filter(|other| *other != host);
             let mut known = others().filter(|other| seeds.contains(&address(*other).ip())).peekable();
-            // A sole manager has no seeds and waits for the others to contact it.
+            // A swarm's only manager has no other manager to contact, so it waits for the other hosts to contact it.
             let met_one = known.peek().is_none() || known.any(met);
             if let Some(member) = self.members.get_mut(host).filter(|_| met_one) {
                 member.introduced = Some(now);
@@ -235,14 +235,15 @@ impl GossipSim {
         }
     }
 
-    /// Returns since when two hosts have been able to know each other, or `None` if they can't. They need a healthy
-    /// link, and both must have contacted a manager.
+    /// Returns the time from which two hosts have been able to learn about each other, or `None` if they can't now.
+    /// They need a healthy link, and both must have contacted a manager.
     pub fn connected_since(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         let introduced = |host: usize| self.members.get(host).and_then(|member| member.introduced);
         Some(self.linked_since(one, other, network)?.max(introduced(one)?).max(introduced(other)?))
     }
 
-    /// Returns since when two hosts have both been gossiping over a healthy link, or `None` if they aren't.
+    /// Returns the time from which two hosts have both been gossiping over a healthy link, or `None` if they aren't
+    /// now.
     fn linked_since(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         if !network.is_calm() || !network.reaches(one, other) {
             return None;
@@ -349,8 +350,8 @@ impl GossipSim {
                     self.violation = Some(format!("withdrawn endpoint {} reappeared on host {host}", record.name));
                 }
             }
-            // When a host restarts, its peers drop the old records that it hasn't republished yet, and those may come
-            // back. So a removal is final only if the owner has been up for a while.
+            // When a host restarts, its peers drop its old records until it republishes them. A removal is therefore
+            // final only if the record's owner has been up for a while.
             Event::Removed { network, id, .. } => {
                 let key = (*network, id.clone());
                 if old
@@ -360,7 +361,8 @@ impl GossipSim {
                     member.seen_withdrawn.insert((owner, key));
                 }
             }
-            // A host that declared a peer dead relearns the peer's records from any other host, possibly stale ones.
+            // After a host declares a peer dead, it may get that peer's records again from any other host, and those
+            // records may be stale.
             Event::Down(_) => {
                 if let Some(member) = self.members.get_mut(host) {
                     member.seen_withdrawn.retain(|(of, _)| *of != owner);
@@ -375,7 +377,7 @@ impl GossipSim {
         self.now
     }
 
-    /// Checks that all hosts are able to know each other. The error names a pair that isn't.
+    /// Checks that every pair of hosts can learn about each other through gossip. The error names a pair that can't.
     pub fn check_all_connected(&self, network: &Network) -> Result<(), String> {
         let hosts = 0..self.members.len();
         let strangers = |one: usize| hosts.clone().find(|other| self.connected_since(one, *other, network).is_none());

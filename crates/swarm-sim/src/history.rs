@@ -15,10 +15,10 @@ use swarm_types::{ServiceId, Timestamp};
 
 use crate::linear::{Call, RegisterOp, is_linearizable};
 
-/// How long an isolated manager can believe that it is the leader. It checks its quorum every ten ticks, so it steps
-/// down within two such intervals.
+/// How long an isolated manager can still believe that it is the leader. It checks its quorum every ten ticks, so it
+/// steps down within twenty ticks.
 const MAX_STALE_READ: Duration = Duration::from_secs(21);
-/// The value of a service that was removed.
+/// The revision number that stands for a removed service.
 pub(crate) const REMOVED: u64 = u64::MAX;
 
 /// The outcome of a write.
@@ -34,7 +34,7 @@ pub(crate) struct History {
     services: BTreeMap<ServiceId, Vec<Call>>,
     /// Unanswered writes, keyed by host and request ID.
     open: BTreeMap<(usize, RequestId), (ServiceId, Call)>,
-    /// Whether the history was reset, so that services may predate it.
+    /// Whether the history was reset. If so, some services may have been created before the history begins.
     was_reset: bool,
 }
 
@@ -57,7 +57,7 @@ impl History {
         self.services.entry(service).or_default().push(Call { completed, ..call });
     }
 
-    /// Marks the pending writes to a manager whose process has exited as never answered.
+    /// Records that the pending writes to a manager will never be answered, because its process has exited.
     pub fn manager_lost(&mut self, host: usize) {
         let services = &mut self.services;
         self.open.retain(|(at, _), (service, call)| {

@@ -28,14 +28,16 @@ pub(crate) struct Host {
     pub manager: Option<Manager>,
     pub disk: AgentDisk,
     pub manager_disk: Option<(ManagerConfig, ManagerDisk)>,
-    /// The Raft group that the manager disk belongs to. Each forced new cluster starts a new group.
+    /// The Raft group that the manager's disk belongs to. Each `--force-new-cluster` starts a new group.
     pub group: u64,
     pub runtime: Runtime,
-    /// Incremented on every start and kill, so that events for an earlier process don't reach its successor.
+    /// Incremented whenever the host's processes start or are killed, so that events for an earlier process don't reach
+    /// a later process.
     pub incarnation: u64,
     /// Incremented on every power failure.
     pub boots: u64,
-    /// Incremented for every manager process, so that disk completions don't reach a later one.
+    /// Incremented for every manager process, so that a process isn't notified when an earlier process's disk writes
+    /// complete.
     pub manager_generation: u64,
     /// The agent's connection number and the host that it is connected to.
     pub connection: Option<(u64, usize)>,
@@ -65,9 +67,9 @@ pub(crate) struct Host {
     pub expected_issuer: Option<Vec<u8>>,
     /// The unlock key that encrypts the manager's disk.
     pub lock: Option<SecretBytes>,
-    /// How far the host's clock is ahead of the world's, in nanoseconds.
+    /// How far the host's clock is ahead of the simulation's clock, in nanoseconds.
     pub clock: i64,
-    /// Whether the host is out of the swarm and has yet to rejoin.
+    /// Whether the host has left the swarm and hasn't rejoined yet.
     pub out: bool,
 }
 
@@ -119,8 +121,8 @@ impl Host {
         self.manager_disk.is_some()
     }
 
-    /// Returns whether the cluster has a different Raft ID for this manager, or none. This happens if it was demoted
-    /// and promoted again while it was down.
+    /// Returns whether the Raft ID on this manager's disk differs from the ID that the cluster has for it, or the
+    /// cluster has no ID for it. This happens if the manager was demoted and promoted again while it was down.
     pub fn has_stale_raft_id(&self) -> bool {
         self.manager_disk.as_ref().is_some_and(|(config, _)| self.assigned_raft_id != Some(config.raft_id))
     }
@@ -161,12 +163,13 @@ impl Host {
         self.attachments.clone_from(attachments);
     }
 
-    /// Converts world time to the host's local time.
+    /// Converts simulation time to the time on the host's clock.
     pub fn time(&self, now: Timestamp) -> Timestamp {
         Timestamp::from_nanos(now.as_nanos() + self.clock)
     }
 
-    /// Returns the earliest timeout of the host's processes in world time, and whether it is the manager's.
+    /// Returns the earliest timeout of the host's processes in simulation time, and whether that timeout is the
+    /// manager's rather than the agent's.
     pub fn timeout(&self) -> Option<(Timestamp, bool)> {
         let manager = self.manager.as_ref().map(|manager| (manager.poll_timeout(), true));
         let agent = self.agent.as_ref().and_then(|agent| agent.poll_timeout()).map(|at| (at, false));

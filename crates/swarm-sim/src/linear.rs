@@ -1,8 +1,9 @@
 //! A linearizability checker for a single register.
 //!
-//! It follows Wing and Gong ("Testing and Verifying Concurrent Objects"): search for a sequential order that gives the
-//! same responses, in which no call precedes one that completed before it began. It prunes the search as Lowe does
-//! ("Testing for Linearizability"): two orders with the same set of calls and the same resulting value are equivalent.
+//! It follows Wing and Gong ("Testing and Verifying Concurrent Objects"): search for a sequential order of the calls
+//! that gives the same responses and respects real time, so a call that completed before another began must come first.
+//! It prunes the search as Lowe does ("Testing for Linearizability"): two orders with the same set of calls and the
+//! same resulting value are equivalent.
 
 use std::collections::BTreeSet;
 

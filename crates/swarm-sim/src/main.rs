@@ -1,4 +1,4 @@
-//! Replays seeds, or runs new ones on all CPUs for a given simulated time. See [`USAGE`].
+//! Replays simulations by seed, or runs new seeds on all CPUs for a given amount of simulated time. See [`USAGE`].
 //!
 //! Exits with 0 if all seeds pass, 1 if a seed violates an invariant, and 2 on a usage error.
 
@@ -91,7 +91,8 @@ impl Arguments {
                 "--time" => arguments.time = Duration::from_secs(number()?),
                 "--day" => arguments.day = true,
                 "--trace" => arguments.trace = true,
-                // The `cargo sim` alias already ends in `--`, so `cargo sim -- --seed N` passes a second one.
+                // The `cargo sim` alias already ends in `--`, so `cargo sim -- --seed N` passes a second `--`. Ignore
+                // it.
                 "--" => {}
                 _ => return Err(format!("unknown argument '{word}'")),
             }

@@ -8,13 +8,13 @@ use std::time::Duration;
 
 use swarm_types::IdSource;
 
-/// The maximum typical delay on a healthy network.
+/// The maximum delay on a healthy network, not counting outliers.
 const NORMAL_DELAY: Duration = Duration::from_millis(5);
 
 #[derive(Debug)]
 pub(crate) struct Network {
     random: IdSource,
-    /// Hosts on the other side of a partition.
+    /// The hosts that a network partition currently separates from the rest.
     cut_off: BTreeSet<usize>,
     /// The loss and duplication rates of Raft messages, per thousand.
     pub loss: u64,
@@ -48,7 +48,7 @@ impl Network {
         from == to || self.cut_off.contains(&from) == self.cut_off.contains(&to)
     }
 
-    /// Draws the delay of one message. One in a hundred takes ten times as long.
+    /// Returns a random delay for one message. One message in a hundred takes ten times as long.
     pub fn draw_delay(&mut self) -> Duration {
         let mut random = self.random.clone();
         let delay = self.draw_delay_with(&mut random);
@@ -56,7 +56,8 @@ impl Network {
         delay
     }
 
-    /// Draws the delays of a datagram's copies: none if it is lost, two if it is duplicated.
+    /// Returns a random delay for each delivered copy of a datagram. There are no copies if it is lost, and two if it
+    /// is duplicated.
     pub fn draw_copies(&mut self) -> Vec<Duration> {
         let mut random = self.random.clone();
         let copies = self.draw_copies_with(&mut random);
@@ -64,7 +65,7 @@ impl Network {
         copies
     }
 
-    /// Draws whether a message breaks its connection.
+    /// Decides at random whether a connection breaks while a message is being sent.
     pub fn breaks(&mut self) -> bool {
         let mut random = self.random.clone();
         let breaks = self.breaks_with(&mut random);

@@ -16,18 +16,19 @@ use swarm_sim::{Report, Reproducer, Scenario, Violation, run, shrink};
 const HOUR: Duration = Duration::from_secs(3600);
 /// The interval between progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of runs spent on shrinking a failure, which takes a minute or two.
+/// The maximum number of runs spent on shrinking a failing scenario. This many runs take a minute or two.
 const MAX_SHRINK_RUNS: usize = 1_500;
 /// The time limit for shrinking. Without it, day-long scenarios would take hours.
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns a random first seed, so that each invocation tests different clusters.
 pub fn new_seed() -> u64 {
-    // Keep it short, because people copy it.
+    // Keep the seed short, because people copy it to replay a run.
     RandomState::new().hash_one(0) % 1_000_000_000
 }
 
-/// Returns whether a seed runs for a day. Short runs find races, and long runs find bugs that depend on elapsed time.
+/// Returns whether this seed's scenario is spread over a simulated day. Short runs find races, and long runs find bugs
+/// that depend on elapsed time.
 fn runs_for_a_day(seed: u64) -> bool {
     seed % 2 == 1
 }
@@ -103,7 +104,7 @@ fn next(work: &Mutex<Progress>, goal: Duration) -> Option<u64> {
     (all.failed.is_none() && all.simulated < goal).then_some(all.next - 1)
 }
 
-/// Runs a scenario and reports a panic as a violation.
+/// Runs a scenario and reports any panic as an invariant violation.
 fn run_catching_panics(scenario: &Scenario) -> Result<Report, Violation> {
     let panicked = |_| Violation { reason: "the simulation panicked".to_owned(), ..Violation::default() };
     catch_unwind(AssertUnwindSafe(|| run(scenario, &mut |_| {}))).unwrap_or_else(|panic| Err(panicked(panic)))

@@ -114,7 +114,7 @@ impl Runtime {
         up.map(|one| RunningContainer { task: &one.task, networks: &one.networks, serving: one.serving })
     }
 
-    /// Returns the change counter. If it is unchanged, so are the running containers.
+    /// Returns the change counter. The set of running containers can only change when this counter does.
     pub fn changes(&self) -> u64 {
         self.changes
     }

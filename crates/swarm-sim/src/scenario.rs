@@ -1,8 +1,8 @@
 //! Scenarios: timed lists of client requests and faults.
 //!
-//! A scenario's seed determines everything that the list leaves open. The list itself is generated from the seed, so
-//! one number identifies a whole run. A scenario stays valid when any operation is removed, which [`crate::shrink`]
-//! relies on.
+//! A scenario's seed determines every random choice that the list doesn't specify. The list itself is generated from
+//! the seed, so one number identifies a whole run. A scenario stays valid when any operation is removed, which
+//! [`crate::shrink`] relies on.
 //!
 //! Hosts are numbered from 0, starting with the initial managers. All times are in milliseconds.
 
@@ -18,7 +18,7 @@ pub(crate) const START: Timestamp = Timestamp::from_secs(1_700_000_000);
 /// The size of a swarm and the operations to apply to it.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Scenario {
-    /// The seed for all random choices that the operations leave open.
+    /// The seed for all random choices that the operations don't specify.
     pub seed: u64,
     /// The initial number of managers.
     pub managers: usize,
@@ -26,8 +26,8 @@ pub struct Scenario {
     pub workers: usize,
     /// The operations, each with its time in milliseconds after the swarm has formed.
     pub acts: Vec<(u64, Op)>,
-    /// The factor by which the operations are slowed down. The restart delay of failing tasks is scaled too, or a
-    /// day-long run would consist mostly of restarts.
+    /// The factor by which the operations are slowed down. The restart delay of failing tasks is scaled too, because
+    /// otherwise a day-long run would consist mostly of restarts.
     pub pace: u32,
 }
 
@@ -53,16 +53,17 @@ impl std::error::Error for Violation {}
 /// A client request, an operator action or a fault. An operation that is impossible when it is due is skipped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Op {
-    /// Sends a client request, chosen by this number and the cluster's current state.
+    /// Sends a client request. This number and the cluster's current state determine which request is sent.
     Request(u64),
-    /// A slow user reads a service, to update it later.
+    /// A simulated user reads a service. A later `Write` updates the service based on this read, which may be stale by
+    /// then.
     Read {
         /// The index of the user.
         user: usize,
         /// Selects the service and the manager to read it from.
         choice: u64,
     },
-    /// A slow user updates the service that it last read.
+    /// A simulated user updates the service that they read in their last `Read`.
     Write {
         /// The index of the user.
         user: usize,
@@ -116,11 +117,12 @@ pub enum Op {
         /// The index of the host.
         host: usize,
     },
-    /// Destroys all managers but one. After a delay, the operator forces a new cluster on the survivor.
+    /// Destroys all managers but one. After a delay, the operator runs `docker swarm init --force-new-cluster` on the
+    /// surviving manager.
     LoseMajority {
         /// The index of the surviving manager.
         survivor: usize,
-        /// The time until the operator forces a new cluster, in milliseconds.
+        /// The time until the operator runs `docker swarm init --force-new-cluster`, in milliseconds.
         patience: u64,
     },
     /// Stops a manager briefly and backs up its disk.
@@ -170,7 +172,7 @@ impl Scenario {
                 at = write + draw(8_000);
             }
         }
-        // One scenario in ten has no faults, to expose bugs that don't need any.
+        // One scenario in ten has no faults, to expose bugs that occur in normal operation.
         let mut at = if draw(10) == 0 { time } else { 5_000 };
         while at < time {
             fault(&mut draw, managers, hosts).into_iter().for_each(|op| acts.push((at, op)));
@@ -186,7 +188,7 @@ impl Scenario {
             acts.push((at, Op::NewRoot));
             at += 1_000 + draw(60_000);
         }
-        // A scenario has at most one disaster.
+        // A scenario has at most one disaster: either a permanent loss of quorum or a restore from a backup.
         match draw(10) {
             0 => acts.push((
                 draw(time),

@@ -1,13 +1,13 @@
-//! Shrinks a failing scenario to a short one that still fails.
+//! Shrinks a failing scenario to a shorter scenario that still fails.
 //!
-//! Operations are removed in halves, then quarters, and so on down to single ones, as long as the rest still fails
-//! (Zeller and Hildebrandt, "Simplifying and Isolating Failure-Inducing Input"). Removing an operation shifts the
-//! timing of everything after it, and a failure may depend on exact timing. So each candidate is tried with several
-//! seeds before it is rejected.
+//! The shrinker tries removing half of the operations, then a quarter, and so on down to single operations, and keeps
+//! each removal after which the scenario still fails (Zeller and Hildebrandt, "Simplifying and Isolating
+//! Failure-Inducing Input"). Removing an operation shifts the timing of everything after it, and a failure may depend
+//! on exact timing. So each candidate is tried with several seeds before it is rejected.
 
 use crate::scenario::Scenario;
 
-/// The number of seeds tried for each candidate.
+/// The number of seeds tried for each shortened scenario.
 const SEEDS: u64 = 6;
 
 /// Returns the shortest failing scenario found. Calls `fails` at most `tries` times.

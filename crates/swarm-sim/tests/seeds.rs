@@ -55,7 +55,8 @@ fn a_seed_gives_the_same_run_twice() {
     }
 }
 
-/// A certificate renewal that a manager never answered was once completed by its successor's request with the same ID.
+/// Regression test: a manager restarted without answering a certificate renewal, and the response to a later request
+/// with the same ID was mistaken for the missing answer.
 #[test]
 fn a_restarted_manager_does_not_answer_its_predecessors_requests() {
     run(&Scenario::of(2717, Duration::from_secs(90)), &mut |_| {}).unwrap();

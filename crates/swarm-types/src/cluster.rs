@@ -120,7 +120,7 @@ pub struct RootCa {
     pub rotation: Option<RootRotation>,
 }
 
-/// A new root CA that is being rotated in. It replaces the old root once it has issued every node's certificate.
+/// The new root CA during a rotation. It replaces the old root once it has issued every node's certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RootRotation {
     /// The new root certificate in PEM.
@@ -132,12 +132,12 @@ pub struct RootRotation {
     pub cross_signed: String,
     /// The certificate's digest, in the form `sha256:<hex>`.
     pub digest: String,
-    /// The public key in DER, which is how nodes report their certificate's issuer.
+    /// The new root's public key in DER. Nodes identify their certificate's issuer by its public key.
     pub public_key: Vec<u8>,
     /// The digest of the old root.
     pub replaces: String,
-    /// The join tokens that take effect when the rotation completes. They need new secrets, because the rest of a token
-    /// is the root's digest, which is public.
+    /// The join tokens that take effect when the rotation completes. They need new secrets, because the only other part
+    /// of a token is the root's digest, which is public.
     #[serde(default)]
     pub join_tokens: JoinTokens,
 }

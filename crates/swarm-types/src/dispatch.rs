@@ -107,12 +107,13 @@ pub enum AssignmentsKind {
     },
 }
 
-/// The tasks that a node should run and their dependencies. A node receives nothing that it doesn't need.
+/// The tasks that a node should run, and the networks, secrets and configs that they need. A node receives nothing that
+/// it doesn't need.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Assignments {
     /// Whether this message is complete or incremental.
     pub kind: AssignmentsKind,
-    /// The sequence number of the resulting set. Numbering restarts with each session.
+    /// The sequence number of the node's set of assignments after these changes. Numbering restarts with each session.
     pub results_in: u64,
     /// The changes. Dependencies are added before the tasks that need them and removed after those tasks.
     pub changes: Vec<AssignmentChange>,

@@ -29,7 +29,7 @@ pub enum EndpointKind {
     Task,
     /// A container that `docker run --network` or `docker network connect` attached.
     Container,
-    /// A node's load balancer, which is the source address of connections to virtual IPs.
+    /// A node's load balancer. Its address is the source address of connections that the node forwards for virtual IPs.
     LoadBalancer,
 }
 
@@ -54,7 +54,7 @@ pub struct EndpointRecord {
     pub serving: bool,
 }
 
-/// An endpoint's service, as seen from the endpoint's network.
+/// The service that an endpoint belongs to, with the service's addresses and names on the endpoint's network.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ServiceBinding {
     /// The service ID.
@@ -89,7 +89,7 @@ pub struct SwarmAttachment {
     /// Whether the network is internal (has no external connectivity).
     #[serde(default)]
     pub internal: bool,
-    /// Whether this is the ingress network, which has no DNS lookups.
+    /// Whether this is the ingress network, which provides no DNS names.
     #[serde(default)]
     pub ingress: bool,
 }
@@ -107,7 +107,7 @@ pub struct JoiningContainer {
     pub kind: EndpointKind,
     /// The container's networks, in interface order.
     pub attachments: Vec<(SwarmAttachment, String)>,
-    /// Whether the container accepts traffic immediately. True if it has no task to wait for, or if it was already
-    /// serving when it was rediscovered.
+    /// Whether the container accepts traffic immediately. This is `true` for a standalone container, which has no task
+    /// to wait for, and for a container that was already serving when the daemon rediscovered it.
     pub serving: bool,
 }

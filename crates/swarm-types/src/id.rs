@@ -177,10 +177,10 @@ impl<'de, K: IdKind> Deserialize<'de> for Id<K> {
     }
 }
 
-/// A deterministic source of IDs and other random choices for the pure core.
+/// A deterministic source of IDs and other random choices for the crates that do no I/O.
 ///
-/// The generator is splitmix64. A real node seeds it from system entropy, and a simulation from the run's seed. Don't
-/// use it for secrets: tokens and keys come from a cryptographic source in the I/O layer.
+/// The generator is splitmix64. A real node seeds it from system entropy, and a simulation seeds it from the run's
+/// seed. Don't use it for secrets: tokens and keys come from a cryptographic source in the I/O layer.
 #[derive(Debug, Clone)]
 pub struct IdSource {
     state: u64,
@@ -194,7 +194,7 @@ impl IdSource {
 
     /// Returns the next 64 random bits.
     pub fn next_u64(&mut self) -> u64 {
-        // splitmix64 (Steele, Lea, Flood 2014): one addition and a finaliser, full period.
+        // This is splitmix64 (Steele, Lea, Flood 2014): one addition followed by a bit-mixing step. Its period is 2^64.
         self.state = self.state.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mut z = self.state;
         z = (z ^ (z >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);

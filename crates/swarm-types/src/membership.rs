@@ -35,11 +35,11 @@ pub struct JoinOptions {
     pub remote_addrs: Vec<String>,
     /// The join token.
     pub token: SecretString,
-    /// As in [`InitOptions`].
+    /// The address to advertise, as in [`InitOptions`].
     pub advertise_addr: String,
-    /// As in [`InitOptions`].
+    /// The address to listen on, as in [`InitOptions`].
     pub listen_addr: String,
-    /// As in [`InitOptions`].
+    /// The IP address or interface for overlay traffic, as in [`InitOptions`].
     pub data_path_addr: String,
     /// Whether tasks may run on this node.
     pub availability: NodeAvailability,

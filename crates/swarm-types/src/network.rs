@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// The label that marks a swarm network as a placeholder for a predefined node-local network. Users can't set it, and
-/// these networks are hidden from them.
+/// The label that marks a swarm network as a placeholder for a predefined node-local network. Users can't set this
+/// label, and don't see the networks that have it.
 pub const PREDEFINED_LABEL: &str = "com.docker.swarm.predefined";
 
 /// The user's specification of a network.
@@ -142,7 +142,7 @@ pub struct PortConfig {
     pub protocol: PortProtocol,
     /// The port inside the container.
     pub target_port: u16,
-    /// The published port, or 0 to have one assigned from 30000 to 32767.
+    /// The published port, or 0 to have the swarm assign a port between 30000 and 32767.
     pub published_port: u16,
     /// How the port is published.
     pub publish_mode: PublishMode,

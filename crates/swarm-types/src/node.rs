@@ -171,9 +171,9 @@ pub struct Node {
     pub meta: Meta,
     /// The operator's specification.
     pub spec: NodeSpec,
-    /// The node's actual role. It changes to `spec.desired_role` with the node's next certificate.
+    /// The node's actual role. It changes to `spec.desired_role` when the node gets its next certificate.
     pub role: NodeRole,
-    /// The node's own description. `None` until its first session.
+    /// The description that the node reports about itself. `None` until the node's first session.
     pub description: Option<NodeDescription>,
     /// The status observed by the managers.
     pub status: NodeStatus,
@@ -182,7 +182,7 @@ pub struct Node {
     /// The node's certificate.
     pub certificate: NodeCertificate,
     /// The node's load balancer addresses: one on the ingress network and one on each overlay network that its tasks
-    /// use. Connections to virtual IPs are forwarded to tasks from these addresses.
+    /// use. The node uses them as source addresses when it forwards connections from virtual IPs to tasks.
     #[serde(default)]
     pub attachments: BTreeMap<NetworkId, NetworkAttachment>,
 }

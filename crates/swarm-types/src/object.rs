@@ -22,7 +22,7 @@ pub struct Version(pub u64);
 pub struct Meta {
     /// The index of the last change.
     pub version: Version,
-    /// The index at which the object was created, or 0 if it was stored without one. Unlike `created_at`, it orders
+    /// The Raft index at which the object was created, or 0 if no index was recorded. Unlike `created_at`, this orders
     /// objects by age even if the clock was set back.
     #[serde(default)]
     pub created: Version,

@@ -9,7 +9,7 @@ pub struct Resources {
     pub nano_cpus: i64,
     /// Memory in bytes.
     pub memory_bytes: i64,
-    /// The maximum number of processes, or 0 for no limit. Used only in limits.
+    /// The maximum number of processes, or 0 for no limit. Only used in resource limits, not in reservations.
     #[serde(default)]
     pub pids: i64,
     /// Generic resources such as GPUs, either named or counted.

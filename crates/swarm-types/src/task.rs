@@ -1,7 +1,7 @@
-//! Tasks: one container on one node, from creation to removal.
+//! Tasks. A task represents one container on one node, from creation to removal.
 //!
 //! A task has two states. `desired_state` is set by the managers. `status.state` is the observed state, reported by the
-//! managers up to `ASSIGNED` and by the node's agent after that. Both only advance.
+//! managers up to `ASSIGNED` and by the node's agent after that. Neither state ever moves backward.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -90,7 +90,7 @@ impl TaskState {
     }
 }
 
-/// The state that the managers want a task to reach. It only advances.
+/// The state that the managers want a task to reach. It never moves backward.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum DesiredState {
     /// Prepare the task but don't start it, because it is waiting for a restart delay or its turn in an update.
@@ -243,7 +243,8 @@ pub struct DnsConfig {
 pub struct ContainerSpec {
     /// The image.
     pub image: String,
-    /// The registry credentials that nodes pull with, as clients send them in `X-Registry-Auth`. Never displayed.
+    /// The registry credentials that nodes use to pull the image, in the format of the `X-Registry-Auth` header. Never
+    /// displayed.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub registry_login: Option<SecretString>,
     /// Labels of the container.
@@ -406,7 +407,7 @@ pub struct Task {
     pub service_id: Option<ServiceId>,
     /// The replica slot, starting at 1. Always 0 for global services.
     pub slot: u64,
-    /// The node that the task is assigned to. Tasks of global services have one from creation.
+    /// The node that the task is assigned to. For global services, it is set when the task is created.
     pub node_id: Option<NodeId>,
     /// The task's specification.
     pub spec: Arc<TaskSpec>,

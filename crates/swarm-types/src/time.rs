@@ -1,4 +1,5 @@
-//! Timestamps in nanoseconds since the Unix epoch. The pure core receives them as input and never reads a clock.
+//! Timestamps in nanoseconds since the Unix epoch. The crates that do no I/O receive the time as input and never read a
+//! clock.
 
 use std::fmt;
 use std::str::FromStr;

@@ -20,7 +20,8 @@ pub(super) enum Owner {
     Node(NodeId),
 }
 
-/// The maximum length of the free run that a new leader picks its starting address from. Keeps IPv6 addresses short.
+/// A new leader picks its starting address from a range of at most this many free addresses. The limit keeps IPv6
+/// addresses short.
 const MAX_START_RANGE: u128 = 4096;
 
 /// The addresses of one subnet and their owners.
@@ -78,11 +79,11 @@ impl Pool {
         self.next = Cidr::number(address).wrapping_add(1);
     }
 
-    /// Moves the cursor to near the middle of the longest run of free addresses. Called when a new leader starts.
+    /// Moves the cursor to near the middle of the longest range of free addresses. Called when a new leader starts.
     ///
-    /// The previous leader's cursor is unknown, and the addresses that it freed last, which are close to those that it
-    /// allocated last, may still be in use on a node. `seed` varies the position between leaders, because a short-lived
-    /// leader may have allocated and freed addresses in the same run.
+    /// The new leader doesn't know where the previous leader's cursor was. The most recently freed addresses are close
+    /// to the most recently allocated addresses, and may still be in use on a node. `seed` gives each leader a
+    /// different position, because a short-lived leader may have allocated and freed addresses in the same range.
     pub fn reposition_cursor(&mut self, seed: u64) {
         let size = self.last.saturating_sub(self.first).saturating_add(1);
         let taken: Vec<u128> =

@@ -42,8 +42,8 @@ pub struct Allocator {
     blocked_services: BTreeSet<ServiceId>,
     blocked_tasks: BTreeSet<TaskId>,
     blocked_nodes: BTreeSet<NodeId>,
-    /// The objects in the last proposal, which are checked again in case it was dropped. Tasks are removed in proposal
-    /// order as their allocations are applied.
+    /// The objects in the last proposal. They are checked again in case the proposal was dropped. Tasks leave this
+    /// queue in order as their allocations are applied.
     in_flight: VecDeque<ObjectId>,
 }
 
@@ -149,8 +149,8 @@ impl Allocator {
     }
 
     fn service_actions(&mut self, store: &Store, actions: &mut Vec<StoreAction>) {
-        // Allocate ports for only one service per proposal. The index doesn't see them until the proposal is applied,
-        // so a second service could get the same ports.
+        // Allocate ports for only one service per proposal. The allocator doesn't record the ports as used until the
+        // proposal is applied, so a second service could get the same ports.
         let mut ports_given = false;
         for id in std::mem::take(&mut self.new_services) {
             let Some(service) = store.services().get(id).filter(|service| !has_endpoint(service, store)) else {
@@ -278,7 +278,8 @@ impl Allocator {
                 }
             }
         }
-        // An attachment's container is already on its node, so it skips scheduling.
+        // A network attachment task belongs to a standalone container that is already on a node, so the task skips
+        // scheduling.
         let (state, message) = match task.spec.attachment {
             Some(_) => (TaskState::Assigned, "attached to networks"),
             None => (TaskState::Pending, "pending task scheduling"),
@@ -294,7 +295,8 @@ impl Allocator {
         Ok(StoreAction::AllocateTask { id: task.id, read: task.meta.version, networks: attachments, endpoint, status })
     }
 
-    /// Returns the endpoint for a service's new tasks, or an error if it doesn't match the service's spec yet.
+    /// Returns the endpoint for a service's new tasks, or an error if the endpoint doesn't match the service's spec
+    /// yet.
     fn endpoint_for_tasks(&mut self, service: &Service, store: &Store) -> Result<Arc<ServiceEndpoint>, Blocked> {
         if !has_endpoint(service, store) {
             // If the service is blocked, report the same reason for the task.
@@ -485,8 +487,8 @@ fn awaits_allocation(task: &Task) -> bool {
 
 /// Returns whether the service's endpoint matches its spec.
 ///
-/// A service that requests nothing needs no endpoint. That avoids a second write right after creation, which would
-/// invalidate the version that a client has just read.
+/// A service that needs no ports or virtual IPs gets no endpoint. This avoids a second write right after the service is
+/// created, which would invalidate the version that a client has just read.
 fn has_endpoint(service: &Service, store: &Store) -> bool {
     let Some(endpoint) = &service.endpoint else {
         let spec = service.spec.endpoint.as_ref();

@@ -13,7 +13,7 @@ use crate::subnet::address_of;
 /// The overlay driver option that lists a network's VXLAN IDs, one per IPv4 subnet.
 pub(super) const VXLAN_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
-/// The first VXLAN ID to allocate. Like Docker, we leave lower IDs to VLANs.
+/// The first VXLAN ID to allocate. As in Docker, lower IDs are reserved for VLANs.
 const FIRST_VXLAN_ID: u32 = 4096;
 /// The last VXLAN ID. IDs have 24 bits.
 const LAST_VXLAN_ID: u32 = (1 << 24) - 1;
@@ -33,7 +33,7 @@ pub(super) struct Networks {
     tentative: BTreeSet<(NetworkId, IpAddr)>,
 }
 
-/// The subnets and VXLAN IDs reserved by one proposal. They enter the index when the proposal is applied.
+/// The subnets and VXLAN IDs reserved by one proposal. They are added to [`Networks`] when the proposal is applied.
 #[derive(Debug, Default)]
 pub(super) struct Proposed {
     subnets: Vec<Cidr>,
@@ -116,8 +116,8 @@ impl Networks {
         self.pools.get_mut(&network)?.iter_mut().find(|pool| pool.subnet.contains(address))
     }
 
-    /// Clears the tentative addresses after the last proposal was applied or dropped. Store events have already claimed
-    /// the ones that were applied.
+    /// Clears the tentative address reservations after the last proposal was applied or dropped. If it was applied, its
+    /// addresses were already claimed when the store's events were handled.
     pub fn settle(&mut self) {
         self.tentative.clear();
     }
@@ -276,8 +276,8 @@ fn complete(config: &mut IpamConfig, used: &[Cidr], store: &Store) -> Result<Cid
     };
     config.subnet = subnet.to_string();
     if config.gateway.is_empty() {
-        // If a range is given, Docker uses its first address as the gateway, even if that is near the end of the
-        // subnet.
+        // If an IP range is given, Docker uses the first address of the range as the gateway, even if that address is
+        // near the end of the subnet.
         let gateway = pool(config).and_then(|pool| pool.free(|_| false));
         config.gateway = gateway.ok_or_else(|| NetworkError::NoAddress(config.subnet.clone()))?.to_string();
     }

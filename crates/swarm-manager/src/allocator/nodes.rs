@@ -1,7 +1,8 @@
 //! Allocates each node's load balancer addresses: one on the ingress network and one on each overlay network that its
 //! tasks use.
 //!
-//! A node forwards connections to virtual IPs from these addresses, so that replies return through it.
+//! A node uses these as source addresses when it forwards connections made to virtual IPs, so that replies return
+//! through the same node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -41,7 +42,8 @@ impl Allocator {
                     Some(existing) => existing.clone(),
                     None => match self.networks.allocate(network, &[]) {
                         Ok(addresses) => NetworkAttachment { network_id: network.id, addresses, aliases: Vec::new() },
-                        // The node's tasks still run, but they can't reach virtual IPs until it has an address.
+                        // The node's tasks still run, but they can't reach virtual IPs until the node has an address on
+                        // the network.
                         Err(_) => {
                             self.blocked_nodes.insert(id);
                             continue;
@@ -58,8 +60,9 @@ impl Allocator {
     }
 }
 
-/// Returns the networks on which a node needs an address: the ingress network and the allocated overlays of its live
-/// tasks. Global tasks count even before they are assigned, because they are created with a node.
+/// Returns the networks on which a node needs an address: the ingress network and the allocated overlay networks of its
+/// live tasks. Tasks of global services count even before they reach `ASSIGNED`, because their node is chosen when they
+/// are created.
 fn wanted(node: NodeId, store: &Store) -> Vec<&Network> {
     let tasks = store.node_tasks(node).filter(|task| !task.status.state.is_terminal());
     let task_networks: BTreeSet<NetworkId> =

@@ -219,7 +219,7 @@ fn every_node_is_on_the_ingress_network_and_on_those_of_its_tasks() {
     assert_eq!(swarm.addresses(1), ["10.0.0.2/24", "10.0.1.4/24"]);
     assert_eq!(swarm.addresses(2), ["10.0.0.3/24"]);
 
-    // A new leader changes nothing.
+    // A new leader keeps the existing allocations unchanged.
     swarm.allocator.start(Timestamp::ZERO, &swarm.store);
     let index = swarm.index;
     swarm.settle();

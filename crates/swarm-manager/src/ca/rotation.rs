@@ -1,9 +1,10 @@
 //! Completes a root CA rotation (`docker swarm ca --rotate`).
 //!
-//! During a rotation, the new root signs all certificates and includes a cross-signed copy of itself, so they are valid
-//! under both the old and the new root. The dispatcher asks every node to renew its certificate. Once all nodes have
-//! done so, this component replaces the old root, and nodes receive the new trust root through their sessions. A node
-//! that is down blocks the rotation until it returns or is removed, because it would otherwise be locked out.
+//! During a rotation, the new root signs all new certificates. Each comes with a copy of the new root that the old root
+//! has cross-signed, so it is valid under both roots. The dispatcher asks every node to renew its certificate. Once all
+//! nodes have done so, this component replaces the old root, and nodes receive the new trust root through their
+//! sessions. A node that is down blocks the rotation until it returns or is removed, because it would otherwise be
+//! locked out.
 
 use std::sync::Arc;
 

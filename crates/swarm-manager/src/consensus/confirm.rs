@@ -1,9 +1,9 @@
-//! Confirms with the other members that this member is still the leader.
+//! Confirms with the other Raft members that this member is still the leader.
 //!
-//! A partitioned leader doesn't know that it has been deposed. When it must give an authoritative answer without
-//! appending to the log, it sends heartbeats that carry a serial number (the `raft` crate's read index). It counts the
-//! responses itself, because the crate waits for a majority, which may include the very member that is waiting for the
-//! answer.
+//! A partitioned leader doesn't know that it has been replaced. When a leader must give an authoritative answer without
+//! appending to the log, it sends heartbeats that carry a serial number (the `raft` crate's read index). This module
+//! counts the responses itself, because the `raft` crate waits for a majority, and that majority may depend on the
+//! member that is waiting for the answer.
 
 use std::collections::BTreeSet;
 
@@ -30,8 +30,8 @@ impl Consensus {
         self.advance()
     }
 
-    /// Resends the pending check. Called on every tick, because the `raft` crate stops resending once any majority has
-    /// responded.
+    /// Resends the pending leadership check. Called on every tick, because the `raft` crate stops resending once any
+    /// majority has responded.
     pub(super) fn resend_confirmation(&mut self) {
         let term = self.term();
         if let Some(check) = self.confirmation.as_ref().filter(|check| check.term == term) {
@@ -39,18 +39,19 @@ impl Consensus {
         }
     }
 
-    /// Returns whether no other leader can have been elected before check `serial` started, and if so, clears the
-    /// check.
+    /// Returns `true` if enough members have responded to prove that this member was still the leader when leadership
+    /// check `serial` started. In that case, the check is cleared.
     ///
-    /// Responses from `except` are ignored, because that member may have lost its disk and forgotten its vote.
+    /// Responses from member `except` are ignored, because it may have lost its disk and forgotten its vote.
     pub fn take_confirmation(&mut self, serial: u64, except: u64) -> bool {
         let Some(check) = self.confirmation.as_ref().filter(|check| check.serial == serial) else {
             return false;
         };
         let known = |id: &&u64| **id != except && self.members.contains_key(id);
         let others = check.responders.iter().filter(known).count();
-        // Another leader needs a majority of the n members, so at least n / 2 votes from the n - 2 members other than
-        // this one and `except`. Any (n - 1) / 2 of those members overlap with every such majority.
+        // Another leader needs a majority of the n members. Besides the vote of `except`, that takes at least n / 2
+        // votes from the n - 2 members that are neither this member nor `except`. If (n - 1) / 2 of those members have
+        // responded, too few remain to elect another leader.
         let enough = others >= (self.members.len().saturating_sub(1)) / 2;
         let confirmed = enough && self.is_leader() && check.term == self.term();
         if confirmed {
@@ -59,7 +60,7 @@ impl Consensus {
         confirmed
     }
 
-    /// Records the sender if the message is a response to the pending check.
+    /// Records the sender if the message is a response to the pending leadership check.
     pub(super) fn record_confirmation(&mut self, message: &Message) {
         if let Some(check) = &mut self.confirmation
             && message.get_msg_type() == MessageType::MsgHeartbeatResponse

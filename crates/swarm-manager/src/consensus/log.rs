@@ -11,13 +11,13 @@ pub(super) struct Log {
     pub hard_state: HardState,
     pub conf_state: ConfState,
     pub snapshot: Snapshot,
-    /// The index and term that precede the first entry.
+    /// The index and term of the entry just before the first entry in this log.
     before: (u64, u64),
     entries: VecDeque<Entry>,
 }
 
 impl Log {
-    /// Starts over from a snapshot.
+    /// Replaces the whole log with a snapshot.
     pub fn reset_to(&mut self, snapshot: Snapshot) {
         let meta = snapshot.get_metadata();
         self.before = (meta.index, meta.term);

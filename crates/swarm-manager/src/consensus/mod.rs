@@ -31,7 +31,8 @@ pub type Remains = RecoveredState;
 pub struct Persist {
     /// The increasing sequence number of this write.
     pub number: u64,
-    /// A snapshot that replaces everything written before it up to its index (see [`PersistedSnapshot::reset`]).
+    /// A snapshot that replaces all previously written data up to the snapshot's index (see
+    /// [`PersistedSnapshot::reset`]).
     pub snapshot: Option<PersistedSnapshot>,
     /// The number of older snapshots to keep in addition to this one.
     pub old_snapshots: u64,
@@ -218,7 +219,8 @@ pub struct Consensus {
     /// [`Self::campaign_early`].
     early_campaign_ticks: usize,
     applied: (u64, u64),
-    // This member's own proposals and their terms, by log index, so that they can be applied without decoding.
+    // This member's own proposals and their terms, by log index. They are kept so that they can be applied without
+    // decoding their log entries.
     proposed: BTreeMap<u64, (u64, Box<Proposal>)>,
     snapshot_interval: u64,
     old_snapshots: u64,
@@ -228,9 +230,9 @@ pub struct Consensus {
     persist: VecDeque<Persist>,
     // Messages that can be sent once the write with the given number is on disk.
     held: VecDeque<(u64, Vec<Message>)>,
-    // For each member with an unacknowledged snapshot, the ticks since it was sent.
+    // For each member that hasn't acknowledged a snapshot, the number of ticks since the snapshot was sent.
     snapshots_sent: BTreeMap<u64, usize>,
-    // The number of the pending write that contains a received snapshot.
+    // The sequence number of the pending disk write that contains a snapshot received from the leader.
     snapshot_unwritten: Option<u64>,
     // A locally created snapshot to include in the next write.
     local_snapshot: Option<PersistedSnapshot>,
@@ -394,12 +396,12 @@ impl Consensus {
         self.advance()
     }
 
-    /// Campaigns shortly after a restart instead of waiting for a full election timeout.
+    /// Starts an election shortly after a restart instead of waiting for a full election timeout.
     ///
-    /// If the whole cluster was shut down, there is no leader to wait for. The campaign starts with a pre-vote, so it
+    /// If the whole cluster was shut down, there is no leader to wait for. The election starts with a pre-vote, so it
     /// can't disrupt an existing leader, and members skip ticks at random to avoid split votes. A member whose last
-    /// vote was for itself was probably the leader. It gets a head start and campaigns on every tick, so a restarted
-    /// swarm keeps its leader.
+    /// vote was for itself was probably the leader. That member gets a head start and campaigns on every tick, so a
+    /// restarted swarm keeps its leader.
     fn campaign_early(&mut self) -> Result<(), ConsensusError> {
         if self.early_campaign_ticks == 0 {
             return Ok(());
@@ -421,12 +423,13 @@ impl Consensus {
     /// Handles a message from another member. A malformed message is rejected and changes nothing.
     pub fn step(&mut self, bytes: &[u8]) -> Result<(), ConsensusError> {
         let message = parse::<Message>("message", 0, bytes)?;
-        // Local messages must never come from a peer, and the `raft` crate panics or misbehaves on some of them.
+        // Reject message types that the `raft` crate only uses internally. A peer must never send them, and the crate
+        // panics or misbehaves on some of them.
         if raft::raw_node::is_local_msg(message.get_msg_type()) || message.to != self.raft_id() {
             return Err(ConsensusError::Raft("unexpected message".to_owned()));
         }
-        // A heartbeat's commit index never exceeds what the receiver acknowledged. The `raft` crate panics if that
-        // entry is missing.
+        // A heartbeat's commit index never exceeds the last entry that the receiver acknowledged. If this member
+        // doesn't have that entry, it has lost data, and the `raft` crate would panic.
         let last = self.raw.raft.raft_log.last_index();
         let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
         if is_heartbeat && message.term >= self.raw.raft.term && message.commit > last {
@@ -469,7 +472,8 @@ impl Consensus {
             return Err(ConsensusError::NotLeader);
         }
         self.raw.propose(Vec::new(), encode(&proposal)?).map_err(raft_error)?;
-        // The leader appends the entry immediately. Record the term to detect if a later leader overwrites it.
+        // The leader appends the entry immediately. Record its term so that we can tell if a later leader overwrites
+        // the entry.
         let index = self.raw.raft.raft_log.last_index();
         self.proposed.insert(index, (self.term(), Box::new(proposal)));
         self.advance()
@@ -554,7 +558,7 @@ impl Consensus {
         }
     }
 
-    /// Moves all pending output of the `raft` crate into the queues.
+    /// Moves the `raft` crate's pending disk writes, messages and committed entries into this member's output queues.
     fn advance(&mut self) -> Result<(), ConsensusError> {
         self.report_applied();
         self.pin_election_timeout();
@@ -592,7 +596,7 @@ impl Consensus {
             }
             let committed = ready.take_committed_entries();
             self.held.push_back((number, ready.take_persisted_messages()));
-            // Queue even an empty write, so that `persisted` is called for every number in order.
+            // Queue the write even if it is empty, so that `persisted` is called for every sequence number in order.
             self.persist.push_back(persist);
             self.raw.advance_append_async(ready);
             for entry in committed {

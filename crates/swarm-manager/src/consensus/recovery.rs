@@ -63,8 +63,8 @@ impl RecoveredState {
         self.last + 1
     }
 
-    /// Returns the persisted state of a single-member group that holds `store`. Its term is higher than any that this
-    /// member has seen.
+    /// Returns the persisted state of a single-member Raft group that holds `store`. The group's term is higher than
+    /// any term that this member has seen.
     pub fn state_of_one(
         self,
         raft_id: u64,

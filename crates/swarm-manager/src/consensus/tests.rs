@@ -248,7 +248,8 @@ fn a_malformed_message_changes_nothing() {
 
 #[test]
 fn leadership_is_confirmed_once_no_other_majority_is_possible() {
-    // Each case is the group size and the number of responses needed, not counting the waiting member.
+    // Each case gives the group size and the number of responses needed to confirm leadership, not counting the member
+    // that is waiting for the confirmation.
     for (members, others) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
         let mut cluster = Cluster::single_member();
         (2..=members).for_each(|id| cluster.add(id));
@@ -259,10 +260,10 @@ fn leadership_is_confirmed_once_no_other_majority_is_possible() {
         for (index, (id, other)) in offline.into_iter().enumerate() {
             let leader = cluster.members.get_mut(&1).unwrap();
             assert!(!leader.take_confirmation(76, members));
-            // A confirmation can only be taken once.
+            // `take_confirmation` succeeds only once per leadership check.
             assert_eq!(leader.take_confirmation(77, members), index == others, "{index} of {members} answered");
             cluster.members.insert(id, other);
-            // The check is resent with each heartbeat.
+            // The leadership check is resent with each heartbeat.
             cluster.ticks(1);
         }
     }

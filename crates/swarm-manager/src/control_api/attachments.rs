@@ -1,7 +1,7 @@
 //! Attaches standalone containers to swarm networks (`docker run --network`, `docker network connect`).
 //!
 //! Each attachment is a task that has no service and only holds addresses, like SwarmKit's network attachment task. A
-//! node may only make these requests for itself, which is enforced by the layer that sees its certificate.
+//! node may only make these requests for itself. The layer that authenticates the node's certificate enforces this.
 
 use std::net::IpAddr;
 use std::sync::Arc;

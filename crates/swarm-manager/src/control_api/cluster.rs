@@ -10,7 +10,7 @@ use super::{ControlError, ControlErrorKind, ControlResponse, Decision, FreshSecr
 use crate::ca;
 use crate::store::{Store, StoreAction};
 
-/// The minimum certificate lifetime. Shorter certificates would be renewed constantly.
+/// The minimum certificate lifetime. With a shorter lifetime, nodes would renew their certificates constantly.
 const MIN_CERT_EXPIRY: Duration = Duration::from_secs(3600);
 
 /// How long a removed node's ID is remembered after its certificate expires, to allow for clock skew.
@@ -76,7 +76,7 @@ pub(super) fn update(
         cluster.unlock_key = Some(EncryptionKey { subsystem: "unlock".to_owned(), key, lamport_time });
     }
     if let Some(root) = new_root {
-        // The manager that generated this root hadn't yet seen the previous rotation complete.
+        // The manager that generated this root certificate didn't know yet that the previous rotation had completed.
         if root.replaces != current.root_ca.digest {
             return Err(out_of_sequence());
         }
@@ -123,7 +123,7 @@ fn check(spec: &ClusterSpec, current: &ClusterSpec) -> Result<(), ControlError> 
         ));
     }
     for authority in &spec.external_cas {
-        // Docker only detects this when it first needs a certificate.
+        // Check the URL now. Docker doesn't detect a non-HTTPS URL until it first needs a certificate.
         if !authority.url.starts_with("https://") {
             return Err(invalid(format!("external CA {}: invalid HTTP scheme: it must be https", authority.url)));
         }

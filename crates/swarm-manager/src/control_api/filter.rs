@@ -1,7 +1,7 @@
 //! Filters for list requests.
 //!
-//! An object must match every filter. If a filter has several values, any one may match, except that all labels must
-//! match.
+//! An object must match every filter. If a filter has several values, the object only needs to match one of them. Label
+//! filters are the exception: the object must have all of the labels.
 
 use swarm_types::*;
 

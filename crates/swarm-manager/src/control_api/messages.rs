@@ -131,13 +131,14 @@ pub enum ControlRequest {
     },
     /// Removes a config that no service uses.
     RemoveConfig(String),
-    /// Marks a node as down without waiting for its heartbeats to time out. If the node is alive, its next message
-    /// restores it.
+    /// Marks a node as down without waiting for its heartbeats to time out. If the node is alive, it is marked as ready
+    /// again when it next contacts the leader.
     LoseNode(String),
 }
 
 impl ControlRequest {
-    /// Returns the node that the request is about, if this is a request that a node may send for itself.
+    /// For requests that a node may send on its own behalf, returns the ID of that node. Returns `None` for all other
+    /// requests.
     pub fn own_node(&self) -> Option<NodeId> {
         match self {
             Self::AttachNetwork { node, .. } | Self::DetachNetwork { node, .. } => Some(*node),
@@ -196,7 +197,8 @@ pub struct FreshSecrets {
     pub root: Option<RootRotation>,
 }
 
-/// Filters for listing nodes. Every non-empty list must match. As in Docker, names and IDs match by prefix.
+/// Filters for listing nodes. A node must match every filter that isn't empty. As in Docker, names and IDs match by
+/// prefix.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeFilters {
     /// ID prefixes.
@@ -209,7 +211,7 @@ pub struct NodeFilters {
     pub node_labels: Vec<String>,
     /// Roles.
     pub roles: Vec<NodeRole>,
-    /// Membership.
+    /// Membership states: pending or accepted.
     pub memberships: Vec<NodeMembership>,
 }
 

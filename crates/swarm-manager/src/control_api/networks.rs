@@ -140,8 +140,8 @@ fn daemon_error(kind: ControlErrorKind, message: impl Into<String>) -> ControlEr
 
 /// Validates a spec's IPAM options, first on their own and then against the other networks, using Docker's messages.
 ///
-/// SwarmKit creates a network with an overlapping subnet but never allocates it, so its services wait forever. We
-/// reject it instead, as Docker does for node-local networks.
+/// SwarmKit accepts a network with an overlapping subnet but never allocates it, so its services wait forever. We
+/// reject such a network instead, as Docker does for node-local networks.
 fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     let none = IpamOptions::default();
     let ipam = spec.ipam.as_ref().unwrap_or(&none);

@@ -92,7 +92,8 @@ pub(super) fn remove(
     cluster.revoked_nodes.push((id, node.certificate.not_after));
 
     let mut actions = vec![StoreAction::Update(Object::Cluster(Arc::new(cluster)))];
-    // The node will never report on its tasks again. Orphan them in the same proposal so that none is missed.
+    // The removed node will never report on its tasks again. Mark them as `ORPHANED` in the same proposal so that none
+    // is missed.
     for task in store.node_tasks(id).filter(|task| !task.status.state.is_terminal()) {
         let status = TaskStatus {
             timestamp: now,

@@ -18,7 +18,8 @@ const MAX_REPLICAS: u64 = 1_000_000;
 const MIN_NANO_CPUS: i64 = 1_000_000;
 const MIN_MEMORY: i64 = 4 * 1024 * 1024;
 
-/// The node-local networks. Tasks can use those that have a predefined swarm network.
+/// The networks that exist locally on each node. A task can use one only if the swarm has a predefined network of the
+/// same name.
 const NODE_NETWORKS: [&str; 3] = ["bridge", "host", "none"];
 
 /// Validates a spec without consulting the store.
@@ -43,7 +44,7 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), ControlError> {
 }
 
 fn check_mode(mode: &ServiceMode) -> Result<(), ControlError> {
-    // Negative numbers arrive as very large ones.
+    // A negative number in the request has wrapped around to a very large `u64` by this point.
     let negative = |number: u64| i64::try_from(number).is_err();
     match *mode {
         ServiceMode::Replicated { replicas } => {
@@ -245,8 +246,8 @@ fn check_none_missing(kind: &str, missing: Vec<&str>) -> Result<(), ControlError
 
 /// Checks that no other service publishes the same ports.
 ///
-/// An ingress port is open on every node, so it conflicts with both publish modes. Several services may publish the
-/// same port in host mode, as they can run on different nodes.
+/// An ingress port is open on every node, so no other service can publish that port in either ingress or host mode.
+/// Several services may publish the same port in host mode, because they can run on different nodes.
 pub(super) fn check_ports_free(
     store: &Store,
     spec: &ServiceSpec,

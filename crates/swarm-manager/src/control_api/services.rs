@@ -38,8 +38,8 @@ pub(super) fn create(
     }))))
 }
 
-/// Updates a service or rolls it back. Every spec change increments the spec version, including a rollback, so that
-/// tasks created by the rollback can be distinguished from the original ones.
+/// Updates a service or rolls it back. Every spec change, including a rollback, increments the spec version, so that
+/// tasks created by a rollback can be distinguished from the original tasks.
 pub(super) fn update(
     now: Timestamp,
     store: &Store,

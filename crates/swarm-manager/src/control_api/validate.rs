@@ -61,7 +61,7 @@ pub(super) fn is_image_reference(text: &str) -> bool {
     if !digest.is_none_or(is_digest) {
         return false;
     }
-    // A colon after the last slash starts the tag. A colon before it starts a port.
+    // A colon after the last slash starts the tag. A colon before that slash starts the registry's port.
     let path_start = rest.rfind('/').map_or(0, |slash| slash + 1);
     let (name, tag) = match rest[path_start..].find(':') {
         Some(colon) => (&rest[..path_start + colon], Some(&rest[path_start + colon + 1..])),

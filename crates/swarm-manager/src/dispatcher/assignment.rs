@@ -1,9 +1,9 @@
 //! Computes each node's assignments and the changes since they were last sent.
 //!
-//! A node receives its tasks from `ASSIGNED` until they are removed. It receives only the secrets and configs of tasks
-//! that may still run, which limits what a compromised worker can leak. It receives the networks that it is attached to
-//! itself, including ingress, and those of its tasks until they terminate, because a stopping task still serves its
-//! last connections.
+//! A node receives its tasks from the time they reach `ASSIGNED` until they are removed. It receives only the secrets
+//! and configs of tasks that may still run, which limits what a compromised worker can leak. It also receives the
+//! networks that the node itself is attached to, including ingress, and the networks of its tasks. A task's networks
+//! stay assigned until the task terminates, because a stopping task still serves its last connections.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -85,7 +85,7 @@ pub(super) fn concerns_agent(old: &Task, new: &Task) -> bool {
     old.node_id != new.node_id
         || old.desired_state != new.desired_state
         || (old.status.state < TaskState::Assigned) != (new.status.state < TaskState::Assigned)
-        // A task's dependencies are withdrawn when it terminates.
+        // When a task terminates, the node no longer needs its networks, secrets and configs.
         || old.status.state.is_terminal() != new.status.state.is_terminal()
         || old.spec != new.spec
         || old.networks != new.networks

@@ -9,7 +9,8 @@ use swarm_types::{NodeId, Timestamp};
 pub(super) enum DeadlineKind {
     /// The node has a session and is marked down if it misses its heartbeats.
     Session,
-    /// The node was known to the previous leader and is marked down unless it connects to this one.
+    /// The node was known to the previous leader. It is marked down unless it connects to the new leader by the
+    /// deadline.
     Unknown,
     /// The node is down, and its tasks are orphaned at the deadline.
     Down,

@@ -33,11 +33,11 @@ use statuses::Statuses;
 /// The minimum heartbeat period, regardless of the settings. Docker accepts periods as short as a nanosecond.
 const MIN_PERIOD: Duration = Duration::from_millis(200);
 
-/// The maximum number of actions in one proposal. It is lower than for other components, because each node description
-/// or task status takes about a kilobyte and shares nothing with the others.
+/// The maximum number of actions in one proposal. The limit is lower than for other components, because each node
+/// description or task status takes about a kilobyte in the Raft log and shares no data with the other actions.
 const MAX_REPORTS: usize = 200;
 
-/// The number of silent heartbeat periods after which a node is marked down.
+/// A node is marked down after this many heartbeat periods without a heartbeat.
 const SILENT_PERIODS: u32 = 3;
 /// The number of heartbeat periods that a node has to reconnect after a leader change.
 const UNKNOWN_PERIODS: u32 = 2 * SILENT_PERIODS;
@@ -74,7 +74,7 @@ pub struct Dispatcher {
     managers: Vec<ManagerPeer>,
     /// Nodes whose assignments need to be sent.
     dirty: BTreeSet<NodeId>,
-    /// When the first of the `dirty` nodes was marked.
+    /// When the first of the nodes in `dirty` was added to that set.
     dirty_since: Option<Timestamp>,
     messages: VecDeque<(NodeId, DispatcherMessage)>,
 }
@@ -159,8 +159,8 @@ impl Dispatcher {
         self.sessions.len()
     }
 
-    /// Returns the nodes that haven't reconnected since the leader changed but still may. They only have the previous
-    /// leader's list of managers.
+    /// Returns the nodes that haven't reconnected since the leader changed and still have time to do so. These nodes
+    /// only have the previous leader's list of managers.
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
         self.deadlines.nodes_with(DeadlineKind::Unknown)
     }
@@ -303,8 +303,8 @@ impl Dispatcher {
                 node.manager_status.is_some()
             }
             Event::Updated { old: Object::Node(old), new: Object::Node(new) } => {
-                // Detect a node that something else marked down. The dispatcher's own changes are still in
-                // `node_statuses` at this point.
+                // Detect a node that was marked down by something other than the dispatcher. If the dispatcher had made
+                // the change, the node would still be in `node_statuses`.
                 let lost = old.status.state != NodeState::Down && new.status.state == NodeState::Down;
                 if lost && !self.node_statuses.contains_key(&new.id) {
                     self.down(now, new.id, &new.status.message, store);
@@ -333,7 +333,7 @@ impl Dispatcher {
         }
     }
 
-    /// Sends each dirty node its pending assignment changes.
+    /// Sends pending assignment changes to each node in `dirty`.
     fn flush(&mut self, store: &Store) {
         self.dirty_since = None;
         for node in std::mem::take(&mut self.dirty) {
@@ -401,7 +401,8 @@ impl Component for Dispatcher {
                 }
             }
             Object::Network(_) | Object::Secret(_) | Object::Config(_) => {
-                // Mark all nodes, because these changes are rare and checking each node is cheap.
+                // Recheck the assignments of every connected node, because networks, secrets and configs rarely change
+                // and checking a node is cheap.
                 if !matches!(event, Event::Created(_)) {
                     self.dirty.extend(self.sessions.keys().copied());
                     self.dirty_since.get_or_insert(now);

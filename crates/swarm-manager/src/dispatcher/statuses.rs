@@ -6,13 +6,13 @@ use swarm_types::*;
 
 use crate::store::{Store, StoreAction};
 
-/// Agents' strings and lists are truncated to these limits, because every manager keeps each status in memory and in
-/// its log.
+/// Strings and lists in task statuses from agents are truncated to these limits, because every manager keeps each
+/// status in memory and in its Raft log.
 const MAX_TEXT_BYTES: usize = 4 * 1024;
 const MAX_CONTAINER_ID_BYTES: usize = 128;
 const MAX_HOST_PORTS: usize = 1024;
 
-/// The latest status of each task that hasn't reached the store yet.
+/// For each task, the latest reported status, if that status isn't in the store yet.
 #[derive(Debug, Default)]
 pub(super) struct Statuses {
     waiting: BTreeMap<TaskId, (NodeId, TaskStatus)>,

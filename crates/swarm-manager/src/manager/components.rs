@@ -1,5 +1,5 @@
-//! The components that run on the leader. They are all driven through one trait, but the dispatcher also has its own
-//! field because it handles agent messages.
+//! The components that run on the leader. They are all driven through the `Component` trait, but the dispatcher is also
+//! kept in a separate field because it handles agent messages.
 
 use swarm_types::IdSource;
 

@@ -24,7 +24,7 @@ pub(super) enum Proposer {
 pub(super) enum Pending {
     /// A user's write, which is answered with `response`.
     Control { request: Box<ControlRequest>, response: ControlResponse },
-    /// An internal write or a membership change.
+    /// A write that the manager's caller requested directly, or a Raft membership change.
     Applied,
 }
 

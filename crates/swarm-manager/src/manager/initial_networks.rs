@@ -9,7 +9,8 @@ use crate::store::StoreAction;
 /// Returns the actions that create the initial networks in a new swarm's first proposal.
 ///
 /// The operator may remove and recreate `ingress`. `bridge` and `host` are placeholders for each node's networks of the
-/// same names (SwarmKit's predefined networks), so that `docker service create --network host` resolves.
+/// same names (SwarmKit's predefined networks), so that `docker service create --network host` finds a network with
+/// that name.
 pub(super) fn initial_networks(ids: &mut IdSource) -> Vec<StoreAction> {
     let ingress = NetworkSpec {
         annotations: Annotations::named("ingress"),

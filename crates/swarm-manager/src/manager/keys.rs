@@ -1,8 +1,10 @@
-//! The keys that encrypt gossip and overlay traffic. They are generated with the swarm and rotated periodically.
+//! The keys that encrypt gossip and overlay traffic. They are generated when the swarm is created and rotated
+//! periodically.
 //!
-//! Each subsystem has three keys. The newest isn't used yet, so that every node receives it first. The middle one
-//! encrypts. The oldest still decrypts traffic from slow nodes. A rotation adds a key and drops the oldest, like
-//! SwarmKit's key manager. The caller supplies the key material, because this crate has no cryptographic random source.
+//! Each subsystem has three keys. The newest key isn't used yet, so that every node has time to receive it. The middle
+//! key encrypts traffic. The oldest key still decrypts traffic from nodes that haven't switched yet. A rotation adds a
+//! key and drops the oldest, like SwarmKit's key manager. The caller supplies the key material, because this crate has
+//! no cryptographic random source.
 
 use std::time::Duration;
 
@@ -62,7 +64,7 @@ impl Manager {
                 false => rotated(&cluster.network_keys, &mut draw),
             };
             let id = cluster.id;
-            // If this proposal is dropped, the keys stay until the next rotation.
+            // If this proposal is dropped, the current keys stay in use until the next rotation.
             let action = keys.map(|keys| StoreAction::SetNetworkKeys { id, keys });
             if let Some(action) = action {
                 self.propose(now, vec![action], false);

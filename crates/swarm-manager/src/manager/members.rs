@@ -10,7 +10,8 @@ use crate::store::ProposalId;
 #[derive(Debug, Default)]
 pub(super) struct MemberChanges {
     pub waiting: VecDeque<MemberChange>,
-    /// The request and Raft ID of a rejoining manager, which is answered once leadership is confirmed.
+    /// The request ID and Raft ID of a manager that is rejoining. The request is answered once this manager has
+    /// confirmed that it is still the leader.
     pub confirming: Option<(ProposalId, u64)>,
 }
 
@@ -71,11 +72,12 @@ impl Manager {
     }
 }
 
-/// Returns the existing Raft ID of a manager that is rejoining because it missed the first response.
+/// Returns the existing Raft ID of a manager that asks to join again because it missed the response to its first
+/// request.
 ///
-/// The leader must confirm its leadership before sending this ID. A deposed leader could report a membership that the
-/// manager has since lost, along with the record of its votes. Committing a log entry would also confirm leadership,
-/// but if a member is down, the quorum may depend on the very manager that is waiting.
+/// The leader must confirm that it is still the leader before sending this ID. Otherwise, a former leader could return
+/// the ID of a member that has since been removed and has lost the record of its votes. Committing a log entry would
+/// also confirm leadership, but if a member is down, the quorum may depend on the manager that is waiting for its ID.
 fn known_raft_id(consensus: &Consensus, change: &MemberChange) -> Option<u64> {
     let new = change.member.as_ref()?;
     let same = |old: &Member| old.node_id == new.node_id && old.addr == new.addr;

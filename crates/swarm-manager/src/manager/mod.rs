@@ -131,8 +131,8 @@ pub struct Manager {
     tick: Duration,
     components: Components,
     in_flight: InFlight,
-    // The members to remove, cached once no other role changes are pending. Reset to `None` when a node or member
-    // changes.
+    // The Raft members to remove, cached once no other role changes are pending. Reset to `None` whenever a node or a
+    // member changes.
     leaving: Option<Leaving>,
     keys_due: Timestamp,
     // The term in which this manager started its components as the leader.
@@ -158,7 +158,7 @@ impl Manager {
         let id = ProposalId { proposer: config.raft_id, serial: 0 };
         let mut actions =
             vec![StoreAction::Create(Object::Cluster(cluster.into())), StoreAction::Create(Object::Node(node.into()))];
-        // Use a different seed so that these IDs don't collide with the ones that the manager generates later.
+        // Use a different seed so that these IDs don't collide with IDs that the manager generates later.
         actions.extend(initial_networks::initial_networks(&mut IdSource::from_seed(
             config.seed.rotate_left(32) ^ now.as_nanos() as u64,
         )));
@@ -168,8 +168,9 @@ impl Manager {
         Consensus::bootstrap_state(config.raft_id, &data)
     }
 
-    /// Converts a member's disk `state` into that of a single-manager cluster, for `--force-new-cluster`. The result
-    /// keeps all objects, has this manager at `addr` as its only member, and uses `spec` as the swarm's settings.
+    /// Converts a member's on-disk `state` into the state of a single-manager cluster, for `--force-new-cluster`. The
+    /// result keeps all objects, has this manager at `addr` as its only member, and uses `spec` as the swarm's
+    /// settings.
     pub fn state_of_one(
         now: Timestamp,
         config: &ManagerConfig,
@@ -205,8 +206,8 @@ impl Manager {
         let mut manager = Self {
             consensus,
             store: Store::default(),
-            // Starting from the clock keeps serials increasing across restarts, as there is at most one proposal per
-            // nanosecond.
+            // Start from the current time in nanoseconds so that serial numbers keep increasing across restarts. A
+            // manager never makes more than one proposal per nanosecond.
             next_serial: u64::try_from(now.as_nanos()).unwrap_or(0),
             next_request: 1,
             next_tick: now.plus(TICK),
@@ -543,7 +544,7 @@ impl Manager {
         }
     }
 
-    /// Polls every proposer that has nothing in flight. Returns whether anything was proposed.
+    /// Polls every proposer that has no proposal in flight. Returns whether anything was proposed.
     fn drive(&mut self, now: Timestamp) -> Result<bool, ConsensusError> {
         if self.leading.is_none() {
             return Ok(false);

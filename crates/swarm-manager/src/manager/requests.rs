@@ -33,7 +33,7 @@ impl Manager {
         Ok(id)
     }
 
-    /// Processes queued writes until one is in flight. Returns whether one was proposed.
+    /// Processes queued write requests until one of them produces a Raft proposal. Returns whether a proposal was made.
     pub(super) fn process_writes(&mut self, now: Timestamp) -> bool {
         while !self.in_flight.has(Proposer::Users)
             && let Some((id, request)) = self.writes.pop_front()

@@ -22,7 +22,7 @@ use crate::store::StoreAction;
 pub(super) struct Leaving {
     /// The node ID and Raft ID of a demoted manager.
     demoted: Option<(NodeId, u64)>,
-    /// The Raft ID of a member whose node was removed, and which must not remain a voter.
+    /// The Raft ID of a member whose node was removed from the swarm. That member must not remain a voter.
     removed: Option<u64>,
 }
 
@@ -42,13 +42,13 @@ impl Manager {
             self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
-        // Keep a demoted member until all manager statuses are stored, because storing them notifies the connected
-        // nodes.
+        // Don't remove a demoted member until every node's manager status is in the store, because storing the statuses
+        // is what tells the connected nodes which managers exist.
         self.remove_leaving_member(Leaving { demoted: None, ..leaving })?;
         Ok(self.propose_for(Proposer::Roles, now, actions))
     }
 
-    /// Returns the updates to nodes' roles and manager statuses, and the members to remove.
+    /// Returns the actions that update node roles and manager statuses, along with the Raft members to remove.
     fn plan_role_changes(&self) -> (Vec<StoreAction>, Leaving) {
         let mut actions = Vec::new();
         let mut demoted = None;
@@ -75,7 +75,7 @@ impl Manager {
         (actions, Leaving { demoted, removed: removed.map(|(raft_id, _)| *raft_id) })
     }
 
-    /// Removes a member from the group, if one should leave and that is safe.
+    /// Removes a demoted or removed node from the Raft group, if there is such a node and removing it is safe.
     fn remove_leaving_member(&mut self, Leaving { demoted, removed }: Leaving) -> Result<(), ConsensusError> {
         // Keep a demoted member until every node has reconnected to this leader and learned the remaining managers.
         // Don't wait for the demoted node itself if it is unreachable.
@@ -91,7 +91,8 @@ impl Manager {
         }
     }
 
-    /// Returns the manager status to store for a node. Leadership and reachability are filled in on read.
+    /// Returns the manager status to store for a node. Leadership and reachability aren't stored, because they are
+    /// filled in when the node is read.
     fn manager_status(&self, node: NodeId) -> Option<ManagerStatus> {
         let (raft_id, member) = self.members().iter().find(|(_, member)| member.node_id == node)?;
         Some(ManagerStatus { raft_id: *raft_id, addr: member.addr.clone(), ..ManagerStatus::default() })

@@ -1,7 +1,7 @@
-//! Rejects tasks whose node no longer suits them because its labels, role or resources changed.
+//! Rejects tasks whose node no longer meets their requirements because the node's labels, role or resources changed.
 //!
 //! The enforcer sets the observed state to `REJECTED` and leaves the desired state alone. The orchestrator then
-//! replaces the task like any other that terminated. The orchestrator also handles drained nodes, and paused nodes keep
+//! replaces the task like any other terminated task. The orchestrator also handles drained nodes, and paused nodes keep
 //! their tasks.
 
 use std::collections::BTreeSet;
@@ -13,7 +13,7 @@ use crate::component::{Component, MAX_ACTIONS};
 use crate::outdated::matches_constraints;
 use crate::store::{Event, Store, StoreAction};
 
-/// The component that evicts tasks from nodes that no longer suit them.
+/// The component that evicts tasks from nodes that no longer meet the tasks' requirements.
 #[derive(Debug, Default)]
 pub struct ConstraintEnforcer {
     dirty: BTreeSet<NodeId>,
@@ -38,8 +38,8 @@ fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
         {
             continue;
         }
-        // Use the service's constraints, because a task isn't replaced when only they change and its node satisfies
-        // them.
+        // Use the service's constraints, because the task's copy may be outdated. An update that changes only the
+        // constraints doesn't replace a task whose node satisfies the new constraints.
         let service = task.service_id.and_then(|service| store.services().get(service));
         let spec = service.map_or(&task.spec, |service| &service.spec.task);
         let reserved = task.spec.resources.as_ref().and_then(|resources| resources.reservations.clone());

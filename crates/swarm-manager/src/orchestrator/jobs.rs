@@ -1,4 +1,4 @@
-//! Jobs, which run tasks to completion: either a fixed number or one per node.
+//! Jobs, which run tasks to completion: either a fixed number of tasks or one task per node.
 //!
 //! Each run of a job (`job_status.iteration`) has its own tasks, and tasks from earlier runs are stopped. As in
 //! SwarmKit, replicated jobs keep already terminated tasks as history, but global jobs don't. A completed task keeps

@@ -16,9 +16,9 @@ pub(super) struct Pass<'a> {
     pub ids: &'a mut IdSource,
     /// When to reconcile the service again even if no event arrives.
     pub wake: Option<Timestamp>,
-    /// Whether actions were left out because the proposal was full, so that another pass is needed immediately.
+    /// Whether actions were left out because the proposal was full. If so, another pass is needed immediately.
     pub truncated: bool,
-    /// Empty slots that didn't get a task only because the proposal was full.
+    /// Empty slots that would have received a task if the proposal hadn't been full.
     pub unfilled: Vec<SlotKey>,
     /// The number of tasks created.
     pub created: usize,
@@ -27,7 +27,7 @@ pub(super) struct Pass<'a> {
     actions: &'a mut Vec<StoreAction>,
 }
 
-/// The service data, other than the spec, that all of its new tasks share.
+/// The data that all new tasks of a service share, apart from the task spec.
 struct Shared {
     service: ServiceId,
     annotations: Arc<Annotations>,
@@ -40,7 +40,8 @@ impl Shared {
         Self {
             service: service.id,
             annotations: Arc::new(service.spec.annotations.clone()),
-            // The allocator fills in everything but the spec, which is recorded to detect later port changes.
+            // Record the endpoint spec so that later port changes can be detected. The allocator fills in the rest of
+            // the endpoint.
             endpoint: Arc::new(ServiceEndpoint { spec, ..ServiceEndpoint::default() }),
         }
     }

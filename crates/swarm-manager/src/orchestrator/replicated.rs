@@ -21,7 +21,8 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
             remove(pass, slot);
         }
     }
-    // Choose the new slots before removing dead ones, so that a reused slot keeps its history.
+    // Choose the slots to add before removing slots that no longer count as replicas, so that a reused slot keeps its
+    // task history.
     let added = free_numbers(&used, wanted.saturating_sub(count));
     for slot in dead {
         if !added.contains(&slot.key) {
@@ -41,7 +42,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
                 || task.node_id.is_some_and(|id| must_leave(pass.store.nodes().get(id)))
         });
     }
-    // Unless the proposal is already full, only the new slots remain to be handled.
+    // If the proposal isn't full yet, all other work is done, and only the new slots still need tasks.
     let only_new = !pass.truncated;
     let mut added = added.into_iter();
     while let Some(key) = added.next() {
@@ -54,8 +55,9 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
     }
 }
 
-/// Returns whether a slot counts as a replica: it has an active task, or its last task terminated and the restart
-/// policy forbids another. A rollback refills the second kind, so that it ends with all replicas.
+/// Returns whether a slot counts as a replica. It does if it has an active task, or if its last task terminated and the
+/// restart policy forbids a replacement. During a rollback, only slots with an active task count, so that the rollback
+/// refills the other slots and restores all replicas.
 pub(super) fn is_used(service: &Service, slot: &Slot<'_>) -> bool {
     if slot.active().next().is_some() {
         return true;
@@ -71,8 +73,8 @@ fn free_numbers(used: &[&Slot<'_>], count: usize) -> BTreeSet<SlotKey> {
     (1..).map(SlotKey::Number).filter(|key| !taken.contains(key)).take(count).collect()
 }
 
-/// Sorts slots by priority to keep when scaling down. It prefers one slot per node before a second on any node, then
-/// running tasks, then low slot numbers.
+/// Sorts slots so that the best ones to keep when scaling down come first. The order favours keeping one slot on each
+/// node over keeping a second slot on any node. Ties go to slots with a running task, and then to lower slot numbers.
 fn sort_to_keep(slots: &mut Vec<&Slot<'_>>) {
     let runs = |slot: &Slot<'_>| slot.active().any(|task| task.status.state == TaskState::Running);
     slots.sort_by_key(|slot| (!runs(slot), slot.key));

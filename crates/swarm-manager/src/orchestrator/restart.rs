@@ -1,9 +1,9 @@
 //! Replaces tasks that terminated or lost their node, according to the restart policy.
 //!
 //! The replacement is created immediately with desired state `READY`, so its node can pull the image while the restart
-//! delay passes and the old task stops. It is then set to run. Restarts are counted from the slot's history: every task
-//! of the newest spec version except the first is a restart. The [`TaskReaper`](super::TaskReaper) keeps enough history
-//! for this, so the count survives a leader change.
+//! delay passes and the old task stops. The replacement is then told to run. Restarts are counted from the slot's
+//! history: among the tasks with the newest spec version, every task after the first counts as a restart. The
+//! [`TaskReaper`](super::TaskReaper) keeps enough history for this, so the count survives a leader change.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -51,8 +51,8 @@ fn restarts_until<'a>(slot: &'a Slot<'_>, task: &'a Task) -> impl Iterator<Item 
     slot.tasks[first.min(end)..end].iter().rev().map(|t| t.meta.created_at)
 }
 
-/// Restarts the slot's tasks for which `has_ended` returns true. If none was restarted, starts any waiting tasks that
-/// are due.
+/// Restarts the slot's tasks for which `has_ended` returns true. If no task was restarted, starts any `READY` tasks
+/// that have waited long enough.
 pub(super) fn restart_or_start(
     pass: &mut Pass<'_>,
     service: &Service,
@@ -74,8 +74,8 @@ pub(super) fn restart_or_start(
 /// so if the task's own restart delay hasn't passed.
 fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task) -> bool {
     if task.desired_state == DesiredState::Ready {
-        // The task failed during its restart delay. Wait out the delay, or a missing image would be retried in a tight
-        // loop.
+        // The task failed before its restart delay was over. Wait for the rest of the delay, because otherwise a task
+        // with a missing image would be retried in a tight loop.
         let delay = restart_delay(pass, slot, task);
         if !pass.has_elapsed(task.meta.created_at, delay) {
             return false;
@@ -94,7 +94,7 @@ fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task)
     true
 }
 
-/// Starts the slot's `READY` tasks whose wait is over.
+/// Starts the slot's `READY` tasks once they no longer have to wait for a restart delay or for an old task to stop.
 pub(super) fn start_ready(pass: &mut Pass<'_>, slot: &Slot<'_>) {
     for task in slot.active() {
         if task.desired_state != DesiredState::Ready || task.status.state > TaskState::Running {
@@ -116,8 +116,8 @@ pub(super) fn start_ready(pass: &mut Pass<'_>, slot: &Slot<'_>) {
 
 /// Returns how long a task waits after its creation before it starts.
 ///
-/// There is no delay if the task was created by an update (its predecessor has another spec version) or replaces one on
-/// a drained node, because nothing failed.
+/// There is no delay if the task was created by an update (its predecessor has a different spec version) or replaces a
+/// task on a drained node, because nothing failed in either case.
 fn restart_delay(pass: &Pass<'_>, slot: &Slot<'_>, task: &Task) -> Duration {
     let position = slot.tasks.iter().position(|t| t.id == task.id).unwrap_or(0);
     let Some(predecessor) = slot.tasks[..position].iter().rev().find(|t| !is_active(t)) else { return Duration::ZERO };

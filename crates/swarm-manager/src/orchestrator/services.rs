@@ -11,8 +11,8 @@ use super::{global, jobs, replicated};
 use crate::component::Component;
 use crate::store::{Event, Store, StoreAction};
 
-/// The maximum number of services that get new tasks in one proposal. The proposal holds each one's spec, which may be
-/// large.
+/// The maximum number of services that get new tasks in one proposal. The proposal contains the spec of each of these
+/// services, and specs may be large.
 pub(super) const MAX_SERVICES: usize = 200;
 
 /// The component that reconciles every service's tasks with its spec.
@@ -33,7 +33,8 @@ pub struct ServiceOrchestrator {
 struct Filling {
     /// The empty slots that still need a task, in reverse order.
     slots: Vec<SlotKey>,
-    /// The number of tasks that the service should have at the end. A different count means that a proposal was lost.
+    /// The number of tasks that the service should have once all slots are filled. If the actual number differs, a
+    /// proposal was lost.
     tasks: usize,
 }
 
@@ -55,7 +56,8 @@ impl ServiceOrchestrator {
         };
         let updating = || store.services().get(service_id).is_some_and(|service| is_updating(service));
         if just_ended || desired_changed || misplaced() || updating() {
-            // The fast path creates tasks itself, so only a change to an existing task ends it.
+            // Stop using the fast path (`filling`) only if an existing task changed. New tasks don't count, because the
+            // fast path creates them itself.
             if old.is_some() {
                 self.filling.remove(&service_id);
             }
@@ -71,8 +73,8 @@ impl ServiceOrchestrator {
         }
     }
 
-    /// Creates the next batch of tasks on the fast path. Returns `false` if no slots are left, in which case the
-    /// service is reconciled normally unless it has the expected number of tasks.
+    /// Creates the next batch of tasks for a service in `filling`. Returns `false` if no empty slots are left. The
+    /// service then gets a full reconciliation, unless it has the expected number of tasks.
     fn fill(&mut self, now: Timestamp, store: &Store, id: ServiceId, actions: &mut Vec<StoreAction>) -> bool {
         let (Some(filling), Some(service)) = (self.filling.get_mut(&id), store.services().get(id)) else {
             return false;
@@ -189,7 +191,8 @@ impl Component for ServiceOrchestrator {
         while let Some(id) = self.dirty.first().copied().filter(|_| services < MAX_SERVICES) {
             if self.filling.contains_key(&id) {
                 if self.fill(now, store, id, &mut actions) {
-                    // Leave the service dirty, because the new tasks aren't in the store yet.
+                    // Leave the service in `dirty` so that it is reconciled again, because its new tasks aren't in the
+                    // store yet.
                     break;
                 }
                 continue;
@@ -225,7 +228,8 @@ impl Component for ServiceOrchestrator {
 
     fn clock_set(&mut self, offset_nanos: i64) {
         self.updates.values_mut().for_each(|run| run.clock_set(offset_nanos));
-        // Recompute these deadlines, because they derive from stored timestamps, which weren't shifted.
+        // Recompute these deadlines instead of shifting them, because they are based on timestamps in the store, and
+        // the clock adjustment didn't change those.
         let waiting = std::mem::take(&mut self.wakes);
         self.mark_dirty(waiting.into_keys());
     }

@@ -76,12 +76,12 @@ pub(super) fn sort_by_age(tasks: &mut [&Arc<Task>]) {
     });
 }
 
-/// Returns whether a node was removed, has left or is down.
+/// Returns whether a node is down, has left the swarm or was removed from it.
 pub(super) fn is_lost(node: Option<&Arc<Node>>) -> bool {
     node.is_none_or(|node| matches!(node.status.state, NodeState::Down | NodeState::Disconnected))
 }
 
-/// Returns whether tasks must leave a node because it is lost or drained.
+/// Returns whether tasks must be moved off a node because the node is lost (see [`is_lost`]) or drained.
 pub(super) fn must_leave(node: Option<&Arc<Node>>) -> bool {
     is_lost(node) || node.is_some_and(|node| node.spec.availability == NodeAvailability::Drain)
 }

@@ -20,11 +20,12 @@ pub struct TaskReaper {
     dirty: BTreeSet<ServiceId>,
     /// Tasks that may be ready for deletion.
     removable: BTreeSet<TaskId>,
-    /// The number of tasks in each slot. A new task only triggers a check if its slot exceeds the limit.
+    /// The number of tasks in each slot. A new task triggers a check of the service's history only if the task's slot
+    /// exceeds the history limit.
     counts: BTreeMap<History, usize>,
 }
 
-/// Identifies a slot across all services: by number, or by node if the number is 0.
+/// Identifies a slot across all services: by service and slot number, or by service and node if the slot number is 0.
 type History = (ServiceId, u64, Option<NodeId>);
 
 fn history_of(task: &Task) -> Option<History> {
@@ -38,7 +39,8 @@ impl TaskReaper {
     }
 }
 
-/// Returns whether a task can't be running and is either marked for removal or a network attachment.
+/// Returns whether a task can be deleted: it is known not to be running, and it is either marked for removal or a
+/// network attachment task.
 fn is_removable(task: &Task) -> bool {
     (task.desired_state == DesiredState::Remove || task.service_id.is_none()) && is_finished(task)
 }
@@ -78,9 +80,9 @@ fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
 
 /// Returns whether the orchestrator still needs a terminated task.
 ///
-/// A completed task of a job's current run and the last task of a slot show that the slot needs no new task. The
-/// predecessor of a waiting task determines its restart delay. Without them, the orchestrator would redo the work or
-/// skip the delay.
+/// The orchestrator needs the completed tasks of a job's current run, and the last task of each slot, to tell that
+/// those slots need no new task. It needs the predecessor of a waiting task to determine the restart delay. Without
+/// these tasks, the orchestrator would redo the work or skip the delay.
 fn is_still_needed(service: &Service, task: &Task, slot: &[&Arc<Task>]) -> bool {
     let run = service.job_status.map(|job| job.iteration);
     let completed = service.spec.mode.is_job() && task.status.state == TaskState::Complete && task.job_iteration == run;
@@ -135,7 +137,7 @@ impl Component for TaskReaper {
                     self.dirty.insert(slot.0);
                 }
             }
-            // A lower limit takes effect immediately, whereas SwarmKit waits for each slot's next task.
+            // A lower history limit takes effect immediately. SwarmKit only applies it when a slot gets its next task.
             (Event::Updated { old: Object::Cluster(old), .. }, Object::Cluster(new))
                 if old.spec.task_history_retention_limit != new.spec.task_history_retention_limit =>
             {

@@ -1,10 +1,11 @@
-//! Rolling updates, which replace tasks created from an old spec a few at a time.
+//! Rolling updates, which replace a service's outdated tasks a few at a time.
 //!
 //! A slot is *dirty* if its task doesn't match the service's spec or if it has more than one active task. At most
-//! `parallelism` slots are in progress at a time, each from the creation of its new task until that task runs or fails
-//! and the delay has passed. A new task that fails before running, or within the monitoring period, counts toward the
-//! failure ratio. If the ratio is exceeded, the update either pauses or restores the previous spec and rolls back using
-//! the same logic. The update is complete when no slot is dirty and the monitoring period is over.
+//! `parallelism` slots are in progress at a time. A slot is in progress from the creation of its new task until that
+//! task runs or fails and the update delay has passed. A new task that fails before running, or within the monitoring
+//! period, counts toward the failure ratio. If the ratio is exceeded, the update either pauses or restores the previous
+//! spec and rolls back using the same logic. The update is complete when no slot is dirty and the monitoring period is
+//! over.
 //!
 //! [`UpdateProgress`] tracks each update. A new leader reconstructs it from the tasks' versions and timestamps.
 
@@ -95,7 +96,8 @@ pub(super) fn update(
     };
     for slot in &dirty {
         let clean: Vec<_> = slot.active().filter(|task| !is_dirty(service, task, pass.store)).collect();
-        // If the slot already has its new task, stop the others. With start-first, wait until the new task is running.
+        // If the slot already has an up-to-date task, stop its other tasks. With the `start-first` order, wait until
+        // the new task is running.
         if let Some(keep) = clean.iter().max_by_key(|task| (task.desired_state, task.status.state)) {
             let must_run_first = config.order == UpdateOrder::StartFirst && keep.status.state != TaskState::Running;
             if !must_run_first {
@@ -228,8 +230,8 @@ fn set_status(pass: &mut Pass<'_>, service: &Service, state: UpdateState, messag
 }
 
 impl UpdateProgress {
-    /// Reconstructs an update's progress from the tasks of the current version that have replaced an outdated task
-    /// since the update started.
+    /// Reconstructs an update's progress from the store. It looks at tasks that have the current spec version and have
+    /// replaced an outdated task since the update started.
     fn reconstruct(pass: &Pass<'_>, service: &Service, slots: &[&Slot<'_>], dirty: usize) -> Self {
         let mut run = Self {
             spec_version: service.spec_version,
@@ -260,8 +262,8 @@ impl UpdateProgress {
         for (id, started) in &mut self.created {
             let Some(task) = pass.store.tasks().get(*id) else { continue };
             if started.is_none() && task.status.state >= TaskState::Running {
-                // The agent's clock may be wrong, so use its timestamp only if it is in the past, as it is after a
-                // leader change.
+                // Use the agent's timestamp, because a new leader may first see the task long after it started. The
+                // agent's clock may be wrong, so never use a time in the future.
                 let at = if task.status.timestamp.is_zero() { pass.now } else { task.status.timestamp.min(pass.now) };
                 *started = Some(at);
                 self.last_started = self.last_started.max(at);

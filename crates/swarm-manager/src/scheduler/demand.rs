@@ -46,7 +46,8 @@ impl Demand {
 pub(super) struct Usage {
     nano_cpus: i64,
     memory_bytes: i64,
-    /// The generic resources in use: counts for discrete kinds here, and names for named kinds in `named`.
+    /// The number of units in use for each kind of discrete (counted) generic resource. Named resources are tracked in
+    /// `named`.
     discrete: BTreeMap<String, i64>,
     named: BTreeMap<String, BTreeSet<String>>,
     host_ports: BTreeMap<(PortProtocol, u16), u32>,

@@ -1,4 +1,4 @@
-//! The filters that decide which nodes can run a task, and the explanation when none can.
+//! The filters that decide which nodes can run a task, and the error message for a task that no node can run.
 
 use swarm_types::*;
 
@@ -88,8 +88,8 @@ impl Requirements {
         Ok(())
     }
 
-    /// Returns whether a node that passed `check` has room for another task. Placing tasks doesn't affect the other
-    /// filters.
+    /// Returns whether a node that passed `check` has room for another task. The filters that aren't repeated here
+    /// can't be affected by placing tasks.
     pub fn still_fits(&self, info: &NodeInfo) -> bool {
         info.usage.has_room(info.offered(), &self.demand)
             && info.usage.ports_free(&self.demand)
@@ -133,7 +133,7 @@ fn is_builtin_network(driver: &str) -> bool {
     matches!(driver, "" | "overlay" | "bridge" | "host" | "null")
 }
 
-/// Normalizes the kernel's name for an architecture to Go's.
+/// Converts the kernel's name for a CPU architecture to Go's name for it, such as `x86_64` to `amd64`.
 fn architecture(name: &str) -> &str {
     match name {
         "x86_64" => "amd64",

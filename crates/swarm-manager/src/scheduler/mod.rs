@@ -34,11 +34,11 @@ pub use place::{Group, Placed, Placement, place};
 #[derive(Debug, Default)]
 pub struct Scheduler {
     nodes: NodeSet,
-    /// The cached candidates for the most recently placed group.
+    /// The cached candidate nodes for the most recently placed group of tasks.
     prepared: Option<Prepared>,
     /// The tasks to place, grouped by service and spec version.
     pending: BTreeMap<(ServiceId, Version), BTreeSet<TaskId>>,
-    /// Tasks that already have a node, which still needs to be checked.
+    /// Tasks that were created with a node. The scheduler still has to check that the node can run them.
     preassigned: BTreeSet<TaskId>,
     /// Tasks that currently fit no node.
     unplaced: BTreeSet<TaskId>,
@@ -46,7 +46,7 @@ pub struct Scheduler {
     retry: bool,
     /// Placements that aren't in the store yet.
     booked: BTreeMap<TaskId, Booking>,
-    /// The booked tasks that haven't been proposed yet.
+    /// Tasks that have resources reserved on a node but whose assignment hasn't been proposed yet.
     outbox: VecDeque<TaskId>,
     /// The tasks in the last proposal.
     in_flight: Vec<TaskId>,
@@ -58,14 +58,14 @@ pub struct Scheduler {
 #[derive(Debug)]
 struct Booking {
     node: NodeId,
-    /// The node's index in the node set at booking time.
+    /// The node's index in the node set when the resources were reserved.
     index: usize,
     epoch: u64,
     generation: u64,
     demand: Arc<Demand>,
     resources: Vec<GenericResource>,
     message: &'static str,
-    /// Whether the booking was already proposed, in which case a duplicate outbox entry is ignored.
+    /// Whether this assignment was already proposed. If so, a duplicate entry in `outbox` is ignored.
     proposed: bool,
 }
 
@@ -75,7 +75,7 @@ impl Scheduler {
         Self::default()
     }
 
-    /// Queues a task for placement or for a node check, if it needs either.
+    /// Queues a task if the scheduler needs to choose a node for it or to check the node that it already has.
     fn enqueue(&mut self, task: &Task) {
         if !awaits_node(task) {
             return;
@@ -101,7 +101,7 @@ impl Scheduler {
         self.explanations.remove(&task.id);
     }
 
-    /// Cancels a booking and releases its resources.
+    /// Cancels a task's [`Booking`] and releases the resources that it reserved.
     fn unbook(&mut self, task: TaskId, service: Option<ServiceId>) {
         if let Some(booking) = self.booked.remove(&task)
             && let Some(service) = service
@@ -124,8 +124,8 @@ impl Scheduler {
         }
     }
 
-    /// Completes the booking and returns `true` if the task was stored exactly as booked. Its resources are then
-    /// already counted.
+    /// If the task was stored exactly as its [`Booking`] planned, removes the booking and returns `true`. In that case,
+    /// the task's resources are already included in the node's usage.
     fn confirm(&mut self, old: &Task, new: &Task) -> bool {
         let Some(booking) = self.booked.get(&new.id).filter(|_| !uses_node(old) && uses_node(new)) else {
             return false;
@@ -175,7 +175,7 @@ impl Scheduler {
         }
     }
 
-    /// Cancels the bookings whose proposal was lost.
+    /// Cancels each [`Booking`] whose proposal never reached the store.
     fn recover_lost(&mut self, store: &Store) {
         for id in std::mem::take(&mut self.in_flight) {
             if self.booked.contains_key(&id) {
@@ -184,7 +184,7 @@ impl Scheduler {
         }
     }
 
-    /// Cancels a booking and requeues the task.
+    /// Cancels a task's [`Booking`] and queues the task for scheduling again.
     fn abandon(&mut self, id: TaskId, store: &Store) {
         match store.tasks().get(id) {
             Some(task) => {
@@ -364,7 +364,8 @@ impl Component for Scheduler {
             }
             Event::Removed(Object::Node(node)) => {
                 self.nodes.remove(node.id);
-                // Removing a node can't help a task fit, but it changes the node counts in the explanations.
+                // Removing a node can't help a task fit, but it changes the node counts in the "no suitable node"
+                // messages.
                 self.retry = true;
             }
             _ => {}

@@ -10,9 +10,10 @@ use swarm_types::*;
 
 use super::demand::{Demand, Usage};
 
-/// How long a task failure counts against a node. SwarmKit's threshold is five failures in five minutes.
+/// How long a task failure counts against the node that it happened on. SwarmKit's threshold is five failures in five
+/// minutes.
 const FAILURE_WINDOW: Duration = Duration::from_secs(300);
-/// The number of recent failures of one service after which a node is ranked last for it.
+/// After this many recent failures of a service's tasks on a node, that node becomes the last choice for the service.
 pub(super) const MAX_FAILURES: u32 = 5;
 /// The maximum number of failures recorded per service. Further failures make no difference.
 const MAX_RECORDED_FAILURES: usize = 32;
@@ -31,7 +32,7 @@ pub struct NodeSet {
 #[derive(Debug)]
 pub(super) struct NodeInfo {
     pub node: Arc<Node>,
-    /// Distinguishes this entry from an earlier one for the same node.
+    /// Distinguishes this entry from an earlier entry for the same node, if the node was removed and added again.
     pub epoch: u64,
     /// Incremented whenever existing placement decisions for the node may have become invalid.
     pub generation: u64,

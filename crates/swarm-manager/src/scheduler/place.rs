@@ -55,7 +55,7 @@ pub struct Placed {
     /// The reason that tasks are unplaced, such as `no suitable node (insufficient resources on 2 nodes)`. Empty if all
     /// were placed.
     pub explanation: String,
-    /// The resources of each task, needed to undo a placement.
+    /// The resources that each task needs. They are recorded so that a placement can be undone.
     pub(super) demand: Arc<Demand>,
 }
 
@@ -64,8 +64,8 @@ pub fn place(nodes: &mut NodeSet, groups: &[Group], now: Timestamp) -> Vec<Place
     groups.iter().map(|group| place_group(nodes, group, now, &mut None)).collect()
 }
 
-/// The filtered and ranked nodes for a group. They are cached because a large service arrives in many batches, usually
-/// with no node changes in between.
+/// The filtered and ranked nodes for a group of tasks. They are cached because the tasks of a large service arrive in
+/// many batches, usually with no node changes in between.
 #[derive(Debug)]
 pub(super) struct Prepared {
     service: ServiceId,
@@ -74,7 +74,8 @@ pub(super) struct Prepared {
     network_drivers: Vec<String>,
     requirements: Requirements,
     candidates: Branch,
-    /// Whether any node is ranked lower because of failures. Failures expire, so such a ranking can't be reused.
+    /// Whether any node is ranked lower because tasks recently failed on it. Failures only count for a limited time, so
+    /// such a ranking can't be reused.
     has_penalties: bool,
     /// The value of [`NodeSet::changes`] when the last task was placed.
     changes: u64,
@@ -181,7 +182,7 @@ enum Branch {
     Leaf(BinaryHeap<Reverse<Candidate>>),
     Split {
         children: Vec<Branch>,
-        /// The children that may have room, ordered by their number of tasks of the service.
+        /// The child branches that may have room, ordered by how many of the service's tasks they have.
         open: BTreeSet<(u64, usize)>,
     },
 }
@@ -212,7 +213,8 @@ impl Branch {
                 let mut best = heap.peek_mut()?;
                 let info = nodes.nodes.get_mut(best.0.index)?;
                 if !requirements.still_fits(info) {
-                    // The node can't regain room while this group is being placed, so drop it.
+                    // The node is full and can't regain room while this group is being placed, so remove it from the
+                    // candidates.
                     std::collections::binary_heap::PeekMut::pop(best);
                     continue;
                 }

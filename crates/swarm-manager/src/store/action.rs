@@ -6,11 +6,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use swarm_types::*;
 
-/// One change to the store. Random values and timestamps are fixed before it is proposed, so applying it is
+/// One change to the store. Random values and timestamps are chosen before the action is proposed, so applying it is
 /// deterministic.
 ///
-/// A whole-object update carries the version that it read (in `meta.version`) and is rejected if the object has changed
-/// since. The `Set*` actions need no version because they commute: states only advance, and each field has one writer.
+/// An update of a whole object carries the version that its proposer read (in `meta.version`) and is rejected if the
+/// object has changed since. The `Set*` actions need no version because their order doesn't matter: states never move
+/// backward, and each field has one writer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum StoreAction {
     /// Adds an object. Rejected if its ID or name is taken.
@@ -19,7 +20,7 @@ pub enum StoreAction {
     Update(Object),
     /// Removes an object.
     Remove(ObjectId),
-    /// Records a task's network allocation. Rejected if the task has changed since `read`.
+    /// Records a task's network allocation. Rejected if the task has changed since version `read`.
     AllocateTask {
         /// The task ID.
         id: TaskId,
@@ -32,7 +33,7 @@ pub enum StoreAction {
         /// The new status: `PENDING`, or `ASSIGNED` for a network attachment.
         status: TaskStatus,
     },
-    /// Assigns a task to a node. Rejected if the task has changed since `read`.
+    /// Assigns a task to a node. Rejected if the task has changed since version `read`.
     AssignTask {
         /// The task ID.
         id: TaskId,
@@ -42,7 +43,7 @@ pub enum StoreAction {
         node: NodeId,
         /// The generic resources reserved for the task.
         resources: Vec<GenericResource>,
-        /// The new status: `ASSIGNED`, or still `PENDING` with the reason in `err` if `node` is unchanged.
+        /// The new status, which the scheduler always sets to `ASSIGNED`.
         status: TaskStatus,
     },
     /// Sets a task's observed status. Rejected if the state would move backward.

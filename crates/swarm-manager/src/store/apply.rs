@@ -17,8 +17,8 @@ pub struct Applied {
 }
 
 impl Store {
-    /// Applies the proposal at `index` in the Raft log. If an action in an atomic proposal is rejected, only the
-    /// store's version changes.
+    /// Applies the proposal at `index` in the Raft log. If any action in an atomic proposal is rejected, none of its
+    /// actions take effect, but the store's version still advances.
     pub fn apply(&mut self, index: u64, proposal: Proposal) -> Applied {
         debug_assert!(index > self.version.0, "proposals must be applied once and in order");
         let (version, now) = (Version(index), proposal.now);

@@ -1,12 +1,13 @@
 //! Proposals and their compact encoding in the Raft log.
 //!
-//! A service's tasks are created, allocated and assigned by the thousand, and differ in little but their IDs. The first
-//! action of each *kind* is written in full as a template, and each action then stores only its differences: about 50
-//! bytes instead of 1,500. Decoding yields equal actions, and tasks that share one spec in memory.
+//! A service's tasks are created, allocated and assigned thousands at a time, and differ in little besides their IDs.
+//! The first action of each *kind* is written in full as a template, and each action then stores only how it differs
+//! from the template: about 50 bytes instead of 1,500. Decoding restores the original actions, and the decoded tasks
+//! share one spec in memory.
 //!
-//! The legacy encoding, which lists every action in full, can still be read. A manager that only knows that encoding
-//! stops on a compact proposal because `actions` is missing. That is intended, since it would otherwise apply less than
-//! the other managers.
+//! The legacy encoding, which lists every action in full, can still be read. A manager that only knows the legacy
+//! encoding stops when it reads a compact proposal, because `actions` is missing. That is intended, because it would
+//! otherwise skip changes that the other managers apply.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -43,11 +44,13 @@ pub struct ProposalId {
     pub serial: u64,
 }
 
-/// An encoded action: the index of its template and its own fields. Only task actions have their own fields.
+/// An encoded action: the index of its template, and the fields that it doesn't share with the template. Only task
+/// actions have such fields.
 #[derive(Serialize, Deserialize)]
 struct EncodedAction<'a>(usize, Option<OwnFields<'a>>);
 
-/// An action's own fields: task ID, slot, node ID and networks. IDs are raw bits, and unused fields are empty.
+/// The fields that an action doesn't share with its template: task ID, slot, node ID and networks. IDs are stored as
+/// integers, and unused fields are empty.
 #[derive(Serialize, Deserialize)]
 struct OwnFields<'a>(u128, u64, Option<u128>, Cow<'a, [NetworkAttachment]>);
 
@@ -126,7 +129,7 @@ fn own_fields(action: &StoreAction) -> Option<OwnFields<'_>> {
     }
 }
 
-/// Returns whether two task actions differ only in their own fields.
+/// Returns whether two task actions differ only in their [`OwnFields`].
 fn matches_template(kind: &StoreAction, action: &StoreAction) -> bool {
     use StoreAction::{AllocateTask, AssignTask, Create, Remove, SetDesiredState, SetTaskStatus};
     match (kind, action) {

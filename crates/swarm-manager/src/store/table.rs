@@ -16,7 +16,7 @@ pub trait Stored: Sized {
     fn meta(&self) -> &Meta;
     /// Returns the object's metadata for the store to update.
     fn meta_mut(&mut self) -> &mut Meta;
-    /// Returns the object's name, if names of this kind must be unique.
+    /// Returns the object's name, or `None` if objects of this kind don't need unique names.
     fn unique_name(&self) -> Option<&str>;
     /// Converts the object to an [`Object`].
     fn wrap(this: Arc<Self>) -> Object;
@@ -100,7 +100,8 @@ impl<T: Stored> Table<T> {
         self.names.keys()
     }
 
-    /// Returns an object for replacement. The replacement must have the same ID and name.
+    /// Returns a mutable reference so that the caller can replace the object. The replacement must have the same ID and
+    /// name.
     pub(super) fn get_mut(&mut self, id: Id<T::Kind>) -> Option<&mut Arc<T>> {
         self.objects.get_mut(&id)
     }

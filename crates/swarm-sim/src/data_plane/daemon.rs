@@ -1,8 +1,8 @@
 //! A model of how a host's daemon reconciles its overlay networks.
 //!
-//! It uses the same plans, in the same order, as a real node's `networking` module and `OverlayDriver`, and may crash
-//! before any step. In-memory network state is lost in a crash. The managers' assignments survive on disk, and running
-//! containers can be rediscovered.
+//! The model runs the same `network_plan` steps, in the same order, as a real node's `networking` module and
+//! `OverlayDriver`, and may crash before any step. In-memory network state is lost in a crash. The managers'
+//! assignments survive on disk, and running containers can be rediscovered.
 //!
 //! Not modelled: the path from the node into the ingress network, DNS names, and conntrack flushing.
 
@@ -24,7 +24,7 @@ pub(crate) enum Stop {
     Crashed,
     /// The network is not available yet and will be retried.
     Retry,
-    /// The kernel rejected a step that no plan should contain.
+    /// The model kernel rejected a step as invalid, which means that the plan has a bug.
     Invalid(String),
 }
 
@@ -129,8 +129,8 @@ impl Reconciler<'_> {
                 desired::mac(&hosts).ok_or_else(|| Stop::Invalid(format!("{} has no address", local.container)))?;
             let (endpoint, interface) = (local.container.clone(), format!("eth{number}"));
             self.attach(*network, &OverlayPort { endpoint, pid, interface, addresses: addresses.clone(), mac })?;
-            // Record this immediately: the next network may be unavailable, and the container must still leave this one
-            // later.
+            // Record the attachment immediately. Attaching to the next network may fail, and the container must still
+            // be detached from this network later.
             let joined = self.daemon.joined.entry(local.container.clone()).or_default();
             if joined.len() == number {
                 joined.push(*network);
@@ -151,7 +151,7 @@ impl Reconciler<'_> {
         let view = (self.inputs.view)(id);
         let (peers, services) = (desired::peers(&view), desired::services(&view));
         let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
-        // The previous desired state was just applied, so only changes need more work.
+        // `ensure` has just applied the previous desired state, so apply the new state only where it differs.
         if desired.peers.replace(peers) != desired.peers {
             self.apply_tables(id)?;
         }
@@ -203,8 +203,8 @@ impl Reconciler<'_> {
                 if self.daemon.desired.contains_key(&by) {
                     return Err(Stop::Retry);
                 }
-                // The VNI belongs to a network left over from an earlier run, which this daemon was never told to
-                // remove.
+                // The VXLAN ID (VNI) is held by a network that a previous daemon process left behind. This daemon was
+                // never told to remove that network, so remove it now.
                 self.remove(by)?;
                 done = self.kernel.execute(id, step);
             }
@@ -292,7 +292,8 @@ impl Reconciler<'_> {
         left.into_iter().try_for_each(|id| self.remove(id))
     }
 
-    /// Returns the steps still needed for a network. The list is empty after a successful pass.
+    /// Returns the steps still needed to bring a network to its desired state. The list is empty after a successful
+    /// reconciliation pass.
     pub fn due(&self, id: NetworkId) -> Vec<Step> {
         let (Some(desired), Some(overlay)) = (self.daemon.desired.get(&id), self.kernel.overlays.get(&id)) else {
             return Vec::new();

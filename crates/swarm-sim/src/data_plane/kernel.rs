@@ -13,7 +13,7 @@ use swarm_types::*;
 #[derive(Default)]
 pub(crate) struct Overlay {
     pub namespace: ModelNamespace,
-    /// Our nftables table in this namespace.
+    /// The nftables table that the daemon manages in this namespace.
     pub table: Option<Table>,
     /// Maps the name of each veth in this namespace to its peer: the container's PID and the interface name.
     pub veths: BTreeMap<String, (u32, String)>,
@@ -37,7 +37,7 @@ pub(crate) struct Kernel {
 /// The reason why the kernel rejected a step.
 #[derive(Debug, PartialEq, Eq)]
 pub(crate) enum StepError {
-    /// The VNI is in use in another network's namespace.
+    /// The VXLAN ID (VNI) is in use in another network's namespace.
     VniTaken(NetworkId),
     /// The step is invalid, so the plan has a bug.
     Invalid(String),
@@ -143,7 +143,7 @@ impl Overlay {
         }
     }
 
-    /// Returns the container and interface behind a bridge port, if the link is up and the interface has this MAC
+    /// Returns the container and interface connected to a bridge port, if the link is up and the interface has this MAC
     /// address.
     pub fn behind<'a>(&self, kernel: &'a Kernel, port: &str, mac: Mac) -> Option<(&'a ContainerNamespace, &str)> {
         let (pid, interface) = self.veths.get(port)?;

@@ -1,9 +1,10 @@
-//! Each host's data plane: a model [`kernel`], and a [`daemon`] that reconciles it with gossip and the managers'
-//! assignments, using the same plans as a real node ([`network_plan`]).
+//! Each host's data plane: a model [`kernel`], and a [`daemon`] that configures the kernel to match gossip and the
+//! managers' assignments, using the same plans as a real node ([`network_plan`]).
 //!
-//! A daemon runs a pass at each periodic check if its inputs have changed. Two kinds of fault are injected, from a
-//! separate random source. The daemon can crash partway through a pass, so that its successor finds a half-configured
-//! kernel. Entries, links or tables can also be deleted manually, which the next audit repairs.
+//! At each of the simulator's periodic checks, a daemon runs a reconciliation pass if its inputs have changed. Two
+//! kinds of fault are injected, from a separate random source. The daemon can crash partway through a pass, so that the
+//! restarted daemon finds a half-configured kernel. Entries, links or tables can also be deleted, as if by hand. The
+//! daemon repairs them at its next audit, a periodic comparison of the kernel with the desired state.
 //!
 //! After each pass, the simulator checks that another pass would change nothing. [`walk`] checks where packets go.
 
@@ -27,14 +28,15 @@ use daemon::{Daemon, Inputs, Reconciler, Stop};
 use kernel::Kernel;
 
 const PORT: u16 = 4789;
-/// How long a newly started daemon leaves the existing state untouched, as on a real node.
+/// How long a newly started daemon leaves the kernel's existing network configuration untouched, as on a real node.
 const STARTUP_HOLD: Duration = Duration::from_secs(2);
 /// How often the daemon compares the kernel with the desired state, as on a real node.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
-/// On average, one pass in `CRASH_ONE_IN` ends in a crash, and one check in `DRIFT_ONE_IN` injects a manual change.
+/// On average, the daemon crashes in one of every `CRASH_ONE_IN` reconciliation passes, and a manual change to the
+/// kernel is simulated in one of every `DRIFT_ONE_IN` periodic checks.
 const CRASH_ONE_IN: u64 = 6;
 const DRIFT_ONE_IN: u64 = 12;
-/// A crashing daemon executes fewer steps than this.
+/// When a crash is injected, the daemon executes fewer than this many steps before it crashes.
 const MAX_STEPS_BEFORE_CRASH: u64 = 60;
 
 /// One host's data plane.
@@ -42,19 +44,20 @@ const MAX_STEPS_BEFORE_CRASH: u64 = 60;
 pub(crate) struct Plane {
     kernel: Kernel,
     daemon: Daemon,
-    /// The node, process incarnation and boot that this state belongs to.
+    /// The node ID, daemon process and machine boot that this state belongs to.
     node: Option<NodeId>,
     incarnation: u64,
     boots: u64,
     since: Timestamp,
     audited: Timestamp,
-    /// The change counters of the inputs to the last pass.
+    /// The change counters that the daemon's inputs had at the last reconciliation pass.
     seen: Option<(u64, u64, u64)>,
     /// The networks that were unavailable in the last pass.
     retry: BTreeSet<NetworkId>,
-    /// The networks that were changed manually since the last audit.
+    /// The networks that had a simulated manual change since the daemon last compared the kernel with the desired
+    /// state.
     drifted: BTreeSet<NetworkId>,
-    /// Whether the daemon has applied everything that the host knows.
+    /// Whether the daemon has applied all of the host's current network information to the kernel.
     pub reconciled: bool,
 }
 
@@ -68,13 +71,15 @@ impl Planes {
     pub fn new(seed: u64, hosts: usize) -> Self {
         Self {
             hosts: (0..hosts).map(|_| Plane::default()).collect(),
-            // Keep this random stream independent of those that the world and gossip derive from the same seed.
+            // Keep this random stream independent of the streams that `World` and the gossip simulation derive from the
+            // same seed.
             random: IdSource::from_seed(seed ^ 0x0e1a_4000_0e1a_4000),
             digest: Digest::default(),
         }
     }
 
-    /// Runs a pass on every daemon. `faults` enables fault injection, and `at_rest` forces a full audit.
+    /// Runs a reconciliation pass on every daemon. `faults` enables fault injection, and `at_rest` makes each daemon
+    /// compare its whole kernel state with the desired state.
     pub fn reconcile_all(
         &mut self,
         gossip_sim: &GossipSim,
@@ -102,7 +107,7 @@ impl Planes {
     }
 }
 
-/// The state of a host at the time of a pass.
+/// The state of a host at the time of a reconciliation pass.
 struct Pass<'a> {
     number: usize,
     host: &'a Host,
@@ -111,7 +116,7 @@ struct Pass<'a> {
     at_rest: bool,
 }
 
-/// Decides which faults occur during a pass.
+/// Decides which faults occur during a reconciliation pass.
 struct FaultInjector<'a> {
     random: &'a mut IdSource,
     faults: bool,
@@ -182,8 +187,9 @@ impl Plane {
         if audit {
             self.audited = now;
         }
-        // Reconciling a network repairs all of its drift. A network that is only waiting for its last container to stop
-        // is not reconciled, as on a real node (see "Differences" in docs/compatibility.md).
+        // Reconciling a network undoes all manual changes to it. As on a real node, a network isn't reconciled if it is
+        // no longer assigned and only exists until its last container stops (see "Differences" in
+        // docs/compatibility.md).
         self.drifted.retain(|network| !host.facts.networks.contains_key(network));
         Ok(())
     }

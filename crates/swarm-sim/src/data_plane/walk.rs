@@ -1,8 +1,8 @@
-//! Derives the behaviour of the model kernels from their state alone.
+//! Works out how the model kernels would handle traffic, using only their state.
 //!
-//! The state is read back as a network view, which [`crate::world::views`] compares with the running containers.
-//! Packets are also traced through it: from a container to its bridge, out of the port in the forwarding database,
-//! through the VXLAN tunnel to the other host, and from that host's bridge to a container.
+//! Each kernel's state is converted to a `NetworkView`, which [`crate::world::views`] compares with the running
+//! containers. Packets are also traced through the kernels: from a container to its bridge, out of the port listed in
+//! the forwarding database, through the VXLAN tunnel to the other host, and from that host's bridge to a container.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -29,14 +29,14 @@ pub(crate) enum Arrival {
 }
 
 impl Plane {
-    /// Returns whether the kernel should match the host's view of the network: the daemon has reconciled it, and there
-    /// has been no drift since.
+    /// Returns whether the kernel should match the host's view of the network. It should if the daemon has reconciled
+    /// the network and no manual change has been injected since.
     pub fn is_steady(&self, network: NetworkId) -> bool {
         self.reconciled && !self.retry.contains(&network) && !self.drifted.contains(&network)
     }
 
-    /// Reads the kernel's state for a network back as a view. `view` supplies what the kernel doesn't store, such as
-    /// service IDs and names.
+    /// Converts the kernel's state for a network to a `NetworkView`. `view` supplies the data that the kernel doesn't
+    /// store, such as service IDs and names.
     pub fn read_back(&self, network: NetworkId, view: &NetworkView) -> Result<NetworkView, String> {
         let overlay = self.kernel.overlays.get(&network).ok_or("there is no namespace")?;
         let namespace = &overlay.namespace;
@@ -74,13 +74,14 @@ impl Plane {
                 let of = |one: &ServiceView| one.backends.iter().filter(of_family).copied().collect::<Vec<_>>();
                 let claimants = claims.get(vip).map(Vec::as_slice).unwrap_or_default();
                 match claimants.iter().find(|one| of(one) == *found) {
-                    // Tasks of the virtual IP's previous owner still advertise it. The kernel may use either service's
-                    // backends.
+                    // Several services claim this virtual IP, because tasks of its previous owner still advertise it.
+                    // The kernel may use the backends of any of these services.
                     Some(_) if claimants.len() > 1 => backends.extend(of(service)),
                     _ => backends.extend(found),
                 }
             }
-            // An IP family without a virtual IP is not load-balanced.
+            // If the service has no virtual IP in an IP family, the kernel has no load balancing rules for that family,
+            // so take those backends from `view`.
             let of_another = |one: &&IpAddr| !service.virtual_ips.iter().any(|vip| vip.is_ipv4() == one.is_ipv4());
             backends.extend(service.backends.iter().filter(of_another).copied());
             services.push(ServiceView { backends: backends.into_iter().collect(), ..service.clone() });
@@ -155,7 +156,7 @@ impl Planes {
         let Some(there) = (0..self.hosts.len()).find(|host| address(*host).ip() == remote) else {
             return dropped("no host has the remote's address");
         };
-        // The receiving kernel selects the network by VNI alone.
+        // The receiving kernel selects the network by its VXLAN ID (VNI) alone.
         let mut overlays = self.hosts.get(there).into_iter().flat_map(|plane| &plane.kernel.overlays);
         let same = |overlay: &Overlay| overlay.namespace.vxlan_of(VXLAN).map(|vxlan| vxlan.vni) == vni;
         let Some((network, overlay)) = overlays.find(|(_, overlay)| same(overlay)) else {
@@ -191,10 +192,10 @@ impl Planes {
         Some((plane, plane.kernel.overlays.get(&network)?))
     }
 
-    /// Traces a packet from every host to every endpoint that it should reach.
+    /// Traces a packet from every host to every endpoint that the host should be able to reach.
     ///
-    /// `in_sync` says whether one host must know all of another's endpoints. Endpoints younger than `grace` are skipped
-    /// because they may not have propagated yet, and so are those with a disputed address.
+    /// `in_sync` says whether one host must know all of another host's endpoints. Endpoints younger than `grace` are
+    /// skipped because they may not have propagated yet. Endpoints whose address has two owners are skipped too.
     pub fn check_paths(
         &self,
         gossip_sim: &GossipSim,

@@ -11,8 +11,8 @@ use crate::world::invariants::converged_without;
 
 /// The time limit for marking a node as down: three missed heartbeat periods, plus one message and one write.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(16);
-/// The time limit if the host was the leader: an election (10 to 20 s, twice after a split vote), then six heartbeat
-/// periods for nodes to reconnect to the new leader.
+/// The time limit for marking a node as down if it was the leader. It covers an election (10 to 20 s, or twice that
+/// after a split vote), then six heartbeat periods for nodes to reconnect to the new leader.
 const LEADER_DOWN_TIMEOUT: Duration = Duration::from_secs(16 + 2 * 20 + 30);
 /// The time limit for recreating tasks after their restart delay, scheduling them and starting them.
 const RESCHEDULE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -52,7 +52,7 @@ pub(crate) fn take_one_host_down(world: &mut World<'_>) -> Result<(), String> {
     wait_for_convergence(world, None, RETURN_TIMEOUT)
 }
 
-/// Waits for the swarm to converge, ignoring the node that is `away`.
+/// Waits for the swarm to converge. `away` is the node that was taken down, if any, and is ignored.
 fn wait_for_convergence(world: &mut World<'_>, away: Option<NodeId>, timeout: Duration) -> Result<(), String> {
     let deadline = world.now.plus(timeout);
     loop {

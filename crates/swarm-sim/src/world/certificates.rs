@@ -36,7 +36,8 @@ pub(crate) fn rotate(world: &mut World<'_>) -> Result<(), String> {
     world.on_manager(leader, |manager, now| manager.control(now, &request).map(drop))
 }
 
-/// Returns the secrets that a node would generate for the root with this number.
+/// Returns the new secrets that a node would generate for a rotation to `root`. The join token secrets are derived from
+/// `number`.
 pub(crate) fn secrets_with(root: RootRotation, number: u64) -> FreshSecrets {
     let secret = |role: char| SecretString(format!("{role}{number:0width$}", width = SECRET_DIGITS - 1));
     FreshSecrets { worker_token: secret('w'), manager_token: secret('m'), root: Some(root), ..FreshSecrets::default() }

@@ -20,19 +20,20 @@ use crate::world::{Event, World};
 
 /// How long a manager is stopped for a backup.
 const BACKUP_DOWNTIME: Duration = Duration::from_secs(2);
-/// The time between forcing a new cluster and the return of one of the lost managers.
+/// The time from running `--force-new-cluster` until one of the lost managers comes back.
 const RETURN_DELAY: Duration = Duration::from_secs(10);
 /// The interval at which the operator checks the node list.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Within this time of reconnecting, a node has stopped the tasks that the managers don't know, and lost nodes have
-/// been dropped.
+/// The time allowed after the nodes reconnect for them to stop tasks that the managers don't know about, and for lost
+/// nodes to be dropped.
 const CATCH_UP_TIME: Duration = Duration::from_secs(60);
 
 /// Tracks the period after a restore in which duplicate addresses are tolerated.
 ///
-/// Restored managers don't know which addresses were allocated after their state was saved, and may allocate one again.
-/// That is unavoidable while its owner is unreachable, but must end soon after every node has reconnected.
+/// Restored managers don't know which addresses were allocated after their state was saved, and may allocate such an
+/// address again. That is unavoidable while the address's first owner is unreachable, but the duplicate must disappear
+/// soon after every node has reconnected.
 #[derive(Default)]
 pub(crate) struct Recovery {
     /// The hosts that have not had a session since the restore.
@@ -41,7 +42,7 @@ pub(crate) struct Recovery {
 }
 
 impl Recovery {
-    /// Starts the period for a swarm with this many hosts.
+    /// Starts the period in which duplicate addresses are tolerated, for a swarm with this many hosts.
     pub fn begin(&mut self, hosts: usize) {
         self.unaware = (0..hosts).collect();
     }
@@ -70,8 +71,8 @@ pub(crate) struct Backup {
     credentials: Credentials,
 }
 
-/// Destroys all managers but `survivor`. If there were three or more, one of them returns with its disk after the new
-/// cluster was forced.
+/// Destroys all managers but `survivor`. If there were three or more managers, one of the lost managers comes back with
+/// its disk intact after the operator has run `--force-new-cluster`.
 pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, delay: Duration) {
     let is_fit = world.hosts[survivor].manager_disk.as_ref().is_some_and(|(_, disk)| disk.has_state());
     let others: Vec<usize> =
@@ -90,7 +91,7 @@ pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, delay: Durat
     world.later(delay, Event::ForceNewCluster { host: survivor });
 }
 
-/// Forces a new cluster on a manager.
+/// Simulates `docker swarm init --force-new-cluster` on a manager.
 pub(crate) fn force_new_cluster(world: &mut World<'_>, host: usize) -> Result<(), String> {
     let this = &mut world.hosts[host];
     let version = this.manager.as_ref().map(|manager| manager.store().version());
@@ -110,7 +111,7 @@ fn start_single_manager(
     let (now, addr) = (world.clock(host), world.hosts[host].manager_addr());
     // A new process needs a new seed. Otherwise it would give new members the Raft IDs of the old ones.
     let config = ManagerConfig { seed: world.random.next_u64(), ..config };
-    // This stands in for the spec that the command builds from its flags.
+    // This stands in for the cluster spec that `docker swarm init` builds from its flags.
     let spec = new_cluster().spec;
     let state = Manager::state_of_one(now, &config, addr, &spec, state)
         .map_err(|error| format!("host {host} failed to force a new cluster: {error}"))?;
@@ -145,8 +146,8 @@ pub(crate) fn back_up(world: &mut World<'_>, host: usize) {
     kill(world, host, BACKUP_DOWNTIME, false);
 }
 
-/// Destroys all managers and restores the backup. Does nothing if the root CA has changed since, because the workers
-/// would not trust the old one.
+/// Destroys all managers and restores the backup. Does nothing if the root CA has changed since the backup, because the
+/// workers would not trust the old CA.
 pub(crate) fn restore(world: &mut World<'_>) -> Result<(), String> {
     let fits = |backup: &Backup| world.hosts.iter().all(|host| host.credentials == backup.credentials);
     if world.membership.is_busy() || !world.backup.as_ref().is_some_and(fits) {
@@ -166,8 +167,8 @@ pub(crate) fn restore(world: &mut World<'_>) -> Result<(), String> {
     start_single_manager(world, host, config, &state, version)
 }
 
-/// Compares the managers' node list with the actual hosts. Unknown hosts rejoin, and nodes that no longer exist are
-/// removed.
+/// Compares the managers' node list with the actual hosts. Hosts that aren't in the list rejoin, and nodes that no
+/// longer exist are removed from it.
 pub(crate) fn reconcile_nodes(world: &mut World<'_>) -> Result<(), String> {
     world.later(POLL_INTERVAL, Event::ReconcileNodes);
     let Some(leader) = world.leader().filter(|_| !world.membership.is_busy()) else { return Ok(()) };

@@ -89,7 +89,7 @@ impl Checker {
     }
 }
 
-/// Checks that a task that an agent writes to disk is assigned to a node.
+/// When an agent writes a task to disk, checks that the task is assigned to a node.
 pub(crate) fn check_assigned(host: usize, task: &Task) -> Result<(), String> {
     match task.node_id {
         Some(_) => Ok(()),
@@ -162,7 +162,7 @@ pub(crate) fn converged_without(world: &World<'_>, away: Option<NodeId>) -> Resu
             ServiceMode::Replicated { replicas } => usize::try_from(replicas).unwrap_or(usize::MAX),
             _ => store.nodes().len() - usize::from(away.is_some()),
         };
-        // With host-mode ports, the remaining nodes may be too few for all tasks.
+        // If the service publishes host-mode ports, there may be too few nodes left to run all of its tasks.
         if away.is_some() && wants_host_ports(service) {
             continue;
         }

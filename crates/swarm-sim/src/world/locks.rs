@@ -1,7 +1,7 @@
-//! Autolock: the operator enables it, rotates the unlock key and disables it. A locked manager that stops stays down
-//! until the operator enters the key for its disk.
+//! Simulates autolock: the operator enables it, rotates the unlock key and disables it. With autolock enabled, a
+//! manager that stops stays down until the operator enters the unlock key for its disk.
 //!
-//! That key is the newest one that the manager had seen, which may not be the swarm's current key. Disk encryption is
+//! That key is the newest key that the manager had seen, which may not be the swarm's current key. Disk encryption is
 //! implemented in `swarm-node` and not modelled here.
 
 use std::collections::BTreeSet;
@@ -26,7 +26,7 @@ impl Locks {
         Self { random: IdSource::from_seed(seed), keys: BTreeSet::new() }
     }
 
-    /// Draws how long a locked manager waits to be unlocked.
+    /// Returns a random time for a locked manager to wait until it is unlocked.
     pub fn unlock_delay(&mut self) -> Duration {
         Duration::from_millis(500 + self.random.below(10_000))
     }

@@ -22,7 +22,8 @@ use crate::world::{Event, World};
 
 /// The interval between retries of a request.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a manager that seems to have no Raft ID waits before requesting one. Usually one has just been assigned.
+/// How long a manager that seems to have no Raft ID waits before requesting an ID. The wait avoids a needless request,
+/// because usually an ID has just been assigned.
 const RECHECK_DELAY: Duration = Duration::from_secs(5);
 /// The interval between the operator's steps.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,18 +32,21 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 
 #[derive(Debug, Default)]
 pub(crate) struct Membership {
-    /// Pending requests for a Raft ID, with the requesting host and its incarnation.
+    /// Pending requests for a Raft ID. Each has the requesting host and its process number (`Host::incarnation`).
     joins: BTreeMap<RequestKey, (usize, u64)>,
-    /// Pending certificate renewals, with the host, its incarnation, the role and the new credentials.
+    /// Pending certificate renewals. Each has the host, its process number (`Host::incarnation`), the role and the new
+    /// credentials.
     renewals: BTreeMap<RequestKey, (usize, u64, NodeRole, Credentials)>,
-    /// The replacements in progress, by host.
+    /// The node replacements in progress, by host.
     replacements: BTreeMap<usize, Replacement>,
-    /// Hosts that lost all of their known managers while they were not marked as down. The operator doesn't help these.
+    /// Hosts that no longer know any current manager even though they weren't marked as down. The simulated operator
+    /// doesn't give these hosts new manager addresses.
     abandoned: BTreeSet<usize>,
     replaced: u128,
 }
 
-/// Identifies a request by the manager's host, its generation and the ID. A manager that restarts reuses IDs.
+/// Identifies a request by the manager's host, that host's `manager_generation` and the request ID. The generation is
+/// needed because a manager that restarts reuses request IDs.
 type RequestKey = (usize, u64, RequestId);
 
 fn request_key(world: &World<'_>, leader: usize, request: RequestId) -> RequestKey {
@@ -124,7 +128,7 @@ pub(crate) fn renew(world: &mut World<'_>, host: usize, incarnation: u64) -> Res
     world.drain(leader)
 }
 
-/// Completes a certificate renewal if `request` was the write for one.
+/// Completes a certificate renewal if `request` is the store write that recorded the new certificate.
 pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) -> Result<(), String> {
     let Some((host, incarnation, role, credentials)) =
         world.membership.renewals.remove(&request_key(world, leader, request))
@@ -208,12 +212,14 @@ pub(crate) fn joined_group(
 pub(crate) fn no_longer_member(world: &mut World<'_>, host: usize) {
     world.trace(&format!("host {host} was removed from the Raft group"));
     stop_managing(world, host);
-    // If the node was promoted again before it got a worker certificate, nothing else would make it rejoin.
+    // Schedule an attempt to rejoin the Raft group. If the node was promoted again before it got a worker certificate,
+    // nothing else would make it rejoin.
     let incarnation = world.hosts[host].incarnation;
     world.later(RECHECK_DELAY, Event::JoinGroup { host, incarnation });
 }
 
-/// Handles a manager learning that another one forced a new cluster without it. It needs a new Raft ID.
+/// Handles a manager finding out that it was dropped when `--force-new-cluster` was run on another manager. The dropped
+/// manager needs a new Raft ID.
 pub(crate) fn left_behind(world: &mut World<'_>, host: usize) {
     world.trace(&format!("host {host} learns that a new cluster was forced without it"));
     stop_managing(world, host);
@@ -294,10 +300,10 @@ pub(crate) fn redirect_all_stranded(world: &mut World<'_>) -> Result<(), String>
     Ok(())
 }
 
-/// Like [`redirect_all_stranded`], for the time after the faults, when demotions may still be in progress.
+/// Like [`redirect_all_stranded`], but used after the faults have stopped, when demotions may still be in progress.
 ///
-/// Only nodes that were marked as down get help. For any other node, the swarm must keep at least one manager that the
-/// node knows.
+/// Only nodes that were marked as down are given the current manager addresses. For any other node, the swarm must keep
+/// at least one manager that the node knows.
 pub(crate) fn redirect_down_nodes(world: &mut World<'_>) -> Result<(), String> {
     let stranded = stranded(world);
     let leader = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());

@@ -67,7 +67,7 @@ pub fn run(scenario: &Scenario, trace: &mut dyn FnMut(&str)) -> Result<Report, V
     run_in(&mut world, scenario)
 }
 
-/// Like [`run`], but uses a world that the caller created for the scenario.
+/// Like [`run`], but uses a `World` that the caller created for the scenario.
 pub(crate) fn run_in(world: &mut World<'_>, scenario: &Scenario) -> Result<Report, Violation> {
     if let Err(reason) = world.run_scenario(scenario) {
         return Err(Violation { at: world.elapsed(), reason, told: std::mem::take(&mut world.op_traces) });
@@ -84,8 +84,8 @@ pub(crate) fn run_in(world: &mut World<'_>, scenario: &Scenario) -> Result<Repor
     })
 }
 
-/// The delay before the last service is created. By then, every node hit by a fault has either returned or been marked
-/// as down.
+/// The delay before the client creates the last service of a run. By then, every node hit by a fault has either
+/// returned or been marked as down.
 const SETTLE_TIME: Duration = Duration::from_secs(32);
 /// The interval between full checks while operations are being applied.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -150,7 +150,7 @@ pub(crate) enum Event {
         host: usize,
         incarnation: u64,
     },
-    /// The operator forces a new cluster on a manager.
+    /// The operator runs `docker swarm init --force-new-cluster` on a manager.
     ForceNewCluster {
         host: usize,
     },
@@ -214,7 +214,8 @@ pub(crate) struct World<'a> {
     /// The latest backup of a manager's disk.
     pub backup: Option<Backup>,
     pub recovery: Recovery,
-    /// The number of the current Raft group. Managers of earlier groups find out when they contact it.
+    /// The number of the current Raft group. A manager from an earlier group finds out that it was dropped when it
+    /// contacts a member of this group.
     pub group: u64,
     /// The number of root certificates generated.
     pub roots: u64,
@@ -227,8 +228,8 @@ pub(crate) struct World<'a> {
     trace: &'a mut dyn FnMut(&str),
     /// The index of the operation being applied, used to attribute trace lines to it.
     current_op: Option<usize>,
-    /// Plants a bug for the simulator to find: while faults are on, disks acknowledge syncs without persisting
-    /// anything.
+    /// Injects a deliberate bug to test that the simulator finds it: while faults are enabled, disks acknowledge syncs
+    /// without persisting anything.
     #[cfg(test)]
     pub disks_lie: bool,
     op_traces: BTreeMap<usize, String>,
@@ -237,7 +238,7 @@ pub(crate) struct World<'a> {
 impl<'a> World<'a> {
     /// Creates a world whose hosts have not formed a swarm yet.
     pub fn of(mut random: IdSource, managers: usize, workers: usize, trace: &'a mut dyn FnMut(&str)) -> Self {
-        // Draw from a clone, so that the subsystems seeded here don't affect the world's random stream.
+        // Use a clone of the random source, so that seeding the subsystems doesn't affect the main random stream.
         let apart = random.clone().next_u64();
         let gossip_sim = GossipSim::new(apart, managers + workers, START);
         let planes = Planes::new(apart, managers + workers);
@@ -363,7 +364,8 @@ impl<'a> World<'a> {
         invariants::at_rest(self)?;
         self.gossip_sim.run_until_converged(&self.network)?;
         self.check_views(Duration::ZERO)?;
-        // Gossip ran ahead while converging, so advance the managers to the same time.
+        // The gossip simulation's clock moved ahead while gossip converged, so advance the rest of the simulation to
+        // the same time.
         while self.now < self.gossip_sim.now() {
             self.step()?;
         }
@@ -392,7 +394,8 @@ impl<'a> World<'a> {
         self.steps += 1;
         let due = self.queue.peek().map(|Reverse(queued)| queued.at);
         let timeout = self.next_timeout();
-        // Run gossip up to that time first. Its events don't count as steps, so that faults don't depend on it.
+        // First run gossip up to the time of the next event or timeout. Gossip events don't count as steps, so that
+        // gossip doesn't affect when faults happen.
         if let Some(next) = due.into_iter().chain(timeout.map(|(at, ..)| at)).min() {
             self.gossip_sim.run_until(next, &self.network)?;
         }

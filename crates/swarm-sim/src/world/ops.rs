@@ -1,4 +1,4 @@
-//! Applies a scenario's operations to the world.
+//! Applies a scenario's operations to the simulated swarm.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -18,7 +18,7 @@ pub(crate) fn apply(world: &mut World<'_>, op: Op) -> Result<(), String> {
         Op::Lock => return locks::operate(world, true),
         Op::EndLock => return locks::operate(world, false),
         Op::NewRoot => return certificates::rotate(world),
-        // A shrunk scenario may refer to hosts that it no longer has.
+        // After shrinking has removed workers from a scenario, an operation may refer to a host that no longer exists.
         Op::Kill { host, .. }
         | Op::PowerFailure { host, .. }
         | Op::DiskFailure { host, .. }

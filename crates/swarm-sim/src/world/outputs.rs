@@ -165,7 +165,8 @@ impl World<'_> {
         Ok(())
     }
 
-    /// Returns the delay of the next message on a connection. It never arrives before the previous one.
+    /// Returns the delay of the next message on a connection. A message never arrives before the previous message on
+    /// the same connection.
     fn in_order(&mut self, host: usize, connection: u64, to_agent: bool) -> Duration {
         let at = self.now.plus(self.network.draw_delay());
         let last = self.hosts[host].arrival.entry((connection, to_agent)).or_default();

@@ -14,7 +14,8 @@ use crate::world::World;
 use crate::world::bootstrap::OVERLAY;
 use crate::world::views::PROPAGATION_TIME;
 
-/// Runs the world for `span` and returns each change of the node's state on the leader, with the elapsed time.
+/// Runs the simulation for `span` and returns each change of the node's state in the leader's store, with the elapsed
+/// time.
 fn states(world: &mut World<'_>, node: NodeId, span: Duration) -> Vec<(Duration, NodeState)> {
     let (start, mut seen) = (world.now, Vec::new());
     let end = start.plus(span);
@@ -217,8 +218,8 @@ fn without_a_change_of_leader_a_dead_node_is_down_after_three_periods() {
     assert!(down > Duration::from_secs(9) && down < Duration::from_secs(16), "{down:?}");
 }
 
-/// The original manager restarts and is demoted right after a second one joins, while the workers know only the
-/// original.
+/// The original manager restarts and is demoted right after a second manager joins, while the workers know only the
+/// original manager.
 #[test]
 fn a_manager_is_not_removed_until_nodes_know_its_successor() {
     for seed in 0..8 {
@@ -397,8 +398,8 @@ fn progress(world: &World<'_>, name: &str) -> Option<(usize, usize, Option<Updat
     Some((runs.count(), coming.count(), service.update_status.as_ref().map(|status| status.state)))
 }
 
-/// Updates ten replicas two at a time and kills the leader midway. The new leader must continue at the same rate.
-/// Stop-first never has fewer than eight running tasks, and start-first never fewer than ten.
+/// Updates ten replicas two at a time and kills the leader midway. The new leader must continue at the same rate. At
+/// least eight tasks must always be running with the `stop-first` order, and at least ten with `start-first`.
 #[test]
 fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
     for (seed, order, least) in
@@ -455,7 +456,7 @@ fn a_disputed_address_does_not_excuse_other_faults() {
     let node = world.hosts[0].node;
     states(&mut world, node, Duration::from_secs(30));
     assert_eq!(world.check_views(PROPAGATION_TIME), Ok(()));
-    // Two faults: a second host claims an address, and no other host hears of its claim.
+    // Inject two faults: a second host claims an address that is in use, and that claim never reaches the other hosts.
     let members = &mut world.gossip_sim.members;
     let owner = members.iter().position(|member| !member.published.is_empty()).unwrap();
     let (key, claim) = members[owner].published.iter().next().map(|(key, one)| (key.clone(), one.clone())).unwrap();

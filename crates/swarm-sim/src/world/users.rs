@@ -1,5 +1,6 @@
-//! Slow users. Each reads a service, pauses, and then sends an update to a manager that claims to be the leader. If
-//! another user updated the service in the meantime, the store must reject the stale write.
+//! Simulated users who are slow to send their updates. Each user reads a service, pauses, and then sends an update to a
+//! manager that claims to be the leader. If another user updated the service in the meantime, the store must reject the
+//! stale write.
 
 use std::sync::Arc;
 
@@ -9,7 +10,7 @@ use swarm_types::Service;
 use crate::scenario::SLOW_USERS;
 use crate::world::World;
 
-/// The service that each slow user has read and not yet updated.
+/// For each simulated user, the service that they have read but not yet updated.
 pub(crate) type PendingReads = [Option<Arc<Service>>; SLOW_USERS];
 
 /// Picks one of the managers that claim to be the leader.

@@ -66,8 +66,8 @@ pub(crate) fn check(
                 .and_then(|()| seen.check_backends(*id, &view))
                 .map_err(|reason| format!("host {number} on network {id}: {reason}"))?;
             let Some(plane) = planes.hosts.get(number).filter(|plane| plane.is_steady(*id)) else { continue };
-            // A host that was partitioned before it got its own address on the network refuses connections to services
-            // until it gets one.
+            // If a host was partitioned before it got its own address on the network, it refuses connections to
+            // services until it gets that address.
             let balances = host.facts.attachments.contains_key(id);
             let spread = |made: &NetworkView| if balances { seen.check_backends(*id, made) } else { Ok(()) };
             plane
@@ -115,7 +115,8 @@ struct HostView<'a> {
 }
 
 impl<'a> HostView<'a> {
-    /// Returns a host's current and recent records, each with whether it must have propagated by now.
+    /// Returns a host's current and recent endpoint records, each with a flag that says whether it must have propagated
+    /// by now.
     fn expected_records(&self, member: &'a HostGossip) -> impl Iterator<Item = (&'a EndpointRecord, bool)> {
         let (now, grace) = (self.now, self.grace);
         let published =
@@ -124,8 +125,8 @@ impl<'a> HostView<'a> {
         published.chain(past.map(|(_, record)| (record, false)))
     }
 
-    /// Checks the host's peers and their records. If `all` is set, it must have no other peers, because no other host
-    /// is up or has changed recently.
+    /// Checks the host's peers and their records. `all` means that no other host is up or has changed recently, so the
+    /// host must have no peers besides the expected ones.
     fn check_peers(&self, all: bool) -> Result<(), String> {
         let number = self.number;
         for (other, member) in &self.near {

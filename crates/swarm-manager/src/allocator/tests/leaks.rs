@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// An operation on the swarm. The numbers select among the existing objects.
+/// An operation on the swarm. The numbers in each variant select which existing objects it applies to.
 #[derive(Debug, Clone)]
 enum Op {
     CreateNetwork {

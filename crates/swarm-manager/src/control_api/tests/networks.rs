@@ -198,8 +198,8 @@ fn a_network_in_use_cannot_be_removed() {
     leader.ask(&ControlRequest::RemoveNetwork("n".into())).unwrap();
 }
 
-/// Each request must fail without changing the store, which [`Leader::refused`] checks. The messages come from Docker
-/// 20.10, except those for subnets, which come from the stricter Docker 28.
+/// Each request must fail without changing the store, and [`Leader::refused`] checks this. The expected messages come
+/// from Docker 20.10, except that the messages about subnets come from Docker 28, which is stricter.
 #[test]
 fn invalid_networks_and_ports_are_refused_without_side_effects() {
     let mut leader = Leader::of(1, 1).with_ingress();
@@ -291,7 +291,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
             format!("{failed}ingress network cannot be removed because service {web} depends on it"),
         ),
         (remove("none-such"), "network none-such not found".into()),
-        // Ports. 65536 isn't a valid port number, so it never reaches this layer.
+        // Invalid ports. There is no case for 65536, because it is rejected before it reaches the control API.
         (
             target_0(publishing("late", 81, PublishMode::Ingress)),
             format!("{bad_arg}EndpointSpec: a published port needs a target port between 1 and 65535"),

@@ -162,7 +162,7 @@ impl World {
         self.apply(vec![StoreAction::Remove(ObjectId::Service(id))]);
     }
 
-    /// Terminates the running task in a slot, or on a node for a global service.
+    /// Terminates the running task in the given slot. For a global service, `position` selects a node instead.
     pub fn end(&mut self, service: &str, position: &str, state: TaskState) {
         let task = self
             .tasks_of(service)

@@ -33,7 +33,7 @@ fn a_history_limit_of_zero_keeps_only_needed_tasks() {
     set_limit(&mut world, 0);
     world.create("web", "crash", 2, |_| {});
     world.pass(secs(301));
-    // A task that is waiting to restart keeps its predecessor.
+    // While a replacement task waits for its restart delay, the task that it replaces isn't deleted.
     let waiting = ["1 n1 crash shutdown/failed", "1 n1 crash ready/ready"];
     assert_eq!(world.show("web")[..2], waiting);
     world.set_image("web", "web");

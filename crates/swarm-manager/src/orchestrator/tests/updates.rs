@@ -78,7 +78,7 @@ fn a_failing_update_pauses_and_leaves_the_rest_alone() {
     assert_eq!(world.update_state("web"), Some(UpdateState::Paused));
     assert!(message(&world).starts_with("update paused due to failure or early termination of task "));
     assert_eq!((count(&world, "v1"), count(&world, "crash")), (2, 1));
-    // Another update recovers from the pause.
+    // A new update gets the service out of the paused state.
     world.set_image("web", "v3");
     world.pass(secs(60));
     assert_eq!((count(&world, "v3"), world.running("web")), (3, 3));
