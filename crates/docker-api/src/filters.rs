@@ -7,7 +7,7 @@ use crate::limits::{MAX_FILTER_VALUES, MAX_FILTERS};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The filters of one request. An object must match at least one value of every key.
+/// The filters of one request. For each filter key, an object must match at least one of that key's values.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filters(BTreeMap<String, BTreeSet<String>>);
 

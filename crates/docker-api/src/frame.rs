@@ -13,7 +13,7 @@ pub const HEADER_LEN: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Stream {
-    /// Standard input, which engines echo in attach streams. Readers treat it as standard output.
+    /// Standard input, which an engine echoes in an attach stream. Clients treat these frames as standard output.
     Stdin = 0,
     /// Standard output.
     Stdout = 1,

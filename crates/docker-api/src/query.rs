@@ -103,7 +103,7 @@ pub trait QueryValue: Sized {
     fn write(&self, key: &str, query: &mut Query);
 }
 
-/// As in Docker, any value is true except an empty string, `0`, `no`, `false` and `none`.
+/// As in Docker, every value means true except the empty string, `0`, `no`, `false` and `none`.
 impl QueryValue for bool {
     fn read(query: &Query, key: &str) -> Result<Self, QueryError> {
         let value = query.get(key).unwrap_or("").trim().to_ascii_lowercase();

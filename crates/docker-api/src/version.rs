@@ -6,7 +6,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-/// An Engine API version. Older versions compare as less.
+/// An Engine API version. Versions are ordered from oldest to newest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ApiVersion {
     /// The major version, which has always been 1.
@@ -21,9 +21,9 @@ impl ApiVersion {
     /// The newest version that Docker 28 supports (28.3 and later).
     pub const MAX: Self = Self { major: 1, minor: 51 };
 
-    /// Splits a version prefix such as `/v1.43` off a request path. A path without one uses the newest version.
+    /// Splits a version prefix such as `/v1.43` off a request path. A path without a prefix uses the newest version.
     ///
-    /// The prefix must parse as a version, so that routes such as `/version` are left intact.
+    /// The prefix is only removed if it parses as a version, so routes such as `/version` are left intact.
     pub fn split_path(path: &str) -> (Option<Self>, &str) {
         let Some(rest) = path.strip_prefix("/v") else {
             return (None, path);
@@ -47,9 +47,10 @@ impl ApiVersion {
         }
     }
 
-    /// Returns the version that a client should use, given the one the engine reported in `/_ping`.
+    /// Returns the API version that a client should use, given the version that the engine reported in `/_ping`.
     ///
-    /// This is the older of the engine's and the client's versions, or 1.24 if the engine is too old to report one.
+    /// This is the older of the engine's and the client's versions, or 1.24 if the engine is too old to report a
+    /// version.
     pub fn negotiate(engine: Option<Self>) -> Self {
         engine.unwrap_or(Self::MIN).min(Self::MAX)
     }

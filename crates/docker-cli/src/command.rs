@@ -14,7 +14,8 @@ pub type Running<'a> = Pin<Box<dyn Future<Output = Result> + 'a>>;
 /// A command with parsed flags and arguments, ready to run.
 pub type Job = Box<dyn for<'a> FnOnce(&'a Context) -> Running<'a>>;
 
-/// Parses the words after a command's name. The second argument is whether flags may follow positional arguments.
+/// A function that parses the words after a command's name. Its `bool` argument says whether flags may follow
+/// positional arguments.
 type JobParser = Box<dyn Fn(&[String], bool) -> std::result::Result<ParsedJob, String>>;
 
 /// The result of parsing the words after a command's name.
@@ -83,12 +84,14 @@ crate::flags! {
 }
 
 impl Command {
-    /// Returns the usage error for a flag value that was found to be invalid after parsing, when reading a file.
+    /// Returns the usage error for a flag value that only proves invalid after parsing, when the file that it names is
+    /// read.
     pub(crate) fn invalid_flag(&self, path: &str, flag: &str, value: &str, reason: &str) -> CliError {
         usage_error(EXIT_USAGE, &flags::invalid_value_message(flag, value, reason), self, path)
     }
 
-    /// Creates a command. `run` receives the parsed flags, whose type declares them, and the positional arguments.
+    /// Creates a command. `run` receives the parsed flags and the positional arguments. The type `F` declares which
+    /// flags the command accepts.
     pub fn new<F, R>(name: &'static str, usage: &'static str, about: &'static str, arity: Arity, run: R) -> Self
     where
         F: Flags,

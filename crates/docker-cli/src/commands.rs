@@ -1,5 +1,5 @@
-//! The commands, with one module per noun and one file per verb. Each file declares its flags, builds requests with
-//! [`crate::spec`] and prints with [`crate::formatter`].
+//! The CLI's commands, with one module per object type (such as `service`) and one file per subcommand (such as
+//! `create`). Each file declares its flags, builds requests with [`crate::spec`] and prints with [`crate::formatter`].
 
 mod complete;
 pub mod container;

@@ -85,7 +85,7 @@ fn clean(path: &str) -> String {
 /// The label that identifies the objects of a stack.
 pub const STACK: &str = "com.docker.stack.namespace";
 
-/// Returns an object's name in the swarm: its explicit `name` if it has one, otherwise `STACK_NAME`.
+/// Returns an object's name in the swarm: its explicit `name` field if it has one, otherwise `{stack}_{name}`.
 fn scoped(stack: &str, name: &str, definition: &Value) -> String {
     match definition["name"].as_str() {
         Some(explicit) if !explicit.is_empty() => explicit.to_owned(),

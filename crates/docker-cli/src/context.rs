@@ -1,7 +1,7 @@
-//! The environment of a command: the engine client and the [`Host`] that it runs on.
+//! The environment of a command: the engine client, and the [`Host`] that performs the command's I/O.
 //!
-//! Commands do no I/O themselves. On Linux the host is [`crate::native`]. In a web page it can wrap an engine compiled
-//! to WebAssembly.
+//! Commands do no I/O themselves. On Linux, [`crate::native`] implements `Host`. In a web page, a `Host` can wrap an
+//! engine compiled to WebAssembly.
 
 pub mod client;
 
@@ -62,7 +62,7 @@ pub struct Packing {
 pub struct Renamed {
     /// The number of leading path components to strip.
     pub without: usize,
-    /// The prefix to add in their place. May be empty.
+    /// The path prefix that replaces the stripped components. May be empty.
     pub below: String,
 }
 
@@ -80,8 +80,8 @@ pub trait Host {
     fn now(&self) -> UnixTime;
     /// Sleeps for `duration`.
     fn sleep(&self, duration: Duration) -> Local<'_, ()>;
-    /// Resolves on the next interrupt (Ctrl-C). After the first call, an interrupt between calls resolves the next call
-    /// immediately.
+    /// Resolves on the next interrupt (Ctrl-C). Once this has been called, an interrupt that arrives between calls is
+    /// remembered and makes the next call resolve immediately.
     fn interrupted(&self) -> Local<'_, ()>;
     /// Returns the value of an environment variable.
     fn env(&self, name: &str) -> Option<String>;
@@ -170,9 +170,10 @@ pub type Joined = AttachOptions;
 
 /// A bidirectional stream to a container.
 pub trait Conversation {
-    /// Starts catching signals so that [`run`](Self::run) can forward them and they don't kill this process.
+    /// Starts catching signals, so that [`run`](Self::run) can forward them to the container and they don't kill this
+    /// process.
     ///
-    /// Call this before starting the container, because a signal may arrive right after its first output.
+    /// Call this before starting the container, because a signal may arrive right after the container's first output.
     fn catch_signals(&mut self);
     /// Copies data until the container closes the stream. Returns `true` if the user detached instead.
     fn run<'a>(self: Box<Self>, client: &'a Client, options: AttachOptions) -> Local<'a, Result<bool>>
@@ -189,7 +190,7 @@ pub struct Context {
 }
 
 impl Context {
-    /// Returns the host.
+    /// Returns the [`Host`] through which the command does its I/O.
     pub fn host(&self) -> &dyn Host {
         self.client.host()
     }
@@ -238,7 +239,8 @@ impl Context {
         Ok(answer.trim().eq_ignore_ascii_case("y"))
     }
 
-    /// Prints the objects that a prune removed under a heading. Prints nothing if there are none.
+    /// Prints a heading, followed by the names of the objects that a `prune` command removed. Prints nothing if no
+    /// objects were removed.
     pub fn print_deleted(&self, what: &str, names: &[String]) {
         if !names.is_empty() {
             self.print(&format!("Deleted {what}:\n{}\n\n", names.join("\n")));

@@ -52,7 +52,7 @@ pub fn headers(settings: &Value) -> String {
 fn login(settings: &Value, registry: &str) -> Value {
     let auths = settings.get("auths").and_then(Value::as_object);
     let found = auths.and_then(|auths| {
-        // Older files use URLs as keys.
+        // Older `config.json` files use registry URLs as keys instead of host names.
         auths
             .get(registry)
             .or_else(|| auths.iter().find(|(key, _)| host(key) == host(registry)).map(|(_, entry)| entry))

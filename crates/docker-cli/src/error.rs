@@ -25,7 +25,7 @@ impl CliError {
         Self { message: message.into(), code }
     }
 
-    /// Creates an error without a message, to pass on the exit code of a container or exec.
+    /// Creates an error without a message, to pass on the exit code of a container or of a `docker exec` command.
     pub fn silent(code: u8) -> Self {
         Self { message: String::new(), code }
     }

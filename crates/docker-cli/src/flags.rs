@@ -31,12 +31,12 @@ pub struct Flag {
     pub default: &'static str,
     /// The help text. If it is empty, the flag is accepted but hidden.
     pub help: &'static str,
-    /// The field that holds its value.
+    /// The name of the struct field that holds the flag's value.
     field: &'static str,
 }
 
 impl Flag {
-    /// Describes the flag for a field. `name` is the field's name or an alias.
+    /// Creates the description of the flag that sets a struct field. `name` is the field's name or an alias.
     #[doc(hidden)]
     pub fn new<K: Kind>(
         field: &'static str,

@@ -58,7 +58,8 @@ pub fn ellipsis(text: &str, width: usize) -> String {
     out + "…"
 }
 
-/// Formats an image for lists. A tagged reference is shown in familiar form without its digest.
+/// Formats an image reference for lists. A reference with a tag is shown in short form (`nginx:1.27`) without its
+/// digest.
 pub fn display_image(image: &str) -> String {
     match image.parse::<ImageReference>() {
         Ok(reference) if reference.tag.is_some() => ImageReference { digest: None, ..reference }.familiar(),
@@ -95,7 +96,7 @@ pub fn go_time(time: UnixTime) -> String {
 /// The key under which a row stores the labels for the `.Label` template method.
 pub const LABEL_METHOD: &str = "\0Label";
 
-/// Builds a list row from accessor names and their values.
+/// Builds a list row from the field names that templates use, such as `ID`, and their values.
 pub fn row<const N: usize>(fields: [(&str, Value); N]) -> Value {
     Value::Object(fields.into_iter().map(|(k, v)| (k.to_owned(), v)).collect::<Map<_, _>>())
 }

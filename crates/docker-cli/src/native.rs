@@ -50,7 +50,8 @@ fn run(args: &[String]) -> Result {
         Action::Run { job, path } => (job, path),
     };
     let endpoint = match engine(&global) {
-        // The context commands must work even if the current context is broken, because they are used to fix it.
+        // The `docker context` commands must work even if the current context is broken, because users need them to
+        // repair it.
         Err(_) if path.starts_with("docker context ") => Endpoint::open(Address::parse("").map_err(CliError::new)?),
         found => found?,
     };
@@ -94,14 +95,15 @@ fn engine(global: &Global) -> Result<Endpoint> {
         .map_err(|reason| CliError::new(format!("Failed to initialize: {reason}")))
 }
 
-/// The Linux host.
+/// The Linux implementation of [`Host`].
 struct Native {
     endpoint: Endpoint,
     /// The value of `--config`.
     settings: Option<String>,
     /// The values of `--context` and `--host`.
     named: (String, String),
-    /// The SIGINT listener, created by the first wait. An interrupt between two waits resolves the next one.
+    /// The SIGINT listener, created by the first call to `interrupted`. An interrupt between two calls makes the next
+    /// call resolve immediately.
     interrupts: RefCell<Option<Signal>>,
 }
 

@@ -89,7 +89,7 @@ pub enum Watch {
 #[derive(Debug, Clone, Default)]
 pub struct Tasks {
     global: bool,
-    /// The slots in the order first seen. Slot numbers may have gaps.
+    /// The task slots (replica numbers), in the order in which they were first seen. The numbers may have gaps.
     slots: Vec<i64>,
     started: bool,
     done: bool,
@@ -169,8 +169,8 @@ impl Tasks {
         (out, running == wanted)
     }
 
-    /// Picks the task furthest from termination in each slot, or on each node. During a restart, the old task is still
-    /// listed.
+    /// Picks one task per replica slot, or per node for a global service: the task that is earliest in its lifecycle.
+    /// This is needed because the old task is still listed during a restart.
     fn choose<'a>(&self, tasks: &'a [Value], active: &BTreeSet<String>) -> BTreeMap<(i64, &'a str), &'a Value> {
         let mut chosen: BTreeMap<(i64, &str), &Value> = BTreeMap::new();
         for task in tasks.iter().filter(|task| desired(task) != 0 && observed(task) != 0) {
@@ -283,8 +283,8 @@ mod tests {
         assert_eq!((texts(&messages), done), (vec!["overall progress: 0 out of 1 tasks".to_owned()], false));
     }
 
-    /// The Docker 28.2 CLI also waits forever if a service's tasks exit and aren't restarted (`--restart-condition
-    /// none`). One-off work should run as a job.
+    /// Like this CLI, the Docker 28.2 CLI waits forever if a service's tasks exit and aren't restarted
+    /// (`--restart-condition none`). One-off work should run as a job.
     #[test]
     fn a_completed_task_does_not_count_as_running() {
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});

@@ -14,7 +14,8 @@ type Result<T = ()> = std::result::Result<T, String>;
 fn main() -> ExitCode {
     let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
     if has_flag("--list") {
-        // `cargo nextest` lists the ignored tests separately, and this test isn't one of them.
+        // `cargo nextest` passes `--ignored` to list only the ignored tests. This test isn't ignored, so leave it out
+        // of that list.
         if !has_flag("--ignored") {
             println!("official: test");
         }
@@ -216,7 +217,7 @@ impl Engine {
 
     fn compare_command(&self, line: &str) -> Result<String> {
         let mut difference = String::new();
-        // A relative time may tick over between the two runs, so try up to three times.
+        // A relative time such as "5 seconds ago" may change between the two clients' runs, so try up to three times.
         for _ in 0..3 {
             let (official, ours) = (format_output(self.official(line)?), format_output(self.run_ours(line)?));
             if official == ours {
@@ -232,8 +233,8 @@ impl Engine {
         let (create, update) = line.split_once('#').unwrap_or((line, ""));
         let mut results = Vec::new();
         for program in ["docker".to_owned(), self.ours.display().to_string()] {
-            // The engine rewrites a new service after allocating its ports. An update at that moment fails with "out of
-            // sequence" for either client, so retry it.
+            // The engine updates a new service itself after allocating the service's ports. With either client, a
+            // `service update` at that moment fails with "out of sequence", so retry the update.
             let script = format!(
                 "{program} service create -d --no-resolve-image --name compared {create} >/dev/null; \
                  docker service inspect -f '{{{{json .Spec}}}}' compared; \

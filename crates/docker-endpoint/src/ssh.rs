@@ -18,9 +18,9 @@ const MAX_STDERR: usize = 4096;
 /// A connection through an ssh child process.
 pub(crate) struct Session {
     stream: Join<ChildStdout, ChildStdin>,
-    /// Owns the ssh process and resolves to an error message when it exits.
+    /// A future that owns the ssh process and resolves to an error message when the process exits.
     end: Pin<Box<dyn Future<Output = String> + Send>>,
-    /// Whether any data has arrived or the exit error has been returned.
+    /// Whether any data has arrived from ssh, or the error about its exit has already been returned.
     received: bool,
 }
 

@@ -1,4 +1,5 @@
-//! TLS connections to engines. Public root CAs are not trusted, because an engine's CA is run by its operator.
+//! TLS connections to engines. Public root CAs are not trusted, because an engine's certificate comes from a private CA
+//! that the engine's operator runs.
 
 use std::error::Error;
 use std::io;

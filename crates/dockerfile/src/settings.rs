@@ -1,5 +1,5 @@
-//! Applies Dockerfile instructions to an image configuration. It is stored as raw JSON so that unknown fields are
-//! preserved.
+//! Applies Dockerfile instructions to an image configuration. The configuration is stored as raw JSON so that unknown
+//! fields are preserved.
 
 use serde_json::{Map, Value, json};
 
@@ -10,7 +10,7 @@ use crate::words::expand;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Settings {
     config: Map<String, Value>,
-    /// Whether the Dockerfile has set `CMD`. If so, a later `ENTRYPOINT` doesn't clear it.
+    /// Whether the Dockerfile has set `CMD`. If so, a later `ENTRYPOINT` instruction doesn't clear the command.
     has_command: bool,
 }
 
@@ -18,7 +18,7 @@ pub struct Settings {
 type Arguments<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 impl Settings {
-    /// Starts from the configuration of a base image. Pass `Null` if there is none.
+    /// Creates settings from the configuration of a base image. Pass `Null` if there is no base image.
     pub fn new(config: Value) -> Self {
         let config = match config {
             Value::Object(config) => config,

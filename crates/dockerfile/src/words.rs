@@ -3,8 +3,8 @@
 use std::iter::Peekable;
 use std::str::Chars;
 
-/// The maximum length of an expanded string. Without a limit, each variable could double the length of the previous
-/// one.
+/// The maximum length of an expanded string. Without a limit, a series of definitions such as `ENV B=$A$A` could grow
+/// the string exponentially.
 const MAX_EXPANSION: usize = 1 << 20;
 
 /// Expands variables like a shell (`$A`, `${A}`, `${A:-default}`, `${A:+alternative}`) and removes quotes. `value`

@@ -31,7 +31,8 @@ pub(crate) struct Call {
     pub body: Body,
 }
 
-/// The maximum number of bytes drained from the body of a rejected request. The timeout below applies too.
+/// The maximum number of bytes to read and discard from the body of a rejected request. `DRAIN_TIMEOUT` limits the time
+/// spent on this.
 const MAX_DRAIN_BYTES: usize = 16 << 20;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
@@ -55,8 +56,8 @@ impl Body {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
-    /// Drains the body of a rejected request. Responding earlier would close the connection, and many clients then
-    /// report a broken pipe instead of the error.
+    /// Reads and discards the body of a rejected request. Responding before the body is read would close the
+    /// connection, and many clients then report a broken pipe instead of the error.
     pub async fn skip(&self) {
         let Some(body) = self.take() else { return };
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, Limited::new(body, MAX_DRAIN_BYTES).collect()).await;
@@ -69,7 +70,7 @@ impl Call {
         Ok(Q::from_query(self.parts.uri.query().unwrap_or(""))?)
     }
 
-    /// Parses the body as JSON. Fails if it is empty, too large or has another content type.
+    /// Parses the body as JSON. Fails if the body is empty or too large, or if its content type isn't JSON.
     pub async fn json(&mut self) -> Result<Value> {
         match self.opt_json().await? {
             Some(value) => Ok(value),
@@ -138,8 +139,8 @@ impl Call {
         }
     }
 
-    /// Returns the content type of an output stream. Clients before API 1.42 only know the raw type, and inspect the
-    /// container to see whether it has a TTY.
+    /// Returns the content type of an output stream. Clients before API 1.42 only know the raw-stream content type.
+    /// They inspect the container to find out whether it has a TTY.
     pub fn stream_content_type(&self, tty: bool) -> &'static str {
         const MULTIPLEXED_SINCE: ApiVersion = ApiVersion { major: 1, minor: 42 };
         if tty || self.version < MULTIPLEXED_SINCE {
@@ -150,7 +151,7 @@ impl Call {
     }
 }
 
-/// Returns an ID as a string, without its object kind.
+/// Returns an ID as a plain string, without the kind of object (such as service or node) that it identifies.
 fn bare_id(id: &swarm_types::ObjectId) -> String {
     use swarm_types::ObjectId;
     match id {

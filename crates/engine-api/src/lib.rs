@@ -6,7 +6,7 @@
 //!
 //! This crate doesn't implement the backends or listen on sockets.
 
-// A container's `json!` literal has more fields than the default limit allows.
+// The `json!` literal that describes a container has more fields than the default recursion limit allows.
 #![recursion_limit = "256"]
 
 mod call;
@@ -49,7 +49,7 @@ pub struct Api {
     hostname: String,
     /// The node's state directory, as shown by `docker info`.
     data_root: PathBuf,
-    /// The input channels of running execs, used to resize their terminals.
+    /// The input channels of running `docker exec` processes, used to resize their terminals.
     exec_inputs: Mutex<BTreeMap<String, WeakSender<Input>>>,
 }
 
@@ -77,7 +77,7 @@ impl Api {
         let input =
             self.exec_inputs.lock().unwrap_or_else(PoisonError::into_inner).get(id).and_then(WeakSender::upgrade);
         if let Some(input) = input {
-            // The exec may have just exited, in which case there is nothing to resize.
+            // The `docker exec` process may have just exited, in which case there is nothing to resize.
             let _ = input.send(Input::Resize { height, width }).await;
         }
     }

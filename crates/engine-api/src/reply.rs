@@ -20,7 +20,8 @@ use tokio::sync::mpsc;
 
 use crate::convert::InvalidField;
 
-/// A response body. An error closes the connection, so that the client can't mistake a partial body for a complete one.
+/// A response body. An error while streaming it closes the connection, so that the client can't mistake a partial body
+/// for a complete one.
 pub type Body = UnsyncBoxBody<Bytes, io::Error>;
 
 /// An HTTP response.
@@ -73,7 +74,7 @@ impl ApiError {
 impl From<ControlError> for ApiError {
     fn from(error: ControlError) -> Self {
         let status = match error.kind {
-            // SwarmKit assigns no gRPC code to this error, so Docker reports it as an internal error.
+            // SwarmKit assigns no gRPC code to the "no leader" error, so Docker reports it as an internal error.
             ControlErrorKind::Unavailable if error.message == NO_LEADER => StatusCode::INTERNAL_SERVER_ERROR,
             ControlErrorKind::InvalidArgument | ControlErrorKind::FailedPrecondition => StatusCode::BAD_REQUEST,
             ControlErrorKind::NotFound => StatusCode::NOT_FOUND,

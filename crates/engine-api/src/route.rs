@@ -27,8 +27,8 @@ pub fn answer(
     request: Request<impl HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + 'static>,
 ) -> BoxFuture<'static, Answer> {
     let (parts, body) = request.into_parts();
-    // Box the future. The combined state of all handlers exceeds the compiler's type limits, and idle connections don't
-    // need it.
+    // Box the future, which holds the combined state of all handlers. Unboxed, its type exceeds the compiler's limits,
+    // and idle connections would hold memory for that state.
     respond(api, parts, Body::new(body)).boxed()
 }
 

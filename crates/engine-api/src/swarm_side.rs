@@ -1,7 +1,7 @@
-//! The interface from the API to the local swarm node and, through it, to the managers.
+//! The interface from the API to the local swarm node and, through that node, to the managers.
 //!
-//! It is a trait so that the handlers don't depend on the event loop or on the connections between nodes. For
-//! containers, they use the engine directly.
+//! The interface is a trait so that the handlers don't depend on the event loop or on the connections between nodes.
+//! Handlers for containers don't use it, and call the container engine directly.
 
 use std::sync::Arc;
 

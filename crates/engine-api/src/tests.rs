@@ -1,7 +1,7 @@
 //! Tests that call the API directly, with a real engine and an in-memory swarm.
 //!
-//! No container is started, because a test binary can't act as the shim. Running containers is tested end to end with
-//! the whole binary.
+//! No container is started, because a test binary can't act as the shim process that supervises a container. The
+//! end-to-end tests run containers with the full binary.
 
 #![allow(clippy::unwrap_used)]
 
@@ -210,7 +210,8 @@ async fn inspect_merges_the_request_with_the_image_config() {
     assert_eq!(shown["HostConfig"]["NetworkMode"], "bridge");
     assert_eq!(shown["Mounts"][0]["Name"], "data");
     assert_eq!(shown["Mounts"][0]["RW"], false);
-    // The generated models that other clients use must be able to parse the response.
+    // The `bollard-stubs` types, which are generated from Docker's API spec and used by other clients, must be able to
+    // parse the response.
     serde_json::from_value::<bollard_stubs::models::ContainerInspectResponse>(shown).unwrap();
     let list = node.get("/containers/json?all=1").await.json();
     serde_json::from_value::<Vec<bollard_stubs::models::ContainerSummary>>(list.clone()).unwrap();

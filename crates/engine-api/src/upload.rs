@@ -12,7 +12,7 @@ use crate::call::Call;
 /// How long an upload may stall. Containers and images stay locked during the upload.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The maximum number of bytes drained from a rejected upload.
+/// The maximum number of bytes to read and discard from a rejected upload.
 const MAX_DRAIN_BYTES: u64 = 16 << 20;
 
 /// Returns a reader for a request body of at most `limit` bytes. A truncated, stalled or oversized upload results in a

@@ -14,7 +14,7 @@ const MAX_STEPS: usize = 2_000_000;
 /// How a template treats a missing field.
 #[derive(Debug, Clone, Copy)]
 pub enum Absent {
-    /// Fail with an error that names this Go type. Used for list rows, whose accessors are all known.
+    /// Fail with an error that names this Go type. Used for the rows of list commands, whose fields are all known.
     Error(&'static str),
     /// Print `<no value>`.
     NoValue,
@@ -245,7 +245,8 @@ impl State<'_> {
         }
     }
 
-    /// Calls a method such as `.Label "key"` if the data has one. In a header, it yields the last component of the key.
+    /// Calls a method such as `.Label "key"` if the data has that method. In a table header, `.Label` returns the last
+    /// component of the key instead.
     fn method(&mut self, command: &Command, dot: &Maybe, piped: &Option<Maybe>) -> Result<Option<Value>, String> {
         let first = &command.args[0];
         let Some((name, [])) = first.fields.split_first().filter(|_| matches!(first.kind, ArgKind::Dot)) else {

@@ -260,8 +260,8 @@ fn compare(a: &Value, b: &Value) -> Result<Ordering, Error> {
     }
 }
 
-/// Implements Go's `Sprint`, which adds a space between two operands if neither is a string, and `Sprintln`, which
-/// always does.
+/// Implements Go's `Sprint` and `Sprintln`. `Sprint` adds a space between two operands only if neither is a string,
+/// while `Sprintln` always adds one.
 fn print_all(args: &[Maybe], line: bool) -> String {
     let mut out = String::new();
     let is_text = |value: &Maybe| matches!(value, Some(Value::String(_)));

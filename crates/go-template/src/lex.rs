@@ -1,4 +1,5 @@
-//! The template lexer. Everything outside `{{ }}` is plain text. Inside, it produces words, operators and literals.
+//! The template lexer. Everything outside `{{ }}` is plain text. Text inside the braces is split into words, operators
+//! and literals.
 
 /// A token and its byte offset.
 #[derive(Debug, Clone, PartialEq)]

@@ -21,7 +21,8 @@ use serde_json::Value;
 /// `b`.
 pub const METHOD: char = '\0';
 
-/// The maximum length of a template in bytes. It exceeds the maximum size of a config.
+/// The maximum length of a template in bytes. This is larger than the maximum size of a swarm config, because a config
+/// may be a template.
 const MAX_TEMPLATE: usize = 1024 * 1024;
 
 /// Calls a custom function, given its name and string arguments.
@@ -34,7 +35,8 @@ pub struct Language<'a> {
     pub name: &'a str,
     /// Enables the functions that Docker adds for `--format`, such as `json`, `join` and `upper`.
     pub docker: bool,
-    /// The names and argument counts of custom functions (`None` if variadic). They shadow built-ins of the same name.
+    /// The names and argument counts of custom functions (`None` if variadic). A custom function overrides a built-in
+    /// function of the same name.
     pub functions: &'a [(&'a str, Option<usize>)],
     /// Calls a custom function. Errors are reported with their position in the template.
     pub call: &'a Function<'a>,

@@ -22,7 +22,7 @@ pub enum Node {
 #[derive(Debug, Clone)]
 pub struct Pipe {
     pub variables: Vec<String>,
-    /// Whether the operator is `=` rather than `:=`.
+    /// Whether the variables are assigned with `=` rather than declared with `:=`.
     pub assigns: bool,
     pub commands: Vec<Command>,
 }

@@ -10,7 +10,8 @@ pub type Maybe = Option<Value>;
 /// The maximum width and precision of a `printf` verb.
 const MAX_WIDTH: usize = 10_000;
 
-/// JSON has no byte string type, so bytes are stored as an object with base64 under this single key.
+/// JSON has no byte string type, so bytes are stored as an object that has only this key, with the base64-encoded bytes
+/// as its value.
 const BYTES: &str = "\0bytes";
 
 /// Wraps bytes as a template value. They print as numbers by default, as text with `%s`, and as base64 with `json`.
@@ -67,7 +68,8 @@ fn float(f: f64) -> String {
     format!("{f}")
 }
 
-/// Serializes a value like Docker's `json` function: on one line and without HTML escapes. Methods are omitted.
+/// Serializes a value like Docker's `json` function: on one line and without HTML escapes. Entries that represent
+/// template methods, such as `.Label`, are omitted.
 pub fn go_json(value: &Value) -> String {
     fn plain(value: &mut Value) {
         if let Some(text) = value.get_mut(BYTES) {

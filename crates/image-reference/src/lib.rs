@@ -43,7 +43,7 @@ impl ImageReference {
         format!("{}/{}", self.domain, self.path)
     }
 
-    /// Returns the familiar name without tag or digest: `nginx`, `user/app`, `registry:5000/app`.
+    /// Returns the familiar (short) name without tag or digest: `nginx`, `user/app`, `registry:5000/app`.
     pub fn familiar_name(&self) -> String {
         match self.domain.as_str() {
             DEFAULT_DOMAIN => self.path.strip_prefix(OFFICIAL_PREFIX).unwrap_or(&self.path).to_owned(),
@@ -69,7 +69,8 @@ impl ImageReference {
     }
 }
 
-/// Returns the familiar form of `text` with the default tag applied. An invalid reference is returned unchanged.
+/// Returns the familiar (short) form of the reference `text`, with `latest` as the default tag. An invalid reference is
+/// returned unchanged.
 pub fn familiar(text: &str) -> String {
     ImageReference::tagged(text).map_or_else(|_| text.to_owned(), |reference| reference.familiar())
 }

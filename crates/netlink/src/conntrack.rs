@@ -46,7 +46,8 @@ pub struct Connection {
     pub protocol: u8,
     /// The original direction, as sent by the client.
     pub asked: Direction,
-    /// The reply direction. Its source differs from the destination of `asked` if the connection was DNATed.
+    /// The reply direction. If destination NAT was applied to the connection, the reply's source differs from the
+    /// destination in `asked`.
     pub answer: Direction,
     /// Whether this is a closed TCP connection. The entry lingers but blocks nothing, because a new connection from the
     /// same port replaces it.
@@ -64,7 +65,7 @@ impl Connection {
         let (protocol, asked) = direction(find(TUPLE_ORIGINAL)?)?;
         let (_, answer) = direction(find(TUPLE_REPLY)?)?;
         let identity = [TUPLE_ORIGINAL, ID, ZONE].into_iter().filter_map(|number| Some((number, find(number)?)));
-        // The tuple is a nested attribute, so restore the flag that parsing stripped.
+        // The tuple is a nested attribute, so restore the `NLA_F_NESTED` flag that parsing stripped.
         let marked = |number| if number == TUPLE_ORIGINAL { number | libc::NLA_F_NESTED as u16 } else { number };
         let identity =
             identity.fold(Attributes::new(), |identity, (number, value)| identity.with(marked(number), value));
@@ -82,7 +83,7 @@ impl Connection {
 
 fn direction(list: &[u8]) -> Option<(u8, Direction)> {
     let (addresses, ports) = (attributes::find(list, ADDRESSES)?, attributes::find(list, PORTS)?);
-    // The source and destination attributes are 1 and 2 for IPv4, and 3 and 4 for IPv6.
+    // The source and destination addresses have attribute types 1 and 2 for IPv4, and 3 and 4 for IPv6.
     let ip =
         |v4, v6| attributes::find(addresses, v4).or_else(|| attributes::find(addresses, v6)).and_then(attributes::ip);
     let port = |number| attributes::find(ports, number)?.try_into().ok().map(u16::from_be_bytes);

@@ -118,8 +118,8 @@ pub fn create_bridge(name: &str) -> Request {
     create(name, Attributes::new(), "bridge", of_kind)
 }
 
-/// Creates a veth pair. `common` holds this end's attributes and `of_peer` the peer's (see [`of_link`],
-/// [`in_namespace`]).
+/// Creates a veth pair. `common` holds the attributes of the first interface, and `of_peer` holds the attributes of its
+/// peer (see [`of_link`], [`in_namespace`]).
 pub fn create_pair(name: &str, common: Attributes, peer: &str, of_peer: Attributes) -> Request {
     let head = link_header(libc::AF_UNSPEC, 0, 0, 0);
     create(name, common, "veth", Attributes::new().behind(VETH_PEER, &head, named(peer).and(of_peer)))
@@ -200,8 +200,8 @@ pub fn set_address(index: u32, ip: IpAddr, prefix: u8, broadcast: Option<IpAddr>
 
 /// Removes an address from a link.
 pub fn delete_address(index: u32, ip: IpAddr, prefix: u8) -> Request {
-    // The same address may exist with another prefix length. The kernel compares prefix lengths only if both attributes
-    // are present.
+    // The same address may exist with another prefix length. The kernel compares prefix lengths only if both
+    // `IFA_LOCAL` and `IFA_ADDRESS` are present.
     let list = Attributes::new().ip(libc::IFA_LOCAL, ip).ip(libc::IFA_ADDRESS, ip);
     Request::new(libc::RTM_DELADDR, 0, address_header(ip, prefix, index), list)
 }
@@ -236,10 +236,10 @@ pub struct Neighbor {
     pub index: u32,
     /// The entry's state (`NUD_*`).
     pub state: u16,
-    /// The entry's flags (`NTF_*`). For an FDB entry, they select the link's own FDB (`NTF_SELF`) or its bridge's
-    /// (`NTF_MASTER`).
+    /// The entry's flags (`NTF_*`). For a forwarding database (FDB) entry, they select the link's own FDB (`NTF_SELF`)
+    /// or the FDB of the link's bridge (`NTF_MASTER`).
     pub flags: u8,
-    /// The neighbour's IP address, or the remote VTEP of an FDB entry.
+    /// The neighbour's IP address or, for a forwarding database entry, the address of the remote VXLAN endpoint.
     pub ip: Option<IpAddr>,
     /// The MAC address.
     pub mac: Option<Mac>,
@@ -339,7 +339,7 @@ pub struct Link {
 }
 
 impl Link {
-    /// Parses a link. Returns `None` if the message isn't one.
+    /// Parses a link. Returns `None` if the message doesn't describe a link.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(16)?;
         let word = |at: usize| attributes::number(head.get(at..at + 4)?);
@@ -414,7 +414,7 @@ pub struct Address {
 }
 
 impl Address {
-    /// Parses an address. Returns `None` if the message isn't one.
+    /// Parses an address. Returns `None` if the message doesn't describe an address.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(8)?;
         // Prefer `IFA_LOCAL`, because on a point-to-point link `IFA_ADDRESS` is the peer's address.
@@ -441,8 +441,8 @@ pub struct Route {
 }
 
 impl Route {
-    /// Parses a route. Returns `None` if the message isn't one, or if the route doesn't have exactly one output
-    /// interface.
+    /// Parses a route. Returns `None` if the message doesn't describe a route, or if the route doesn't have exactly one
+    /// output interface.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(12)?;
         let family = i32::from(head[0]);
@@ -462,7 +462,7 @@ impl Route {
 }
 
 impl Neighbor {
-    /// Parses an entry. Returns `None` if the message isn't one.
+    /// Parses a neighbour or forwarding database entry. Returns `None` if the message doesn't describe such an entry.
     pub fn read(message: &Message) -> Option<Self> {
         let (head, list) = message.body.split_at_checked(12)?;
         let find = |number| attributes::find(list, number);

@@ -18,7 +18,8 @@ const HEADER_SIZE: usize = 16;
 const RECEIVE_BUFFER_SIZE: usize = 1 << 16;
 /// The receive timeout. The kernel replies immediately, so this only matters if it silently drops a request.
 const RECEIVE_TIMEOUT: TimeVal = TimeVal::new(10, 0);
-/// The maximum number of attempts at a dump that is interrupted by concurrent changes.
+/// The maximum number of attempts at a dump (a listing of kernel objects). A dump is retried if a concurrent change
+/// interrupts it.
 const MAX_DUMP_ATTEMPTS: usize = 10;
 /// The message size, in bytes, that fits in the default send buffer.
 const DEFAULT_SEND_LIMIT: usize = 100 << 10;
@@ -72,13 +73,13 @@ pub struct Request {
 }
 
 impl Request {
-    /// Creates a request from its message type, flags, fixed header and attributes. `flags` holds the `NLM_F_*` flags
-    /// other than those that every request has.
+    /// Creates a request from its message type, flags, fixed header and attributes. `flags` holds any additional
+    /// `NLM_F_*` flags. The flags that every request needs are added automatically.
     pub fn new(kind: u16, flags: i32, head: impl Into<Vec<u8>>, attributes: Attributes) -> Self {
         Self { kind, flags: flags as u16, head: head.into(), attributes }
     }
 
-    /// Creates a dump request.
+    /// Creates a dump request, which lists all kernel objects of one type.
     pub fn list(kind: u16, head: impl Into<Vec<u8>>, attributes: Attributes) -> Self {
         Self::new(kind, libc::NLM_F_DUMP, head, attributes)
     }
@@ -160,8 +161,8 @@ impl Socket {
         setsockopt(&file, sockopt::ReceiveTimeout, &RECEIVE_TIMEOUT)?;
         for option in [libc::NETLINK_EXT_ACK, libc::NETLINK_CAP_ACK] {
             let on: libc::c_int = 1;
-            // SAFETY: The value is an int of the given length. A kernel without the option only gives less detailed
-            // errors.
+            // SAFETY: The value is an int of the given length. The result is ignored, because a kernel that lacks the
+            // option still works and only gives less detailed errors.
             unsafe {
                 let length = size_of_val(&on) as libc::socklen_t;
                 libc::setsockopt(file.as_raw_fd(), libc::SOL_NETLINK, option, (&raw const on).cast(), length);
@@ -177,8 +178,8 @@ impl Socket {
                 return Ok(answers);
             }
         }
-        // Accept the last attempt even if it is interrupted. Each entry is valid, though they aren't a consistent
-        // snapshot.
+        // Accept the last attempt even if a concurrent change interrupts it. Each returned entry is valid, though the
+        // entries together may not be a consistent snapshot.
         self.try_ask(request).map(|(answers, _)| answers)
     }
 
@@ -210,8 +211,8 @@ impl Socket {
         self.ask(request).map(drop)
     }
 
-    /// Sends independent requests in one datagram and returns the result of each. Send at most about 200, because the
-    /// acknowledgements must fit in the socket's receive buffer.
+    /// Sends independent requests in one datagram and returns the result of each. Pass at most about 200 requests,
+    /// because the acknowledgements must fit in the socket's receive buffer.
     pub fn execute_each(&self, requests: &[Request]) -> Result<Vec<Result<(), Error>>, Error> {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let first = take(&mut next, requests.len());
@@ -258,7 +259,8 @@ impl Socket {
             let ours = part.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
             if ours && i32::from(part.kind) == libc::NLMSG_ERROR {
                 let refused = part.result();
-                // An error for the whole batch is reported against its first message, and may be the only reply.
+                // The kernel reports an error that affects the whole batch as a reply to the batch's first message, and
+                // may send no other reply.
                 let all = part.sequence == first && refused.is_err();
                 if result.is_ok() {
                     result = refused;
@@ -313,7 +315,7 @@ fn take(next: &mut u32, count: usize) -> u32 {
     first
 }
 
-/// Returns the sequence numbers from `first` on, wrapping around.
+/// Returns consecutive sequence numbers that start at `first` and wrap around on overflow.
 fn sequence_from(first: u32) -> impl Iterator<Item = u32> {
     (0..u32::MAX).map(move |offset| first.wrapping_add(offset))
 }

@@ -19,7 +19,7 @@ nix::ioctl_write_ptr_bad!(
     libc::c_int
 );
 nix::ioctl_write_int_bad!(
-    /// Declares the offloads that the program supports.
+    /// Tells the kernel which offloads, such as checksums and TCP segmentation, this process can handle.
     set_offload,
     libc::TUNSETOFFLOAD
 );

@@ -13,8 +13,8 @@ pub struct OverlayConfig {
     pub port: u16,
     /// The directory in which namespaces are pinned, normally `/var/run/docker/netns`.
     pub netns_dir: PathBuf,
-    /// The path of the user namespace that owns the overlay namespaces, and whose root may enter them. `None` means the
-    /// caller's.
+    /// The path of the user namespace that owns the overlay namespaces. Its root user may enter them. `None` means the
+    /// caller's user namespace.
     pub users: Option<PathBuf>,
 }
 

@@ -57,7 +57,8 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
 }
 
-/// A thread with its own network namespace, which is all that the DNS server needs of a container.
+/// A stand-in for a container: a thread with its own network namespace. The DNS server needs nothing else from a
+/// container.
 struct Container {
     tid: u32,
     jobs: mpsc::Sender<Box<dyn FnOnce() + Send>>,
@@ -205,7 +206,7 @@ fn view(upstream: &[SocketAddr]) -> DnsView {
     DnsView { networks: vec![("n".into(), "net".into())], upstream: upstream.to_vec(), forward: true }
 }
 
-/// Returns servers on which `web` has three addresses and `many` has a thousand.
+/// Returns DNS servers that resolve `web` to three addresses and `many` to a thousand addresses.
 fn servers() -> DnsServers {
     let servers = DnsServers::new();
     let entry = |name: &str, addresses: Vec<IpAddr>| NameEntry { names: vec![name.into()], addresses, reverse: None };
@@ -435,8 +436,8 @@ fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
             servers.start("c", container.tid, view(&[])).await.unwrap();
             assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
             drop(servers);
-            // Aborted tasks only finish when the runtime gets to them. A real daemon's tasks would die with its
-            // process.
+            // Aborted tokio tasks only finish when the runtime next polls them. In a real restart, they would end with
+            // the daemon's process.
             within(10, async {
                 while container.try_tcp().is_ok() {
                     tokio::task::yield_now().await;

@@ -1,4 +1,5 @@
-//! Tests of encrypted overlay networks with real packets: what is visible on the wire, and what can be injected.
+//! Tests of encrypted overlay networks with real packets. They check what an eavesdropper can read, and whether forged
+//! packets are accepted.
 #![allow(clippy::unwrap_used)]
 
 mod kernel;
@@ -179,7 +180,8 @@ fn injected_plaintext_does_not_enter_an_encrypted_network() {
         let mut buffer = [0; 99];
         until("the unencrypted network delivers the forged packet", || into_open.recv(&mut buffer).is_ok());
         assert_eq!(&buffer[..13], b"open the safe");
-        // This packet is sent after the forged one, so receiving it first proves that the forged one was dropped.
+        // This genuine packet is sent after the forged packet, so receiving it first proves that the forged packet was
+        // dropped.
         let friend = within(&encrypted_net[0].namespace(), || UdpSocket::bind("0.0.0.0:0").unwrap());
         friend.send_to(b"good morning", (there.v4(), 99)).unwrap();
         until("the encrypted network delivers the legitimate packet", || into_encrypted.recv(&mut buffer).is_ok());

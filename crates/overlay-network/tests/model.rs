@@ -1,5 +1,5 @@
-//! Checks the simulator's namespace model against a real kernel. For random sequences of plans and manual changes, both
-//! must need the same steps and reach the same state.
+//! Checks the simulator's model of a network namespace against a real kernel. For random sequences of plans and manual
+//! changes, the model and the kernel must need the same steps and reach the same state.
 #![allow(clippy::unwrap_used)]
 
 mod kernel;
@@ -41,7 +41,7 @@ fn sorted(steps: &[Step]) -> BTreeSet<String> {
     steps.iter().map(|step| format!("{step:?}")).collect()
 }
 
-/// Resets a new namespace's sysctls to the model's defaults. The kernel inherits the IPv4 ones from the host
+/// Resets a new namespace's sysctls to the model's defaults. A new namespace inherits its IPv4 sysctls from the host
 /// (`devinet_init_net` in `devinet.c`), where Docker or other software may have changed them.
 async fn reset_sysctls(namespace: &NetNamespace, model: &ModelNamespace) {
     let of_links = ["promote_secondaries", "route_localnet", "rp_filter", "send_redirects"];
@@ -52,7 +52,7 @@ async fn reset_sysctls(namespace: &NetNamespace, model: &ModelNamespace) {
     namespace.apply(&NetPlan { sysctls, ..NetPlan::default() }).await.unwrap();
 }
 
-/// Reduces an observation to the parts that the plan specifies.
+/// Reduces the observed state of a namespace to the parts that the plan specifies.
 fn relevant(mut seen: Observed, plan: &NetPlan) -> Observed {
     seen.links.retain(|name, _| name != "lo" && plan.links.iter().any(|link| link.name == *name));
     for link in &plan.links {

@@ -22,7 +22,8 @@ fn containers_on_two_nodes_reach_each_other_over_ipv4_and_ipv6() {
         let lab = Lab::new().await;
         let (_nodes, [here, there], [one, two]) = two_nodes(&lab).await;
         let (one, two) = (one.namespace(), two.namespace());
-        // This must work immediately, since there is no duplicate address detection or learning.
+        // The connection must work immediately, because the network doesn't wait for IPv6 duplicate address detection
+        // or MAC address learning.
         tcp_echo(&two, &one, there.v6()).unwrap();
         tcp_echo(&one, &two, here.v6()).unwrap();
         ping(&one, there.v4()).unwrap();
@@ -86,7 +87,8 @@ fn containers_see_nothing_that_is_meant_for_others() {
                 socket.send_to(b"for one only", (to, server)).unwrap();
             });
         }
-        // Finally, send a datagram to the observer itself. Once it arrives, any leaked ones would have arrived too.
+        // Finally, send a datagram to the observing container itself. By the time it arrives, any leaked datagrams
+        // would have arrived too.
         within(&a.namespace(), || {
             let socket = std::net::UdpSocket::bind("0.0.0.0:0").unwrap();
             socket.send_to(b"for you", (place(8, 1).v4(), server)).unwrap();
@@ -261,7 +263,7 @@ fn retain_removes_networks_of_previous_daemons_too() {
         left.sort();
         assert_eq!(left, ["0123456789ab", "1-aaaaaaaaaa"]);
         assert!(NetNamespace::is_pinned(&foreign));
-        // A new network takes over the VXLAN ID of one that a previous daemon left behind.
+        // A new network reuses the VXLAN ID of a network that a previous daemon left behind.
         one.restart().await;
         one.driver.ensure(&network(OTHER, 4097, 1)).await.unwrap();
         assert!(!NetNamespace::is_pinned(&one.driver.pin(NETWORK)));
@@ -307,7 +309,7 @@ fn external_damage_is_repaired() {
         container.set_up("eth0", false).await.unwrap();
         one.driver.ensure(&desired).await.unwrap();
         tcp_echo(&ns_b, &ns_a, there.v6()).unwrap();
-        // Remove the pin. The daemon's handle keeps the namespace alive.
+        // Remove the namespace's pin (its bind mount). The daemon's handle keeps the namespace alive.
         NetNamespace::unpin(&pin).unwrap();
         one.driver.ensure(&desired).await.unwrap();
         assert!(NetNamespace::is_pinned(&pin));
@@ -377,7 +379,8 @@ fn a_container_that_moves_is_found_at_once() {
         let lab = Lab::new().await;
         let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
         tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
-        // The container's address appears on the first node before that node learns that it left the second.
+        // Move the container's address to the first node, while that node still believes that the address is on the
+        // second node.
         two.driver.detach(NETWORK, &there.port(0).endpoint).await.unwrap();
         drop(b);
         let moved = place(4, 1);
@@ -388,7 +391,7 @@ fn a_container_that_moves_is_found_at_once() {
         let c = two.run(NETWORK, &place(5, 2)).await;
         one.driver.set_peers(NETWORK, &peers([&place(5, 2)])).await.unwrap();
         tcp_echo(&b.namespace(), &c.namespace(), moved.v4()).unwrap();
-        // Move the container back while the others still have its MAC address cached.
+        // Move the container back while the other containers still have its MAC address cached.
         one.driver.detach(NETWORK, &moved.port(0).endpoint).await.unwrap();
         drop(b);
         let b = two.run(NETWORK, &there).await;

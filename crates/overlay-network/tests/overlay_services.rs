@@ -33,7 +33,8 @@ fn service(backends: &[IpAddr], ports: Vec<ServicePort>) -> VirtualService {
     VirtualService { name: "web".into(), virtual_ips: vec![VIRTUAL], backends: backends.to_vec(), ports }
 }
 
-/// Gives each of two nodes the other's containers and load balancer as peers. Returns the first node's peers.
+/// Tells each of the two nodes about the other node's containers and load balancer. Returns the peers that were set on
+/// the first node.
 async fn exchange_peers(
     [one, two]: [&mut Node; 2],
     of_one: &BTreeSet<RemotePort>,
@@ -106,7 +107,7 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
         let client_place = place(7, 1);
         let client = one.run(NETWORK, &client_place).await;
         let of_two = exchange_peers([&mut one, &mut two], &peers([&here, &client_place]), &peers([&there])).await;
-        // Test a task on another node, and then one on the client's node.
+        // Test with a backend on another node, and then with a backend on the client's node.
         for (container, place, other) in [(&b, &there, &here), (&a, &here, &there)] {
             one.driver.set_services(NETWORK, &[service(&[place.v4()], vec![])]).await.unwrap();
             let listener = within(&container.namespace(), || TcpListener::bind("0.0.0.0:80").unwrap());
@@ -207,7 +208,7 @@ fn a_published_port_of_any_node_leads_to_a_task_of_any_node() {
         let node = NetNamespace::at(&nodes[0].namespace).unwrap();
         let port = &node.observe(&NetPlan::default()).await.unwrap().links[&veth];
         assert_eq!(port.port, BridgePort { isolated: true, ..BridgePort::default() });
-        // Break the ingress veth pair, first on the node's side and then on the other.
+        // Break the ingress veth pair, first at the node's end and then at the end in the ingress namespace.
         let ingress = NetNamespace::at(&nodes[0].driver.pin(NETWORK)).unwrap();
         let mut desired = network(NETWORK, 4096, 1);
         desired.ingress = true;

@@ -1,5 +1,5 @@
 //! Benchmarks TCP between containers on two nodes. An overlay network is compared with a plain VXLAN link, and an
-//! encrypted one with kernel IPsec.
+//! encrypted overlay network is compared with kernel IPsec.
 //!
 //! The benchmarks take two minutes, so they only run on request: `cargo test -p overlay-network --test throughput --
 //! --ignored`.
@@ -175,7 +175,8 @@ fn what_encryption_costs() {
             || flow(&encrypted_overlay[1].namespace(), &encrypted_overlay[0].namespace(), there.v4(), time);
         compare("encrypted overlay", encrypted_overlay, plain);
 
-        // Use separate nodes, because on the first two the kernel's ESP packets would wake our thread.
+        // Use two new nodes, because on the first two nodes the kernel's ESP packets would also wake swarmlab's ESP
+        // worker thread.
         let others = [lab.node(3).await, lab.node(4).await];
         if !kernel_ipsec(&others, [3, 4]) {
             return eprintln!("measured: no IPsec link to compare with, since this kernel has no ESP with AES-GCM");

@@ -22,7 +22,8 @@ macro_rules! endpoint {
 }
 
 endpoint! {
-    /// List endpoints that accept only filters: nodes, tasks, networks, volumes, secrets and configs.
+    /// The parameters of the list endpoints that accept only filters: nodes, tasks, networks, volumes, secrets and
+    /// configs.
     ListFiltered {
         /// The filters. The supported keys depend on the endpoint.
         filters: Filters = "filters",
@@ -114,9 +115,11 @@ endpoint! {
         size: bool = "size",
         /// Filters by `ancestor`, `id`, `label`, `name`, `status`, `health`, `is-task` and others.
         filters: Filters = "filters",
-        /// Returns only containers created after this one (name or ID). This is the legacy form of the filter.
+        /// Returns only containers created after the container with this name or ID. This is the legacy form of the
+        /// `since` filter.
         since: String = "since",
-        /// Returns only containers created before this one (name or ID). This is the legacy form of the filter.
+        /// Returns only containers created before the container with this name or ID. This is the legacy form of the
+        /// `before` filter.
         before: String = "before",
     }
 }
@@ -173,7 +176,7 @@ endpoint! {
         volumes: bool = "v",
         /// Removes the container even if it is running.
         force: bool = "force",
-        /// Removes a link instead (legacy).
+        /// Removes a legacy container link (`--link`) instead of the container.
         link: bool = "link",
     }
 }

@@ -18,7 +18,7 @@ const NO_FILE_COMPLETION: &str = ":4";
 pub enum Next {
     /// A fixed list of words, each with a description.
     Words(Vec<(String, String)>),
-    /// The name of an object of this kind.
+    /// The names of the engine's objects of this kind, such as services.
     Object(&'static str),
 }
 

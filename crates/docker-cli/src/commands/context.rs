@@ -105,7 +105,7 @@ fn find(context: &Context, name: &str) -> Result<Value> {
     serde_json::from_slice(&read).map_err(|error| CliError::new(format!("context {name:?}: parsing {path}: {error}")))
 }
 
-/// Like [`find`], but adds the description that lists show for the default context.
+/// Like [`find`], but adds the description that `docker context ls` shows for the default context.
 fn find_described(context: &Context, name: &str) -> Result<Value> {
     let mut found = find(context, name)?;
     if name == DEFAULT {
@@ -295,7 +295,7 @@ async fn show(context: &Context, flags: InspectFlags, mut args: Vec<String>) -> 
     inspect::each(context, &flags.format, &args, Some("context.contextWithTLSListing"), full).await
 }
 
-/// Saves `name` as the current context. The default context is saved by removing the setting.
+/// Saves `name` as the current context in `config.json`. Selecting the default context removes the setting instead.
 async fn set_current(context: &Context, name: &str) -> Result {
     let before = settings::read(context)?;
     let mut after = before.clone();

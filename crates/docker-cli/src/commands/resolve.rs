@@ -1,4 +1,4 @@
-//! Resolves names to IDs and IDs to names, querying the engine once for each.
+//! Resolves object names to IDs and IDs to names, querying the engine once per object.
 
 use crate::client::{Client, path};
 use crate::commands::filters;
@@ -18,7 +18,7 @@ pub async fn node_reference(client: &Client, name: &str) -> Result<String> {
     }
     let info = client.get("/info").await?;
     match text(&info, "Swarm.NodeID") {
-        // Listing nodes makes the engine return an error that explains why there is no node ID.
+        // The node has no swarm ID. Try to list the nodes, because the engine's error for that request explains why.
         "" => match client.get("/nodes").await {
             Err(error) => Err(error.into()),
             Ok(_) => Err(CliError::new("node ID not found in /info")),

@@ -52,7 +52,8 @@ crate::flags! {
 }
 
 impl Settings {
-    /// Applies the flags that were given to `spec`. `authorities` is the result of [`external_cas`].
+    /// Applies the command-line flags to `spec`, skipping flags that weren't given. `authorities` is the result of
+    /// [`external_cas`].
     fn apply(&self, authorities: Option<Vec<Value>>, spec: &mut Value) {
         for (section, key, value) in [
             ("Orchestration", "TaskHistoryRetentionLimit", json!(self.task_history_limit)),

@@ -7,7 +7,8 @@ use crate::error::{CliError, Result};
 const NAMES: &[(&str, &str, &str)] =
     &[("search", "Search for images", "Common Commands"), ("plugin", "Plugins", "Management Commands")];
 
-/// Returns the stubs. They accept any arguments, so that the error is always the same.
+/// Returns the stubs for unimplemented commands. They accept any arguments, so the user always sees "not supported"
+/// rather than a usage error.
 pub fn commands() -> Vec<Command> {
     NAMES
         .iter()

@@ -97,15 +97,16 @@ fn parse(text: &str) -> Result<Value, String> {
     if value.is_object() { Ok(value) } else { Err("top-level object must be a mapping".into()) }
 }
 
-/// Formats a YAML error. Recursive anchors and excessive aliasing use Docker's messages, because the parser's describe
-/// its internals. For other errors, the parser's messages are clearer than Docker's.
+/// Formats a YAML error. Recursive anchors and excessive aliasing are reported with Docker's messages, because the YAML
+/// parser's messages for them describe parser internals. For other errors, the parser's messages are clearer than
+/// Docker's.
 fn yaml_error(text: &str, error: &serde_saphyr::Error) -> String {
     use serde_saphyr::Error;
     let in_alias = matches!(error.without_snippet(), Error::AliasError { .. });
     match error.original_error() {
         Error::RecursiveReferencesRequireWeakTypes { location } => {
             let line = text.lines().zip(1..).find(|(_, number)| *number == location.line()).unwrap_or_default().0;
-            // The reported column points at the `*`.
+            // The column in the parser's error points at the `*` that starts the YAML alias.
             let name = line.chars().zip(1..).filter(|(_, column)| *column > location.column()).map(|(char, _)| char);
             let name: String = name.take_while(|char| !char.is_whitespace() && !",]}".contains(*char)).collect();
             format!("yaml: anchor '{name}' value contains itself")
@@ -234,7 +235,8 @@ fn environment(
     Ok(())
 }
 
-/// Validates an external object and defaults its name to its key in the file.
+/// Validates an object that is marked `external`. If the object has no name, its key in the Compose file becomes its
+/// name.
 fn resolve_external(definition: &mut Value, name: &str, what: &str) -> Result<(), String> {
     let legacy_name = definition["external"]["name"].as_str().map(str::to_owned);
     if legacy_name.is_none() && !is_external(definition) {

@@ -4,7 +4,7 @@
 use super::File;
 use serde_json::{Map, Value};
 
-/// The service lists with keyed entries, and the key field of each.
+/// The lists in a service whose entries are merged by key, each with the name of the field that serves as the key.
 const KEYED: [(&str, &str); 4] =
     [("ports", "published"), ("volumes", "target"), ("secrets", "source"), ("configs", "source")];
 /// The lists that are replaced rather than concatenated.

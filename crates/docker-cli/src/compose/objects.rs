@@ -4,11 +4,11 @@ use super::{File, is_external, labels, scoped};
 use crate::spec::json::{base64, set};
 use serde_json::{Value, json};
 
-/// The network for services that don't list any.
+/// The name of the network that a service joins if it lists no networks.
 pub(super) const DEFAULT: &str = "default";
 
-/// Returns the networks that the services use: the names of the external ones, and the names and specs of those to
-/// create.
+/// Returns the networks that the services use: the names of the external networks, and the names and specs of the
+/// networks to create.
 pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>) {
     let (mut external, mut created) = (Vec::new(), Vec::new());
     let mut used: Vec<&str> = Vec::new();

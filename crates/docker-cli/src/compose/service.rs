@@ -14,7 +14,8 @@ pub const IMAGE: &str = "com.docker.stack.image";
 
 type Read<T = Value> = Result<T, String>;
 
-/// Returns a service's secrets or configs as pairs of swarm name and target file.
+/// Returns a service's secrets or configs. Each entry pairs the object's name in the swarm with its target file in the
+/// container.
 pub fn references(stack: &str, service: &Value, kind: &str, known: &Map<String, Value>) -> Read<Vec<(String, Value)>> {
     let mut out = Vec::new();
     for reference in service[kind].as_array().into_iter().flatten() {

@@ -35,7 +35,8 @@ pub enum Shape {
     Words,
     /// A health check test: a shell command or a list of arguments.
     Test,
-    /// A mapping or a list of `NAME=VALUE`. If the flag is set, a missing value stays null instead of becoming empty.
+    /// A mapping or a list of `NAME=VALUE`. If the `bool` is true, a missing value stays null instead of becoming an
+    /// empty string.
     Pairs(bool),
     /// `NAME:ADDRESS` entries. A list keeps its order.
     Hosts,
@@ -133,7 +134,7 @@ const VOLUME: Fields = &[
 
 const REFERENCE: Fields = &[("source", Text), ("target", Text), ("uid", Text), ("gid", Text), ("mode", Integer)];
 
-/// The `build` fields that are kept. Others matter only to the builder and are dropped.
+/// The `build` fields that are kept. The other fields matter only to an image builder and are dropped.
 const BUILD: Fields = &[
     ("context", Text),
     ("dockerfile", Text),
@@ -389,7 +390,8 @@ fn interpolate(text: &str, at: &str, env: &LoadOptions<'_>) -> Result<String, St
     })
 }
 
-/// Parses a number that came from interpolation. A literal string is rejected even if it looks like a number.
+/// Parses a number that came from variable interpolation. A string written literally in the file is rejected even if it
+/// looks like a number.
 fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, env: &LoadOptions<'_>) -> Result<T, String> {
     let interpolated = interpolate(text, at, env)?;
     if interpolated == text {
@@ -435,7 +437,7 @@ fn pairs(value: &Value, at: &str, env: &LoadOptions<'_>, bare: bool) -> Result<M
         }
         _ => return Err(format!("{at} must be a mapping")),
     }
-    // Docker stores these in a map and prints them sorted by key.
+    // Docker stores these entries in a map and prints them sorted by key.
     out.sort_keys();
     Ok(out)
 }

@@ -20,7 +20,7 @@ pub enum Body {
     Empty,
     /// A JSON document.
     Json(Value),
-    /// A content type and a stream of that type.
+    /// A streamed body: its content type and its bytes.
     Stream(&'static str, ByteStream),
 }
 
@@ -113,13 +113,13 @@ pub struct Client {
 }
 
 impl Client {
-    /// Creates a client that sends requests through `host`. If `version` is `None`, it is negotiated on the first
-    /// request.
+    /// Creates a client that sends requests through `host`. If `version` is `None`, the API version is negotiated on
+    /// the first request.
     pub fn new(host: Box<dyn Host>, version: Option<ApiVersion>) -> Self {
         Self { host, version: Cell::new(version) }
     }
 
-    /// Returns the host.
+    /// Returns the [`Host`] through which the client sends its requests.
     pub fn host(&self) -> &dyn Host {
         &*self.host
     }

@@ -75,7 +75,8 @@ macro_rules! kind {
     };
 }
 
-/// Declares kinds. Each entry has `one` or `many`, a name, the value type, the help placeholder and a parser.
+/// Declares flag value types ([`Kind`]s). Each entry has the keyword `one` or `many`, a name, the Rust type of the
+/// value, the placeholder for help pages and a parser.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! kinds {
@@ -116,7 +117,7 @@ kinds! {
     one SwapBytes: i64, "bytes", |text| if text == "-1" { Ok(-1) } else { parse_bytes(text) };
     /// A list of strings.
     many List: Vec<String>, "list", |text| Ok([text.to_owned()]);
-    /// A list of strings, where each occurrence may hold several separated by commas.
+    /// A list of strings. Each occurrence of the flag may hold several strings separated by commas.
     many Commas: Vec<String>, "strings", |text| if text.is_empty() { Ok(Vec::new()) } else { csv(text) };
     /// `KEY=VALUE` pairs, shown as `list` on help pages.
     many PairList: Pairs, "list", |text| Ok([pair(text)]);

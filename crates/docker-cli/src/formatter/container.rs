@@ -52,7 +52,7 @@ pub fn list_row(container: &Value, now: UnixTime, trunc: bool) -> Value {
     let created = UnixTime::new(int(container, "Created"), 0);
     let mut names: Vec<String> =
         strings(container, "Names").iter().map(|name| name.strip_prefix('/').unwrap_or(name).to_owned()).collect();
-    // A name that contains a slash is a link from another container.
+    // A name that contains a slash is an alias created by another container's `--link`, not the container's own name.
     if trunc && let Some(primary) = names.iter().find(|name| !name.contains('/')).cloned() {
         names = vec![primary];
     }
@@ -116,7 +116,7 @@ fn image(container: &Value, trunc: bool) -> String {
 }
 
 /// Formats ports like `0.0.0.0:8080->80/tcp, 443/tcp`. Consecutive ports are merged into a range unless they are
-/// remapped.
+/// published under a different port number.
 pub fn ports(ports: &[Value]) -> String {
     struct Group {
         key: String,

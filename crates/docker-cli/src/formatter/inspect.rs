@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 /// `type_name` is the objects' Go type, if Docker knows it. Returns the output and the errors for objects that failed
 /// to render.
 pub fn render(format: &str, objects: &[Value], type_name: Option<&'static str>) -> (String, Vec<String>) {
-    // Docker re-encodes objects of known type with Go's escaping, and prints others exactly as the engine sent them.
+    // If Docker knows an object's Go type, it re-encodes the object with Go's JSON escaping. It prints other objects
+    // exactly as the engine sent them.
     let finish = |json: String| match type_name {
         Some(_) => go_json_escaped(&json) + "\n",
         None => json + "\n",
@@ -45,7 +46,7 @@ fn render_template(format: &str, objects: &[Value], type_name: Option<&'static s
     (out, failures)
 }
 
-/// The handling of missing fields for objects whose Go type Docker doesn't know.
+/// How templates treat a missing field when Docker doesn't know the object's Go type.
 pub const UNTYPED: Absent = Absent::Zero { zero, type_name: None };
 
 /// Parses a template, adding Docker's prefix to any error.

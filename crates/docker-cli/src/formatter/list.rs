@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 /// The columns and default formats of a list.
 #[derive(Debug, Clone, Copy)]
 pub struct Kind {
-    /// Pairs of accessor name and column header.
+    /// Pairs of template field name and column header.
     pub headers: &'static [(&'static str, &'static str)],
     /// The template of the default table, without the `table` prefix.
     pub table: &'static str,

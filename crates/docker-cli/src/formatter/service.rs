@@ -87,7 +87,8 @@ fn ports(service: &Value) -> String {
             let is_range = last.target.0 != last.target.1;
             let continues = protocol == last.protocol
                 && published - last.published.1 <= 1
-                // The target must equal or directly follow the previous one. A lower target starts a new range.
+                // To extend the range, the target port must equal or directly follow the previous target port. A lower
+                // target port starts a new range.
                 && (0..=1).contains(&(target - last.target.1))
                 && !(is_range && target <= last.target.1);
             if continues {

@@ -1,7 +1,7 @@
 //! Aligns columns like Go's `text/tabwriter`, padded with spaces as Docker configures it.
 //!
-//! A cell is text terminated by a tab. Text after the last tab of a line isn't part of any column. Adjacent lines that
-//! have a cell in the same column share its width.
+//! A cell is text terminated by a tab. Text after the last tab of a line isn't part of any column. A column has the
+//! same width on all adjacent lines that have a cell in that column.
 
 /// How columns are laid out.
 #[derive(Debug, Clone, Copy)]

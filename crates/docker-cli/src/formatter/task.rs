@@ -1,4 +1,5 @@
-//! Formats tasks for `docker service ps` and `docker node ps`. A slot's older tasks are indented.
+//! Formats tasks for `docker service ps` and `docker node ps`. Each replica's older tasks are indented below its newest
+//! task.
 
 use super::list::Kind;
 use super::units::human_duration;
@@ -38,7 +39,8 @@ pub struct Named {
     pub node: String,
 }
 
-/// Returns rows in Docker's order: by name, then newest first. If `indent` is set, a slot's older tasks are indented.
+/// Returns rows in Docker's order: by name, then newest first. If `indent` is set, each replica's older tasks are
+/// indented.
 pub fn list_rows(mut tasks: Vec<Named>, now: UnixTime, trunc: bool, indent: bool) -> Vec<Value> {
     tasks.sort_by(|a, b| {
         natural_order(&name(a), &name(b))

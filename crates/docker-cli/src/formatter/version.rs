@@ -4,8 +4,8 @@ use super::tabwriter::{Layout, align};
 use crate::spec::json::{array, at, text};
 use serde_json::{Value, json};
 
-/// Returns the client's version information. `api` is the API version in use and `default_api` is the newest supported
-/// one.
+/// Returns the client's version information. `api` is the API version in use, and `default_api` is the newest API
+/// version that the client supports.
 pub fn client(api: &str, default_api: &str) -> Value {
     json!({
         "Version": env!("CARGO_PKG_VERSION"),

@@ -71,7 +71,8 @@ struct Packer<W: Write> {
 }
 
 impl<W: Write> Packer<W> {
-    /// Adds `path` recursively. `relative` is its path relative to the archive root, which is passed to the chooser.
+    /// Adds `path` to the archive recursively. `relative` is the same path relative to the archive root, and is passed
+    /// to the callback that decides which files to include.
     fn add(&mut self, path: &Path, name: &Path, relative: &str) -> Result<(), String> {
         let failed = |error: io::Error| format!("{}: {}", path.display(), reason(&error));
         let metadata = fs::symlink_metadata(path).map_err(failed)?;
@@ -114,8 +115,8 @@ impl<W: Write> Packer<W> {
             return self.tar.append_link(&mut header, name, fs::read_link(path)?);
         }
         if metadata.is_file() {
-            // Limit the read to the size in the header, because the file may grow. If it shrinks, the archive is
-            // invalid.
+            // Read no more than the size in the tar header, because the file may grow meanwhile. If the file shrinks,
+            // the archive is invalid.
             return self.tar.append_data(&mut header, name, fs::File::open(path)?.take(metadata.len()));
         }
         header.set_size(0);
@@ -176,7 +177,8 @@ fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<()
                     return Err(format!("cannot overwrite non-directory {at:?} with directory {folder:?}"));
                 }
                 fs::create_dir_all(&at).map_err(failed)?;
-                // Apply the mode last, because it may make the directory read-only.
+                // Apply the directory's permissions after everything is extracted, because they may make the directory
+                // read-only.
                 folders.push((at, entry.header().mode().unwrap_or(0o755)));
                 continue;
             }
@@ -271,7 +273,7 @@ mod tests {
             assert!(unpack_all(archive(case).as_slice(), &inside, &Renamed::default()).is_err(), "{case:?}");
         }
         assert_eq!(fs::read_dir(&outside).unwrap().count(), 1);
-        // A file replaces an existing symlink instead of being written through it.
+        // Extracting a file replaces an existing symlink instead of writing to the symlink's target.
         unpack_all(archive(&[("l", Regular, "x")]).as_slice(), &inside, &Renamed::default()).unwrap();
         assert_eq!(fs::read_to_string(inside.join("l")).unwrap(), "x");
     }

@@ -8,7 +8,7 @@ pub struct DetachKeys {
 }
 
 impl DetachKeys {
-    /// Parses a sequence such as `ctrl-p,ctrl-q`, which is also the default for an empty string.
+    /// Parses a detach key sequence such as `ctrl-p,ctrl-q`. An empty string selects that default sequence.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = if text.is_empty() { "ctrl-p,ctrl-q" } else { text };
         let mut sequence = Vec::new();
@@ -33,7 +33,7 @@ impl DetachKeys {
         Ok(Self { sequence, matched: 0 })
     }
 
-    /// Returns the bytes to forward and whether the sequence is complete.
+    /// Returns the typed bytes to forward to the container, and whether the user has typed the whole detach sequence.
     pub fn filter(&mut self, typed: &[u8]) -> (Vec<u8>, bool) {
         let mut out = Vec::with_capacity(typed.len());
         for byte in typed {

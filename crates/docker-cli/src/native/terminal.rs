@@ -145,8 +145,8 @@ async fn forward_resizes(client: &Client, path: Option<&str>) {
         loop {
             if let Some((rows, columns)) = size() {
                 let query = Resize { height: Some(rows), width: Some(columns) }.to_query();
-                // Retry, because a container that hasn't started rejects resizes. It starts with the size it was
-                // created with.
+                // Retry, because the engine rejects resizes until the container has started. The container starts with
+                // the terminal size that it was created with.
                 for _ in 0..10 {
                     if client.post(path, &query, None).await.is_ok() {
                         break;
@@ -162,7 +162,7 @@ async fn forward_resizes(client: &Client, path: Option<&str>) {
     std::future::pending().await
 }
 
-/// The number of SIGINT or SIGTERM signals after which the CLI exits, even if the container doesn't.
+/// The number of SIGINT or SIGTERM signals after which the CLI exits, even if the container keeps running.
 const MAX_INTERRUPTS: usize = 3;
 
 /// Forwards signals to the container. Returns after [`MAX_INTERRUPTS`] SIGINT or SIGTERM signals.

@@ -113,7 +113,8 @@ pub fn listen_address(text: &str) -> Parse<String> {
     }
     let (host, port) = match authority.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(None) => return failure("missing ']' in host".into()),
-        // Docker adds another pair of brackets if there is no port, which makes the address invalid.
+        // Docker rejects a bracketed IPv6 address without a port, because it wraps the address in a second pair of
+        // brackets.
         Some(Some((_, ""))) => return Err(format!("invalid bind address format: {text}")),
         Some(Some((host, port))) => (host, port),
         // More than one colon means an IPv6 address without a port.
@@ -142,7 +143,7 @@ pub fn host_and_port(host: &str, port: &str) -> String {
 /// Parses the comma-separated subnets of `--default-addr-pool` and clears their host bits.
 pub fn pools(text: &str) -> Parse<Vec<String>> {
     let invalid = |cidr: &str| format!("invalid string being converted to CIDR: {cidr}");
-    // pflag strips all quote characters from the value.
+    // Docker's flag parser, `pflag`, strips all quote characters from the value.
     let bare = text.replace(['"', '\'', '`'], "");
     crate::flags::csv(&bare)?
         .iter()

@@ -10,7 +10,7 @@ pub struct Authority {
     pub text: String,
     /// The CA in Engine API format, without its certificate.
     spec: Value,
-    /// The paths of the `cacert` files. The last one wins.
+    /// The paths of the `cacert` files. If several are given, the last file is used.
     certificates: Vec<String>,
 }
 

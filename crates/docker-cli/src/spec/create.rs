@@ -119,7 +119,8 @@ fn without_overridden(env: &[String]) -> Vec<String> {
     out
 }
 
-/// Normalizes the capabilities to add and drop. A capability in both lists is added.
+/// Normalizes the lists of Linux capabilities to add and to drop. A capability that appears in both lists is added
+/// rather than dropped.
 pub(crate) fn effective_capabilities(add: &[String], drop: &[String]) -> (Vec<String>, Vec<String>) {
     let (mut add, mut drop) = (values::capabilities(add), values::capabilities(drop));
     if drop.iter().any(|cap| cap == "ALL") {

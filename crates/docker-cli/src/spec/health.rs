@@ -8,7 +8,7 @@ pub(super) struct HealthFlags<'a> {
     pub command: Option<&'a str>,
     pub retries: Option<i64>,
     pub off: Option<bool>,
-    /// The API field names and values of the durations, in nanoseconds.
+    /// The health check's durations, as pairs of API field name and value in nanoseconds.
     pub times: [(&'static str, Option<i64>); 4],
 }
 

@@ -11,7 +11,7 @@ use serde_json::Value;
 crate::kinds! {
     /// A command line, split into words.
     one Words: Vec<String>, "command", values::split_words;
-    /// A managed service account.
+    /// A `--credential-spec` value, which names a Windows managed service account.
     one CredentialSpec: Value, "credential-spec", values::credential_spec;
     /// A manager's listen address, as `HOST:PORT`.
     one ListenAddress: String, "node-addr", addresses::listen_address;

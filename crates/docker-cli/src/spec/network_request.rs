@@ -27,7 +27,8 @@ pub struct NetworkRequest {
     pub gateway_priority: i64,
 }
 
-/// Parses `--network`: a name or `name=...,alias=...`. Like Docker, this lowercases the long form.
+/// Parses `--network`: either a name or the long form `name=...,alias=...`. Like Docker, this converts the long form to
+/// lowercase.
 pub fn network(text: &str) -> Parse<NetworkRequest> {
     let mut request = NetworkRequest::default();
     if !is_long_form(text) {

@@ -49,8 +49,8 @@ pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
     }
 }
 
-/// Applies `--network-alias`, `--link`, `--ip` and similar flags to the first network. Fails if it sets the same option
-/// itself.
+/// Applies `--network-alias`, `--link`, `--ip` and similar flags to the first network. Fails if that network's
+/// `--network` value already sets the same option.
 fn add_flags(flags: &ContainerFlags, request: &mut NetworkRequest) -> Parse<()> {
     let conflict = |flag: &str, what: &str| {
         Err(format!("conflicting options: cannot specify both --{flag} and per-network {what}"))

@@ -1,7 +1,8 @@
 //! Parses port flags: `-p` for containers and services, `--publish-rm` and `--expose`.
 //!
 //! The rules follow Docker's `go-connections/nat`, including its quirks. Anything after a second `-` or `/` is ignored.
-//! A range of host ports for one container port means "one of these" for a container but "all of these" for a service.
+//! If a range of host ports is mapped to one container port, a container publishes one port from the range, but a
+//! service publishes every port in it.
 
 use super::json::set;
 use super::values::{Parse, is_long_form};

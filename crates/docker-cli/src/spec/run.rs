@@ -41,7 +41,7 @@ pub fn container_request(
         "AttachStderr": stderr,
         "Tty": flags.tty,
         "OpenStdin": interactive,
-        // `docker run` clears this for a detached container.
+        // `docker run` resets `StdinOnce` to false for a detached container.
         "StdinOnce": interactive,
         "Env": env,
         "Cmd": if command.is_empty() { Value::Null } else { json!(command) },

@@ -159,7 +159,8 @@ fn ulimits(flags: &ServiceChanges, c: &mut Value) {
     set(c, "Ulimits", ulimits.into_values().collect());
 }
 
-/// Updates secret or config references: removes entries by name, then appends the resolved ones in `add`.
+/// Updates a service's secret or config references: removes entries by name, then appends the references in `add`,
+/// whose IDs are already resolved.
 fn references(c: &mut Value, (key, name): (&str, &str), remove: &[String], add: Vec<Value>) {
     if remove.is_empty() && add.is_empty() {
         return;
@@ -248,7 +249,8 @@ fn capabilities(flags: &ServiceChanges, c: &mut Value) {
     }
     let (add, drop) = create::effective_capabilities(add, drop);
     let (mut has_add, mut has_drop) = (strings(c, "CapabilityAdd"), strings(c, "CapabilityDrop"));
-    // Adding a dropped capability only cancels the drop, and vice versa.
+    // Adding a capability that is currently dropped only removes it from the drop list. Likewise, dropping an added
+    // capability only removes it from the add list.
     for cap in add {
         match has_drop.iter().position(|other| *other == cap) {
             Some(at) => drop_at(&mut has_drop, at),
@@ -340,7 +342,7 @@ fn replicas(flags: &ServiceChanges, spec: &mut Value) -> Result<(), String> {
         if at(spec, "Mode.ReplicatedJob").is_none() {
             return Err("max-concurrent can only be used with replicated-job mode".into());
         }
-        // The Docker CLI accepts this flag but ignores it. Here it takes effect.
+        // The Docker CLI accepts `--max-concurrent` in an update but ignores it. This CLI applies it.
         let job = child(child(spec, "Mode"), "ReplicatedJob");
         object_mut(job).insert("MaxConcurrent".into(), json!(n));
     }

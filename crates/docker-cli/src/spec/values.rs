@@ -161,7 +161,7 @@ fn add_pair(object: &mut Value, path: &[&str], pair: &str) {
     }
 }
 
-/// Resolves a source that starts with a dot against the working directory.
+/// Makes a mount source absolute, relative to the working directory, if the source starts with a dot.
 fn absolute(path: &str) -> String {
     if !path.starts_with('.') {
         return path.to_owned();
@@ -344,7 +344,8 @@ pub fn env_file(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Parse<Ve
     Ok(out)
 }
 
-/// Resolves `-e` values. A bare name takes its value from `lookup`, or stays bare if the variable is unset.
+/// Resolves `-e` values. A name without `=VALUE` takes its value from `lookup`, or is left unchanged if the variable is
+/// unset.
 pub fn env_values(texts: &[String], lookup: &dyn Fn(&str) -> Option<String>) -> Vec<String> {
     let fill = |text: &String| match text.contains('=') {
         true => text.clone(),

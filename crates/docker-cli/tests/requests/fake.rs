@@ -5,7 +5,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::{Arc, Mutex};
 
-/// The newest API version of the Docker 28.2 CLI, so that both clients negotiate it.
+/// The newest API version that the Docker 28.2 CLI supports. The fake engine reports it so that this CLI and the Docker
+/// CLI use the same version.
 pub const API: &str = "1.50";
 
 /// The table of canned responses.
@@ -19,12 +20,13 @@ pub struct Requests(Arc<Mutex<Sent>>);
 #[derive(Default)]
 struct Sent {
     requests: Vec<Value>,
-    /// The active variant. An `@NAME GET /x` entry takes precedence over `GET /x`.
+    /// The name of the active set of canned responses. While `NAME` is active, an `@NAME GET /x` entry takes precedence
+    /// over `GET /x`.
     variant: String,
 }
 
 impl Requests {
-    /// Returns and clears the recorded requests, and selects the variant for the next command.
+    /// Returns and clears the recorded requests. `variant` selects the set of canned responses for the next command.
     pub fn take(&self, variant: &str) -> Vec<Value> {
         let Ok(mut sent) = self.0.lock() else { return Vec::new() };
         sent.variant = variant.to_owned();

@@ -7,7 +7,7 @@ use proptest::strategy::ValueTree;
 use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 
-/// Deterministically generates `each` command lines of each kind.
+/// Generates command lines deterministically. `each` is the number of lines per kind of command.
 pub fn lines(each: usize) -> Vec<String> {
     let kinds = [
         publish("run -d -p", "img").boxed(),
@@ -50,7 +50,7 @@ pub fn services(count: usize) -> Value {
     let port = (0u16..8, 78u16..84, select(vec!["tcp", "tcp", "udp"]), select(vec!["ingress", "ingress", "host"]));
     let ports = proptest::collection::vec(port, 0..9);
     let service = |(at, ports): (usize, Vec<(u16, u16, &str, &str)>)| {
-        // Ports that differ only in their target have no defined order, so avoid them.
+        // Avoid ports that differ only in their target port, because their order in the output is undefined.
         let mut taken = std::collections::BTreeSet::new();
         let ports = ports.into_iter().filter(|(published, _, protocol, _)| taken.insert((*published, *protocol)));
         let ports = ports.map(|(published, target, protocol, mode)| {

@@ -25,7 +25,8 @@ const GENERATED_PER_KIND: usize = 150;
 fn main() -> ExitCode {
     let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
     if has_flag("--list") {
-        // `cargo nextest` lists the ignored tests separately, and this test isn't one of them.
+        // `cargo nextest` passes `--ignored` to list only the ignored tests. This test isn't ignored, so leave it out
+        // of that list.
         if !has_flag("--ignored") {
             println!("requests: test");
         }
@@ -123,7 +124,7 @@ struct Line {
     words: Vec<String>,
     /// The standard input, written as `network prune <<< y`.
     input: String,
-    /// The response variant, written as `@worker info`.
+    /// The name of the set of canned responses to use. For example, the line `@worker info` selects `worker`.
     variant: String,
 }
 

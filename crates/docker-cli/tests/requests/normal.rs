@@ -1,10 +1,10 @@
-//! Normalizes requests so that equivalent ones compare equal. Docker sends most empty fields while this CLI omits them,
-//! and lists that Docker builds from maps are in random order.
+//! Normalizes requests so that equivalent requests compare equal. The Docker CLI sends most empty fields while this CLI
+//! omits them, and lists that Docker builds from Go maps are in random order.
 
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
-/// Fields whose zero value is significant, because they are pointers in Go.
+/// Fields for which a zero value differs from an absent value, because they are pointers in Go.
 const POINTERS: &[&str] = &[
     "Init",
     "Replicas",

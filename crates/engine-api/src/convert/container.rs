@@ -170,7 +170,7 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
             }
             "no-new-privileges:false" | "no-new-privileges=false" => config.no_new_privileges = Some(false),
             "seccomp=unconfined" | "seccomp:unconfined" => config.seccomp_unconfined = true,
-            // The engine applies no AppArmor profile or SELinux label anyway.
+            // These options have no effect, because the engine never applies an AppArmor profile or an SELinux label.
             "apparmor=unconfined" | "apparmor:unconfined" | "label=disable" | "label:disable" => {}
             other => {
                 return Err(InvalidField::Value(format!(
@@ -286,7 +286,7 @@ fn read_bind(text: &str) -> Result<Mount> {
     };
     let kind = if source.starts_with('/') { MountKind::Bind } else { MountKind::Volume };
     let mut mount = Mount { kind, source: source.into(), target: target.into(), ..Mount::default() };
-    // The short syntax creates a missing source directory, but `--mount` doesn't.
+    // `-v` creates a missing source directory, but `--mount` doesn't.
     mount.bind_create_mountpoint = kind == MountKind::Bind;
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
@@ -421,7 +421,7 @@ fn check_shared(request: &CreateContainer, config: &Fields<'_>) -> Result<()> {
     }
 }
 
-/// Returns `Config` as `inspect` shows it: the given values over Docker's defaults.
+/// Returns `Config` as `docker inspect` shows it: the client's values, with Docker's defaults for the remaining fields.
 pub(super) fn config_with_defaults(given: &Value) -> Value {
     merge_defaults(config_template(), given)
 }

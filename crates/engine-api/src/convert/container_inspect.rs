@@ -11,9 +11,9 @@ use super::container::{config_with_defaults, host_config};
 
 /// Everything needed to format one container.
 pub struct Shown<'a> {
-    /// The runtime's state.
+    /// The container's state, as reported by the container runtime.
     pub inspect: &'a Inspect,
-    /// The engine's record.
+    /// The metadata that the engine stores about the container.
     pub record: &'a Record,
     /// Whether the container has exited and is waiting to be restarted.
     pub restarting: bool,
@@ -238,8 +238,8 @@ impl Shown<'_> {
         })
     }
 
-    /// Maps each exposed port to its host bindings, or to `null` if it has none. The map is empty unless the container
-    /// is running with its own network interfaces.
+    /// Maps each exposed port to its host bindings, or to `null` if the port isn't published. The map is empty unless
+    /// the container is running with its own network interfaces.
     fn ports(&self) -> Value {
         let mut ports: BTreeMap<String, Value> = BTreeMap::new();
         if self.is_running() && self.record.endpoints.iter().any(|endpoint| endpoint.info.is_some()) {

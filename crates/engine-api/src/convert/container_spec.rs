@@ -53,7 +53,7 @@ pub fn read_container_spec(fields: &Fields<'_>) -> Result<ContainerSpec> {
     };
     Ok(ContainerSpec {
         image: fields.string("Image")?,
-        // The credentials arrive in a request header.
+        // Registry credentials arrive in a request header, not in the spec.
         registry_login: None,
         labels: fields.map("Labels")?,
         command: fields.strings("Command")?,

@@ -8,7 +8,7 @@ use serde_json::{Map, Value};
 /// An invalid field in a request. It results in status 400.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidField {
-    /// The value has the wrong type. The message is that of Go's decoder.
+    /// The value has the wrong type. The error message matches the one from Go's JSON decoder.
     #[error("json: cannot unmarshal {found} into Go struct field {path} of type {expected}")]
     Type {
         /// The type found, such as `string`, `number` or `object`.
@@ -73,7 +73,7 @@ impl<'a> Fields<'a> {
         }
     }
 
-    /// Rejects the first of these unsupported fields that is set.
+    /// Returns an error for the first of `keys` that is set. Use this for fields that the engine doesn't support.
     pub fn refuse_all(&self, keys: &[&str]) -> Result<(), InvalidField> {
         keys.iter().try_for_each(|key| self.refuse(key, ""))
     }

@@ -38,7 +38,7 @@ pub fn time(at: Timestamp) -> String {
     if at.is_zero() { docker_api::time::ZERO.into() } else { at.to_string() }
 }
 
-/// Starts a swarm object with its common fields: `ID`, `Version`, `CreatedAt` and `UpdatedAt`.
+/// Starts building the JSON of a swarm object with the common fields: `ID`, `Version`, `CreatedAt` and `UpdatedAt`.
 pub(crate) fn object(id: impl ToString, meta: &Meta) -> Writer {
     Writer::default()
         .put("ID", id.to_string())
@@ -47,7 +47,7 @@ pub(crate) fn object(id: impl ToString, meta: &Meta) -> Writer {
         .put("UpdatedAt", time(meta.updated_at))
 }
 
-/// Adds `Name` and `Labels`, which are inlined in a spec.
+/// Adds `Name` and `Labels`, which appear at the top level of a spec's JSON.
 pub(crate) fn annotations(writer: Writer, from: &Annotations) -> Writer {
     writer.text("Name", &from.name).put("Labels", json!(from.labels))
 }

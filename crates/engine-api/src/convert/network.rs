@@ -8,7 +8,8 @@ use swarm_types::{
 
 use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, read_annotations, read_driver, time};
 
-/// Formats a swarm network for `GET /networks`, which uses the engine's schema rather than the swarm's.
+/// Formats a swarm network for `GET /networks`. That endpoint uses the JSON format of local networks rather than the
+/// format of swarm objects.
 pub fn network(from: &Network) -> Value {
     let ipam = from.ipam.as_ref().or(from.spec.ipam.as_ref());
     let chosen = from.driver_state.as_ref().or(from.spec.driver.as_ref());
@@ -37,7 +38,7 @@ pub fn network(from: &Network) -> Value {
     })
 }
 
-/// Returns the user's IPAM driver options. If there are any, Docker adds one of its own.
+/// Returns the IPAM driver options that the user set. If the user set any, Docker adds an option of its own.
 fn ipam_options(from: &Network) -> Option<Labels> {
     let mut options = from.spec.ipam.as_ref().map(|ipam| ipam.driver.options.clone()).filter(|all| !all.is_empty())?;
     options.insert("com.docker.network.ipam.serial".to_owned(), "true".to_owned());
@@ -221,8 +222,8 @@ fn read_port(fields: &Fields<'_>) -> Result<PortConfig> {
     })
 }
 
-/// Parses a port number. Docker Engine accepts any 32-bit value, so a service that publishes port 65536 is created but
-/// never runs. This rejects such ports, as Docker's CLI does.
+/// Parses a port number. Docker Engine accepts any 32-bit value, so it creates a service that publishes port 65536,
+/// although that service never runs. This function rejects ports above 65535, as Docker's CLI does.
 fn port_number(fields: &Fields<'_>, key: &str) -> Result<u16> {
     let number: u32 = fields.int(key)?;
     let what = if key == "TargetPort" { "target" } else { "published" };

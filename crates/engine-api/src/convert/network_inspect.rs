@@ -1,5 +1,5 @@
-//! The parts of `docker network inspect` that only a node participating in a swarm network knows: its local containers,
-//! the peers and, with `--verbose`, the services. This module does no I/O.
+//! The parts of `docker network inspect` that are only known on nodes attached to a swarm network: the node's own
+//! containers, the peer nodes and, with `--verbose`, the services. This module does no I/O.
 //!
 //! The format follows Docker Engine 28's response to `GET /networks/{id}`.
 
@@ -42,7 +42,8 @@ fn endpoint(name: &str, id: &str, mac: Option<String>, ipv4: Option<String>, ipv
     })
 }
 
-/// Adds a participating node's local view to the JSON of a swarm network.
+/// Adds what this node knows about a swarm network that it is attached to, such as its containers and peers, to the
+/// network's JSON.
 pub fn add_local_view(shown: &mut Value, status: &NetworkStatus, members: Vec<NetworkMember>, verbose: bool) {
     let network = &*status.network;
     let mut containers = containers(members);
@@ -77,7 +78,7 @@ fn balancer_sandbox(network: &Network) -> String {
     }
 }
 
-/// Returns an endpoint's name. Load balancer records have none, so Docker names them after the network.
+/// Returns an endpoint's name. A load balancer's endpoint has no name of its own, so Docker names it after the network.
 fn endpoint_name(network: &Network, record: &EndpointRecord) -> String {
     match record.kind {
         EndpointKind::LoadBalancer => format!("{}-endpoint", network.spec.annotations.name),
@@ -97,7 +98,8 @@ fn local_endpoint(network: &Network, record: &EndpointRecord) -> Value {
     )
 }
 
-/// Returns the prefix length of the subnet that contains `ip`, or the host prefix length if there is no such subnet.
+/// Returns the prefix length of the network's subnet that contains `ip`. If no subnet contains it, returns 32 for IPv4
+/// or 128 for IPv6.
 fn prefix(network: &Network, ip: IpAddr) -> u8 {
     let configs = network.ipam.iter().flat_map(|ipam| &ipam.configs);
     let mut subnets = configs.filter_map(|config| config.subnet.parse::<Cidr>().ok());
@@ -109,7 +111,7 @@ fn peer(from: &NetworkPeer) -> Value {
     json!({"Name": peer_name(from.id), "IP": from.addr.ip().to_string()})
 }
 
-/// Derives a stable peer name from the node ID. Docker's nodes generate a random one at startup.
+/// Derives a stable peer name from the node ID. In Docker, each node generates a random peer name at startup.
 fn peer_name(node: NodeId) -> String {
     format!("{:.PEER_NAME$x}", Sha256::digest(format!("peer {node}")))
 }
@@ -126,7 +128,7 @@ fn services(status: &NetworkStatus) -> Map<String, Value> {
             by_name.entry(record.service.as_ref().map_or("", |service| &service.name)).or_default().push(entry);
         }
     }
-    // The empty name, if present, sorts first.
+    // The entry for endpoints that belong to no service has an empty name, so it sorts first if it exists.
     let unnamed = usize::from(by_name.contains_key(""));
     let numbered = by_name.into_iter().enumerate();
     numbered

@@ -49,8 +49,8 @@ fn opt_driver(fields: &Fields<'_>, key: &str) -> Result<Option<Driver>> {
     Ok(driver.filter(|driver| !driver.name.is_empty()))
 }
 
-/// Decodes `Data` from standard or URL-safe base64. Go's decoder takes the standard alphabet, but some SDKs send the
-/// other.
+/// Decodes `Data` from standard or URL-safe base64. Go's decoder expects standard base64, but some SDKs send the
+/// URL-safe variant.
 fn data(fields: &Fields<'_>) -> Result<Vec<u8>> {
     let text = fields.string("Data")?;
     STANDARD

@@ -486,7 +486,7 @@ mod tests {
                 *slot = value;
             }
             if let Ok(spec) = read_service_spec(&body) {
-                // Any spec that parses must round-trip.
+                // Any spec that parses must be unchanged after it is formatted and parsed again.
                 let again = read_service_spec(&service_spec(&spec)).unwrap();
                 prop_assert_eq!(service_spec(&again), service_spec(&spec));
             }

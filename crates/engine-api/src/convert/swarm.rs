@@ -32,8 +32,8 @@ pub fn cluster_info(from: &Cluster) -> Writer {
         .put("DataPathPort", from.data_path_port)
 }
 
-/// Returns the trusted root certificate, with the DER subject and public key of the root that signs. The two roots
-/// differ during a rotation.
+/// Returns the trusted root certificate, along with the DER subject and public key of the root CA that signs node
+/// certificates. During a CA rotation, the old root is the trusted one and the new root signs.
 fn root_info(root: &RootCa) -> NodeTlsInfo {
     let mut info = NodeTlsInfo { trust_root: root.certificate.clone(), ..NodeTlsInfo::default() };
     let signs = root.rotation.as_ref().map_or(&root.certificate, |new| &new.certificate);
@@ -62,7 +62,8 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
             .put("CACert", authority.certificate.as_str())
             .build()
     });
-    // Omit a user-supplied root, because clients send the whole spec back and would send it without its key.
+    // Omit a user-supplied root CA certificate. Clients send the whole spec back in an update, and would then send the
+    // certificate without its private key.
     let ca = Writer::default()
         .list("ExternalCAs", external)
         .duration("NodeCertExpiry", from.node_cert_expiry)
@@ -77,7 +78,8 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
         .build()
 }
 
-/// Merges a client's spec into the current one. Fields that are missing or zero keep their current value.
+/// Merges the swarm spec that a client sent into the current spec. Fields that are missing or zero keep their current
+/// value.
 pub fn merge_cluster_spec(fields: &Fields<'_>, current: &ClusterSpec) -> Result<ClusterSpec> {
     let mut spec = current.clone();
     let name = fields.string("Name")?;

@@ -1,4 +1,5 @@
-//! Handlers for `docker save` and `docker load`. They stream image archives, whose format is up to the runtime.
+//! Handlers for `docker save` and `docker load`. They only stream the image archives, which the container runtime reads
+//! and writes.
 
 use docker_api::limits::MAX_IMAGE_ARCHIVE;
 use docker_api::query::{LoadImages, SaveImages};

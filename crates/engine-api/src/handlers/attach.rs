@@ -1,5 +1,5 @@
-//! Attaches clients to containers and execs, either by hijacking the connection (`Upgrade: tcp`) or by streaming the
-//! output as the response body.
+//! Attaches clients to containers and to `docker exec` processes, either by taking over the HTTP connection (`Upgrade:
+//! tcp`) or by streaming the output as the response body.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -42,11 +42,11 @@ pub(crate) async fn container(mut call: Call, id: &str) -> Result {
     Ok(hijack(&mut call, Source::Pending(attached), past, tty, stdin))
 }
 
-/// The streams of a container or an exec.
+/// The standard streams of a container or of a `docker exec` process.
 pub(crate) enum Source {
     /// The streams are already open.
     Open(Attached),
-    /// The streams open when the container starts.
+    /// The streams will be opened when the container starts.
     Pending(oneshot::Receiver<Attached>),
 }
 
@@ -59,8 +59,8 @@ impl Source {
     }
 }
 
-/// Responds with 101 and proxies both directions. If the client didn't request an upgrade, responds with 200 and
-/// streams only the output.
+/// Responds with status 101 and then copies data in both directions between the client and the process. If the client
+/// didn't request an upgrade, responds with status 200 and streams only the output.
 pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, stdin: bool) -> Answer {
     if !call.parts.headers.contains_key(UPGRADE) {
         let output = futures_util::stream::once(async move { source.get().await })
@@ -70,7 +70,7 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
         return reply::stream(call.stream_content_type(tty), past.chain(output));
     }
     let unread = call.parts.extensions.get().cloned();
-    // hyper finds the pending upgrade in the request's extensions.
+    // The `hyper` HTTP library looks for the pending connection upgrade in the request's extensions.
     let mut request = Request::new(call.body.take());
     *request.extensions_mut() = std::mem::take(&mut call.parts.extensions);
     tokio::spawn(async move {
@@ -101,7 +101,8 @@ const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(1);
 /// Waits until the client has read the response headers.
 ///
 /// Some clients, such as Docker's Python SDK, lose output that arrives together with the headers. Docker Engine is slow
-/// enough not to trigger this. The kernel has no notification for it, so this polls.
+/// enough not to trigger that bug. The kernel can't notify us when the client has read its data, so this function
+/// polls.
 async fn wait_for_headers_read(unread: Option<Unread>) {
     let Some(Unread(unread)) = unread else { return };
     let end = Instant::now() + HEADER_READ_TIMEOUT;
@@ -150,7 +151,8 @@ async fn proxy(io: TokioIo<hyper::upgrade::Upgraded>, source: Source, past: Vec<
                 break;
             }
         }
-        // Keep the input alive, because the output continues after the client's input ends.
+        // Return the input channel so that it isn't dropped yet, because the output continues after the client's input
+        // ends.
         input
     };
     let to_client = async move {

@@ -19,8 +19,8 @@ use crate::call::{Call, blocking};
 use crate::reply::{self, ApiError, Result};
 use crate::upload::upload;
 
-/// A silent build sends an empty line at this interval. A failed write is the only sign that the client has
-/// disconnected, which cancels the build.
+/// While a build produces no output, the engine sends an empty line at this interval. A failed write is the only way to
+/// notice that the client has disconnected and that the build should be cancelled.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Parses an image name, with `latest` as the default tag. Returns `None` if `repository` is empty.
@@ -56,7 +56,7 @@ fn logins(call: &Call) -> BTreeMap<String, Login> {
 /// `POST /commit`
 pub(crate) async fn commit(mut call: Call) -> Result {
     let Commit { container, repo, tag, comment, author, pause, changes } = call.query()?;
-    // Clients may send a container config, but the container's actual config is used.
+    // Clients may send a container config in the body. It is ignored, and the container's actual config is used.
     call.opt_json().await?;
     let changes = changes.iter().flat_map(|lines| lines.lines()).filter(|line| !line.trim().is_empty());
     let naming =

@@ -389,7 +389,8 @@ pub(crate) fn stats(call: &Call, id: &str) -> Result {
             .and_then(|u| u.memory_limit)
             .unwrap_or_else(|| u64::try_from(container_engine::memory_bytes()).unwrap_or(0));
         let cpus = container_engine::processors();
-        // This is the total time of all CPUs since boot. Clients divide the container's delta by this one.
+        // Compute the total time of all CPUs since boot. To get a CPU percentage, clients divide the change in the
+        // container's CPU time by the change in this total.
         let system = |at: i64| at.saturating_sub(boot_seconds().saturating_mul(1_000_000_000)).saturating_mul(cpus);
         let cpu_stats = |cpu: u64, system_usage: i64| {
             json!({
@@ -413,7 +414,7 @@ pub(crate) fn stats(call: &Call, id: &str) -> Result {
     };
     if stream == Some(false) {
         if !one_shot {
-            // Take a first sample, because clients show the difference between two.
+            // Take an extra sample first, because clients compute usage from the difference between two samples.
             sample();
             let later = async move {
                 tokio::time::sleep(std::time::Duration::from_secs(1)).await;

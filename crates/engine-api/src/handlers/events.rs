@@ -60,7 +60,7 @@ pub(crate) async fn events(call: &Call) -> Result {
             };
             match event {
                 Ok(event) => return Some((event, receiver)),
-                // As in Docker, a slow reader loses the oldest events.
+                // As in Docker, a client that reads too slowly misses the oldest events.
                 Err(RecvError::Lagged(_)) => {}
                 Err(RecvError::Closed) => return None,
             }
@@ -83,7 +83,7 @@ fn nanos(time: UnixTime) -> i64 {
 fn line(event: &DockerEvent) -> String {
     let mut shown = json!({});
     if matches!(event.kind, "container" | "image") {
-        // Clients still read these fields from API versions before 1.22.
+        // These fields date from API versions before 1.22, but clients still read them.
         shown["status"] = json!(event.action);
         shown["id"] = json!(event.id);
         if let (true, Some(image)) = (event.kind == "container", event.attributes.get("image")) {
@@ -145,7 +145,8 @@ pub(crate) fn follow(swarm: &dyn Swarm, engine: Engine) {
     });
 }
 
-/// Converts a store event to a Docker event. Returns `None` for tasks and the cluster, which Docker doesn't report.
+/// Converts a change in the swarm's store to a Docker event. Returns `None` for changes to tasks and to the cluster
+/// object, which Docker doesn't report.
 fn translate(event: &SwarmEvent) -> Option<DockerEvent> {
     let (action, old, object) = match &*event.event {
         Event::Created(object) => ("create", None, object),

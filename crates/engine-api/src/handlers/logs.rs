@@ -110,7 +110,7 @@ fn write_line(stream: Stream, text: &[u8], tty: bool, out: &mut Vec<u8>) {
     if tty { out.extend_from_slice(text) } else { encode(stream, text, out) }
 }
 
-/// Returns the container's existing output, for `attach` with `logs=1`.
+/// Returns the output that the container has already logged, for an attach request with `logs=1`.
 pub(crate) async fn stored(
     engine: &Engine,
     id: &ContainerId,

@@ -60,11 +60,11 @@ fn matches(call: &Call, filters: &Filters, network: &Value, kinds: &[&str], dang
             .is_none_or(|wanted| wanted == (!builtin && call.api.engine.network_endpoints(text("Id")).is_empty()))
 }
 
-/// Returns the swarm's networks. A manager lists all of them. A worker, or a manager without a leader, lists those that
-/// it has been sent.
+/// Returns the swarm's networks. A manager lists all of them. A worker, or a manager without a leader, lists only the
+/// networks that the managers have sent to it.
 ///
 /// The swarm's `bridge` and `host` networks only exist for services to refer to. They are omitted because each node
-/// shows its own.
+/// already lists its local networks with those names.
 async fn swarm(call: &Call) -> Vec<Value> {
     known_swarm_networks(call).await.iter().filter(|entry| !entry.is_predefined()).map(|entry| network(entry)).collect()
 }

@@ -35,8 +35,8 @@ pub(crate) fn add_shared(images: &[ImageInfo], lines: &mut [Value]) {
     }
 }
 
-/// Returns whether an image is built in. These are never pruned, because they use no space and the node couldn't get
-/// them back.
+/// Returns whether an image is built into swarmlab. Built-in images are never pruned, because they use no disk space
+/// and the node couldn't pull them again.
 fn is_built_in(image: &Image) -> bool {
     image.machine_userland && image.layers.len() == 1
 }

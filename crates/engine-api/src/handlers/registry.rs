@@ -108,7 +108,8 @@ pub(crate) async fn look_up(call: &Call, name: &str) -> Result {
     Ok(reply::json(json!({"Descriptor": descriptor, "Platforms": platforms})))
 }
 
-/// A background transfer. It is aborted on drop, which happens when the client disconnects.
+/// An image pull or push that runs in the background. It is aborted when this value is dropped, which happens when the
+/// client disconnects.
 struct Running(tokio::task::JoinHandle<container_runtime::Result<()>>);
 
 impl Drop for Running {
@@ -125,8 +126,8 @@ impl Running {
     }
 }
 
-/// Streams the progress of `work`. An error before the first line sets the HTTP status, and a later error becomes the
-/// last line.
+/// Streams the progress of `work` to the client. An error before the first progress line sets the HTTP status. A later
+/// error is sent as the last line of the stream.
 async fn stream_progress<W, F>(work: W) -> Result
 where
     W: FnOnce(Progress) -> F,

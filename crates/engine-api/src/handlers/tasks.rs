@@ -22,7 +22,7 @@ pub(crate) async fn list(call: &Call) -> Result {
         "service",
         "node",
         "desired-state",
-        // Clients send this while they watch an update. Any value means true.
+        // Clients send this filter while they watch a service update. Any value means true.
         "_up-to-date",
         "runtime",
     ])?;

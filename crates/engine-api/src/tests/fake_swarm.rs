@@ -1,5 +1,5 @@
-//! A fake swarm backend. It is either not in a swarm, or the only manager of an in-memory store. No orchestrator runs,
-//! so services get no tasks.
+//! A fake swarm backend. It acts either as a node that isn't in a swarm, or as the only manager of a swarm that is
+//! stored in memory. No orchestrator runs, so services get no tasks.
 
 use std::sync::{Arc, Mutex};
 
@@ -16,7 +16,7 @@ use tokio::sync::{broadcast, mpsc};
 
 use crate::{NetworkStatus, Swarm, SwarmReply};
 
-/// A fake `Swarm`. The default isn't part of a swarm.
+/// A fake `Swarm` backend. Its default value acts as a node that isn't in a swarm.
 #[derive(Default)]
 pub struct FakeSwarm {
     manager: Option<Mutex<(Store, IdSource)>>,

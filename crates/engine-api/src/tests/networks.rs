@@ -3,7 +3,7 @@
 
 use super::*;
 
-/// Starts a node, or returns `None` if this user can't create bridges.
+/// Starts a test node, or returns `None` if the user running the tests isn't allowed to create bridges.
 async fn node() -> Option<Node> {
     if test_skip::require_root() { Some(Node::start().await) } else { None }
 }

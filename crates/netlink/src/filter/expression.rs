@@ -7,7 +7,7 @@ use super::value;
 use crate::attributes::{self, Attributes};
 
 /// Register numbers: the first 4-byte register (`NFT_REG32_00`) and the verdict register (`NFT_REG_VERDICT`). The
-/// 16-byte registers are numbered from 1 and alias the 4-byte ones.
+/// 16-byte registers are numbered from 1 and share their storage with the 4-byte registers.
 const FIRST_REGISTER: u32 = libc::NFT_REG32_00.cast_unsigned();
 const VERDICT_REGISTER: u32 = 0;
 const WORDS_IN_LARGE: u32 = 4;
@@ -31,10 +31,11 @@ pub enum Expression {
     NetworkOrder { at: u32 },
     /// Applies a bitwise AND.
     Mask { at: u32, mask: Vec<u8> },
-    /// Continues only if the register compares to `value` as `operator` requires (`NFT_CMP_*`).
+    /// Compares the register with `value` using `operator` (`NFT_CMP_*`), and continues with the rule only if the
+    /// comparison is true.
     Compare { from: u32, operator: u32, value: Vec<u8> },
-    /// Continues only if the key in `from` is in the set. For a map, loads the mapped value into `to`. `number`
-    /// identifies a set that is created in the same transaction and has no name yet.
+    /// Continues with the rule only if the key in register `from` is in the set. For a map, also loads the mapped value
+    /// into register `to`. `number` identifies a set that is created in the same transaction and has no name yet.
     Lookup { set: String, number: Option<u32>, from: u32, to: Option<u32> },
     /// Looks up the key in a verdict map and applies the verdict.
     Choose { map: String, from: u32 },
@@ -217,8 +218,8 @@ impl Expression {
 const FIB_TYPE: u32 = 3;
 const FIB_DESTINATION: u32 = 2;
 
-/// Converts a kernel register number to the index of a 4-byte register. The kernel reports a 16-byte register where it
-/// can.
+/// Converts a kernel register number to the index of a 4-byte register. The kernel reports the number of the equivalent
+/// 16-byte register whenever there is one.
 fn word_of(register: u32) -> Option<u32> {
     match register {
         VERDICT_REGISTER => None,

@@ -35,11 +35,13 @@ pub mod datatype {
     pub const SERVICE: u32 = 13;
     /// A packet mark in native byte order.
     pub const MARK: u32 = 19;
-    /// An interface name. nft treats it as native byte order, so it starts with the first character.
+    /// An interface name. `nft` treats the name as a value in native byte order, so its first byte is its first
+    /// character.
     pub const IFNAME: u32 = 41;
     /// A verdict, as the value of a map.
     pub const VERDICT: u32 = 0xffff_ff00;
-    /// The number of bits per data type in the type number of a concatenation. The first field takes the highest bits.
+    /// The number of bits that each field takes in the type number of a concatenation (a key made of several fields).
+    /// The first field takes the highest bits.
     pub const BITS: u32 = 6;
 }
 
@@ -114,8 +116,8 @@ pub struct NewSet<'a> {
 pub fn create_set(set: &NewSet<'_>) -> Request {
     let list = Attributes::new().text(1, set.table).text(2, set.name).network_number(3, set.flags);
     let mut list = list.network_number(4, set.key.number).network_number(5, set.key.length);
-    // libnftnl's user data records the byte order of keys (0) and values (1). Without it, `nft` lists interface names
-    // as empty.
+    // libnftnl's user data records the byte order of keys (entry 0) and values (entry 1). Without this data, `nft`
+    // lists interface names as empty strings.
     let host = matches!(set.key.number, datatype::INTEGER | datatype::IFNAME);
     let order = |network: bool| if network { 2_u32 } else { 1 }.to_ne_bytes();
     let mut user_data = [&[0, 4], order(!host).as_slice()].concat();

@@ -1,12 +1,13 @@
 //! Delays packets in userspace, for kernels without `netem`.
 //!
-//! The bridge port to delay is moved into a small intermediate bridge, together with a TAP device (`near`). A second
-//! TAP device (`far`) takes its place in the original bridge. This process copies frames between the two, delaying
-//! those from the port and passing those to the port immediately. The kernel segments and checksums packets for TAP
-//! devices, so the process only sees complete frames that fit the MTU.
+//! The bridge port whose packets should be delayed is moved into a small intermediate bridge, together with a TAP
+//! device (`near`). A second TAP device (`far`) takes the port's place in the original bridge. This process copies
+//! frames between the two TAP devices. It delays frames that come from the port, and immediately forwards frames that
+//! go to the port. The kernel segments and checksums packets for TAP devices, so the process only sees complete frames
+//! that fit the MTU.
 //!
-//! The delay is accurate to a fraction of a millisecond, but this is much slower than `netem` at rates of 100,000
-//! packets per second.
+//! The delay is accurate to a fraction of a millisecond, but this method is much slower than `netem` at rates of
+//! 100,000 packets per second.
 
 use std::cmp::Reverse;
 use std::collections::BinaryHeap;
@@ -29,7 +30,8 @@ const MAX_FRAME_SIZE: usize = 9200;
 /// The maximum number of frames to read from one device before switching to the other.
 const BATCH_SIZE: usize = 64;
 
-/// The interface names that a delay line uses. The new ones must be unused in the namespace.
+/// The names of the interfaces that make up a delay line (the userspace substitute for `netem`). The names in
+/// `between`, `near` and `far` must not be in use in the namespace yet.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct LineNames {
     /// The existing port whose packets are delayed.
@@ -44,7 +46,8 @@ pub struct LineNames {
     pub far: String,
 }
 
-/// The two TAP devices of a delay line. Dropping this value removes them.
+/// A userspace substitute for `netem` that delays frames between two TAP devices. Dropping this value removes the
+/// devices.
 pub struct DelayLine {
     near: File,
     far: File,
@@ -106,7 +109,8 @@ pub(crate) fn try_tap() -> Result<(), String> {
 }
 
 impl DelayLine {
-    /// Returns the delay line's file descriptors, for callers that close all others.
+    /// Returns the file descriptors of the two TAP devices, so that a caller that closes all its other descriptors can
+    /// keep these open.
     pub fn ends(&self) -> [BorrowedFd<'_>; 2] {
         [self.near.as_fd(), self.far.as_fd()]
     }
@@ -173,7 +177,7 @@ impl DelayLine {
 }
 
 impl Delay {
-    /// Draws the delay for one packet from a uniform distribution, as `netem` does.
+    /// Picks a random delay for one packet from a uniform distribution, as `netem` does.
     fn draw(self, random: &mut IdSource) -> Duration {
         let jitter = u64::try_from(self.jitter.as_micros()).unwrap_or(u64::MAX / 4).min(u64::MAX / 4);
         let shift = Duration::from_micros(random.below(2 * jitter + 1));

@@ -30,7 +30,8 @@ fn forwarding(index: u32, entry: &ForwardingEntry) -> route::Neighbor {
     route::Neighbor { family: libc::AF_BRIDGE as u8, index, state, flags, ip, mac: Some(entry.mac.0), bridge: None }
 }
 
-/// Removes and adds a link's permanent neighbours. Removing a missing entry or adding an existing one isn't an error.
+/// Removes and adds a link's permanent neighbour entries. It isn't an error to remove an entry that is missing or to
+/// add an entry that exists.
 pub(super) fn change_neighbors(
     socket: &Socket,
     link: &str,
@@ -41,7 +42,8 @@ pub(super) fn change_neighbors(
     change(socket, link, remove, add, neighbor, label)
 }
 
-/// Removes and adds a link's FDB entries. Removing a missing entry or adding an existing one isn't an error.
+/// Removes and adds a link's forwarding database entries. It isn't an error to remove an entry that is missing or to
+/// add an entry that exists.
 pub(super) fn change_forwarding(
     socket: &Socket,
     link: &str,

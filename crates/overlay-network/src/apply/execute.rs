@@ -1,4 +1,4 @@
-//! Executes individual plan steps in the kernel.
+//! Executes the individual steps of a network plan, such as creating a link, in the kernel.
 
 use std::fs::File;
 use std::os::fd::AsFd;
@@ -107,8 +107,9 @@ impl NetNamespace {
         result.map_err(netlink(what))
     }
 
-    /// Creates a VXLAN link directly in this namespace. The request goes to the underlay namespace, so that the link's
-    /// UDP socket lives there. Because the link is never moved, a crash can't leave it behind in the underlay.
+    /// Creates a VXLAN link directly in this namespace. The request is sent to the underlay namespace (the one that
+    /// carries traffic between nodes), so that the link's UDP socket is opened there. Because the link is never moved,
+    /// a crash can't leave it behind in the underlay namespace.
     fn create_vxlan(
         &self,
         name: &str,

@@ -1,4 +1,4 @@
-//! Applies plans to a network namespace through netlink.
+//! Applies plans (the desired links, addresses and routes) to a network namespace through netlink.
 //!
 //! The kernel handles netlink requests synchronously, so these functions rarely yield. They are `async` anyway, so that
 //! slow requests could move to another thread without changing the callers.
@@ -110,7 +110,7 @@ impl NetNamespace {
         Ok(Self { socket, file: Some(file), filter: OnceLock::new() })
     }
 
-    /// Returns the socket for nftables and conntrack. It is kept open, because closing one waits for all pending
+    /// Returns the socket for nftables and conntrack. The socket is kept open, because closing it waits for all pending
     /// nftables deletions to finish, which takes tens of milliseconds.
     pub(crate) fn filter(&self) -> Result<&Socket, NetError> {
         if let Some(filter) = self.filter.get() {
@@ -120,7 +120,8 @@ impl NetNamespace {
         Ok(self.filter.get_or_init(|| filter))
     }
 
-    /// Makes the namespace match `plan`. Returns the steps that were executed, which is none if it already matched.
+    /// Makes the namespace match `plan`, and returns the steps that were executed. The list is empty if the namespace
+    /// already matched.
     pub async fn apply(&self, plan: &NetPlan) -> Result<Vec<Step>, NetError> {
         self.apply_over(plan, self).await
     }
@@ -148,8 +149,8 @@ impl NetNamespace {
         }
     }
 
-    /// Deletes a bridge and its ports. The ports would otherwise linger for a while after their peers' namespaces are
-    /// removed.
+    /// Deletes a bridge and the veth interfaces attached to it. Otherwise those interfaces would linger for a while
+    /// after the namespaces at their other ends are removed.
     pub async fn delete_bridge(&self, name: &str) -> Result<(), NetError> {
         let found = self.observe(&NetPlan::default()).await?;
         for (port, _) in found.links.iter().filter(|(_, link)| link.master.as_deref() == Some(name)) {
@@ -166,8 +167,8 @@ impl NetNamespace {
 
     /// Waits until `links` are operational and `addresses` accept packets.
     ///
-    /// The kernel reacts asynchronously when both ends of a veth come up or a link gets an IPv6 address, and silently
-    /// drops packets until then. That can take a long time on a busy machine.
+    /// When both ends of a veth pair come up or a link gets an IPv6 address, the kernel finishes the change
+    /// asynchronously and silently drops packets until it is done. That can take a long time on a busy machine.
     pub(crate) async fn wait_operational(&self, links: &[&str], addresses: &[Cidr]) -> Result<(), NetError> {
         for name in links {
             let is_operational = || self.socket.link(name).map(|link| link.operates);
@@ -179,7 +180,7 @@ impl NetNamespace {
         Ok(())
     }
 
-    /// Moves a link into another namespace, where it arrives down and without addresses.
+    /// Moves a link into another namespace. The move brings the link down and removes its addresses.
     pub async fn move_link(&self, name: &str, into: &NetNamespace) -> Result<(), NetError> {
         let what = format!("move {name} into another network namespace");
         let current_namespace;
@@ -203,7 +204,7 @@ impl NetNamespace {
 }
 
 /// Polls until the kernel has finished an asynchronous change. On timeout, logs a warning and returns `Ok`, so that the
-/// caller is never blocked for good.
+/// caller is never blocked forever.
 async fn wait_until(what: &str, condition: impl Fn() -> Result<bool, netlink::Error>) -> Result<(), NetError> {
     let deadline = tokio::time::Instant::now() + SETTLE_TIMEOUT;
     while !condition().map_err(netlink(format!("check whether {what}")))? {
@@ -216,8 +217,9 @@ async fn wait_until(what: &str, condition: impl Fn() -> Result<bool, netlink::Er
     Ok(())
 }
 
-/// Runs `f` in a network namespace. New sockets and `/proc/sys/net` follow the thread's namespace, so a short-lived
-/// thread enters it. That way a failure can't leave the caller in the wrong namespace.
+/// Runs `f` in a network namespace. New sockets and `/proc/sys/net` belong to the calling thread's namespace, so `f`
+/// runs on a short-lived thread that enters the namespace. That way a failure can't leave the caller in the wrong
+/// namespace.
 fn within<T: Send>(namespace: &File, f: impl FnOnce() -> T + Send) -> Result<T, NetError> {
     in_thread("enter network namespace", || {
         nix::sched::setns(namespace, nix::sched::CloneFlags::CLONE_NEWNET)

@@ -1,8 +1,8 @@
-//! Pinned network namespaces. A pin is a bind mount of the namespace onto a file, which keeps it alive without a
-//! process.
+//! Pinned network namespaces. A pin is a bind mount of a namespace onto a file. It keeps the namespace alive even if no
+//! process runs in it.
 //!
-//! Pins are created in the caller's mount namespace, like Docker's in `/var/run/docker/netns`. Enter one with `nsenter
-//! --net=FILE`.
+//! Pins are created in the caller's mount namespace, like Docker's pins in `/var/run/docker/netns`. To enter a pinned
+//! namespace, run `nsenter --net=FILE`.
 
 use std::fs::{self, File};
 use std::io::{Error, ErrorKind, Read};
@@ -25,8 +25,9 @@ impl NetNamespace {
         statfs(path).is_ok_and(|found| found.filesystem_type() == NSFS_MAGIC)
     }
 
-    /// Opens the namespace pinned at `path`, creating an empty one and the parent directory if needed. A new namespace
-    /// is owned by the user namespace that `users` refers to, or else by the caller's.
+    /// Opens the network namespace that is pinned (bind-mounted) at `path`. Creates an empty namespace and the parent
+    /// directory if needed. A new namespace is owned by the user namespace that `users` refers to, or by the caller's
+    /// user namespace if `users` is `None`.
     pub fn pinned(path: &Path, users: Option<&Path>) -> Result<Self, NetError> {
         if Self::is_pinned(path) {
             return Self::at(path);
@@ -44,7 +45,8 @@ impl NetNamespace {
         Ok(namespace)
     }
 
-    /// Pins the namespace at `path`. Does nothing if a namespace is already pinned there.
+    /// Pins the namespace by bind-mounting it at `path`, which keeps it alive. Does nothing if a namespace is already
+    /// pinned there.
     pub fn pin(&self, path: &Path) -> Result<(), NetError> {
         let what = format!("pin network namespace at {}", path.display());
         if Self::is_pinned(path) {
@@ -65,10 +67,11 @@ impl NetNamespace {
             .map_err(|errno| io(what)(errno.into()))
     }
 
-    /// Removes a pin. The namespace is destroyed once no process or open file refers to it. Idempotent.
+    /// Removes the bind mount that keeps a namespace alive. The namespace is destroyed once no process or open file
+    /// refers to it. Idempotent.
     pub fn unpin(path: &Path) -> Result<(), NetError> {
         let what = format!("remove network namespace {}", path.display());
-        // Mounts can be stacked, so unmount until `EINVAL` reports that none is left.
+        // Mounts can be stacked, so keep unmounting until `EINVAL` shows that no mount is left.
         loop {
             match umount2(path, MntFlags::MNT_DETACH) {
                 Ok(()) => {}
@@ -84,11 +87,12 @@ impl NetNamespace {
 }
 
 /// Creates a network namespace owned by the given user namespace. Only a single-threaded process can enter a user
-/// namespace, so a forked child does it and waits until we have opened the namespace file.
+/// namespace, so a forked child creates the network namespace, and waits until the parent has opened the namespace
+/// file.
 fn owned_by(users: &File) -> Result<File, Error> {
     let (status_read, status_write) = pipe2(OFlag::O_CLOEXEC)?;
     let (done_read, done_write) = pipe2(OFlag::O_CLOEXEC)?;
-    // SAFETY: The child of a multithreaded process may only make async-signal-safe calls, and this one only makes
+    // SAFETY: The child of a multithreaded process may only make async-signal-safe calls, and this child only makes
     // system calls.
     let child = match unsafe { fork() }? {
         ForkResult::Parent { child } => child,

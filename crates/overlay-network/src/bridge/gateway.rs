@@ -1,5 +1,5 @@
-//! The `docker_gwbridge` network. It provides outbound access for containers that are only on overlays, and connects
-//! the node to the ingress network.
+//! The `docker_gwbridge` network. It provides outbound access for containers that are attached only to overlay
+//! networks, and connects the node to the ingress network.
 
 use std::net::IpAddr;
 
@@ -23,8 +23,8 @@ impl BridgeNetwork {
 }
 
 impl BridgeDriver {
-    /// Reserves the ingress namespace's address, which is the first one after the gateway (usually 172.18.0.2). Call
-    /// this right after creating the bridge, before a container can take the address. Idempotent.
+    /// Reserves the ingress namespace's address, which is the first address after the gateway (usually 172.18.0.2).
+    /// Call this right after creating the bridge, before a container can take the address. Idempotent.
     pub fn reserve_ingress(&mut self, network: &str) -> Result<EndpointInfo, NetError> {
         let request = self.networks().find(|known| known.id == network).map(first_after_gateway).unwrap_or_default();
         self.reserve(network, INGRESS_ENDPOINT, &request)

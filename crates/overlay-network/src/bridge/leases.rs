@@ -1,7 +1,7 @@
 //! The address leases of one network, persisted in a file so that they survive a daemon restart.
 //!
-//! The file is replaced atomically, so a crash leaves either the old or the new version. Its first line is a checksum
-//! of the rest. It isn't synced to disk, because no container survives a power failure.
+//! The file is replaced atomically, so a crash leaves either the old or the new version. The first line is a checksum
+//! of the remaining lines. The file isn't synced to disk, because no container survives a power failure.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -23,7 +23,7 @@ pub(super) struct Leases {
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct LeaseState {
-    /// One allocator per address pool, in the network's order.
+    /// One address allocator per pool, in the order in which the network lists its pools.
     pools: Vec<Ipam>,
     /// Explicitly requested MAC addresses, by endpoint.
     macs: BTreeMap<String, Mac>,
@@ -71,7 +71,7 @@ impl Leases {
             Ok(())
         };
         if let Err(error) = change() {
-            // Roll back, so that the endpoint doesn't keep an address in only one family.
+            // Roll back, so that the endpoint isn't left with only one of its IPv4 and IPv6 addresses.
             self.forget(endpoint);
             return Err(error.into());
         }

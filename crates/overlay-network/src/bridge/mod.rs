@@ -110,7 +110,7 @@ impl BridgeDriver {
         Ok(choose_local(&self.occupied().await?))
     }
 
-    /// Removes the leases and veth pairs of endpoints for which `lives(network, endpoint)` returns `false`.
+    /// Removes the leases and veth pairs of endpoints for which `is_alive(network, endpoint)` returns `false`.
     pub async fn reconcile(&mut self, is_alive: impl Fn(&str, &str) -> bool) -> Result<(), NetError> {
         let mut dead = Vec::new();
         for (id, known) in &self.networks {
@@ -153,7 +153,7 @@ impl BridgeDriver {
         let inside = NetNamespace::of_pid(pid)?;
         let host_veth = veth_name(network, endpoint);
         if !inside.observe(&NetPlan::default()).await?.links.contains_key(interface) {
-            // Delete any stale veth whose peer belonged to a previous process of this container.
+            // Delete any stale veth pair that is left over from an earlier run of this container.
             self.namespace.delete_link(&host_veth).await?;
         }
         let kind =
@@ -168,8 +168,8 @@ impl BridgeDriver {
         container_link.mtu = Some(known.network.mtu);
         container_link.addresses = info.addresses.clone();
         let links = vec![LinkPlan::new("lo", LinkKind::Existing), container_link];
-        // Like Docker, disable IPv6 if the endpoint has no IPv6 address. Otherwise it would respond on an address that
-        // `inspect` doesn't show.
+        // Like Docker, disable IPv6 if the endpoint has no IPv6 address. Otherwise the container would respond on an
+        // address that `docker inspect` doesn't show.
         let off = if info.ipv6().is_some() { "0" } else { "1" };
         let sysctls_if_present = vec![(format!("net/ipv6/conf/{interface}/disable_ipv6"), off.to_owned())];
         inside.apply(&NetPlan { links, sysctls_if_present, ..NetPlan::default() }).await?;

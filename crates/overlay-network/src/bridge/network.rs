@@ -18,8 +18,8 @@ pub struct BridgeNetwork {
     pub pools: Vec<AddressPool>,
     /// The MTU. Docker's default is 1500.
     pub mtu: u32,
-    /// Whether containers can reach each other (`com.docker.network.bridge.enable_icc`). If not, their ports are
-    /// isolated and can only reach the node.
+    /// Whether containers can reach each other (`com.docker.network.bridge.enable_icc`). If not, their bridge ports are
+    /// isolated, so the containers can only reach the node.
     pub icc: bool,
     /// Whether outgoing traffic is masqueraded (`com.docker.network.bridge.enable_ip_masquerade`).
     pub masquerade: bool,
@@ -57,7 +57,7 @@ pub struct EndpointRequest {
 }
 
 impl EndpointRequest {
-    /// Returns the requested address in the pool's family.
+    /// Returns the requested address that has the same IP version as `pool`.
     pub(super) fn address(&self, pool: &AddressPool) -> Option<IpAddr> {
         match pool.gateway {
             IpAddr::V4(_) => self.ipv4.map(IpAddr::V4),

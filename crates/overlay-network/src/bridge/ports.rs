@@ -146,7 +146,8 @@ impl PortAllocator {
         Err(last_error)
     }
 
-    /// Starts proxying from the owner's sockets on this port to `target`. Must be called within a tokio runtime.
+    /// Starts proxying traffic to `target` from the sockets that `owner` has reserved on this port. Must be called
+    /// within a tokio runtime.
     pub fn forward(&self, owner: &str, protocol: PortProtocol, port: u16, target: SocketAddr) {
         for held in self.ports().held.iter_mut() {
             if held.owner != owner || held.protocol != protocol || held.address.port() != port {
@@ -161,12 +162,12 @@ impl PortAllocator {
         }
     }
 
-    /// Releases all of the owner's ports.
+    /// Releases all ports that `owner` has reserved.
     pub fn release(&self, owner: &str) {
         self.ports().held.retain(|held| held.owner != owner);
     }
 
-    /// Releases one of the owner's ports.
+    /// Releases one port that `owner` has reserved.
     pub fn release_port(&self, owner: &str, protocol: PortProtocol, port: u16) {
         self.ports()
             .held

@@ -27,8 +27,8 @@ const UDP_TIMEOUT: Duration = Duration::from_secs(90);
 /// The maximum size of a datagram.
 const MAX_DATAGRAM: usize = 65535;
 
-/// A socket that its owner can close synchronously while a task is polling it, so that a released port is free
-/// immediately.
+/// A socket that its owner can close synchronously, even while an async task is polling it. This makes a released port
+/// available again immediately.
 struct Shared<T>(Arc<Mutex<Option<T>>>);
 
 impl<T> Clone for Shared<T> {

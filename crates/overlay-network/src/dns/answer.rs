@@ -40,13 +40,14 @@ pub enum Transport {
 pub enum Answer {
     /// Send this message.
     Reply(Vec<u8>),
-    /// Forward the query upstream. Only returned if the view allows forwarding and has an upstream server.
+    /// Forward the query to an upstream DNS server. Only returned if the container's [`DnsView`] allows forwarding and
+    /// lists an upstream server.
     Forward,
     /// Send nothing, because the message is shorter than a header or is itself a response.
     Ignore,
 }
 
-/// Answers one query from the names on the view's networks.
+/// Answers one query, using the names on the container's networks, which `view` lists.
 pub fn answer(names: &Names, view: &DnsView, query: &[u8], transport: Transport, rotation: &mut Rotation) -> Answer {
     let parsed = match parse(query) {
         Ok(parsed) => parsed,
@@ -71,7 +72,7 @@ pub(super) fn failure(query: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
     }
 }
 
-/// Parses a query that has exactly one question. For anything else, returns the answer to give.
+/// Parses a query that has exactly one question. For any other message, the error says how to respond.
 fn parse(query: &[u8]) -> Result<Message, Answer> {
     let Some(header) = query.first_chunk::<HEADER>() else { return Err(Answer::Ignore) };
     let is_reply = header[2] & QR != 0;
@@ -98,7 +99,7 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
 fn header_only(header: &[u8; HEADER], code: ResponseCode) -> Vec<u8> {
     let mut reply = [0; HEADER];
     reply[..2].copy_from_slice(&header[..2]);
-    // Set QR, and copy the opcode and RD from the query.
+    // Set the response flag (QR), and copy the opcode and the recursion desired flag (RD) from the query.
     reply[2] = QR | (header[2] & 0x79);
     reply[3] = code.low();
     reply.to_vec()
@@ -107,8 +108,8 @@ fn header_only(header: &[u8; HEADER], code: ResponseCode) -> Vec<u8> {
 /// An answer record's type and its data in wire format.
 struct Data(RecordType, Vec<u8>);
 
-/// Returns the records that answer the question. The list is empty if the name exists but has no such records, and
-/// `None` means that the name is unknown.
+/// Returns the records that answer the question. The list is empty if the name exists but has no records of the
+/// requested type. Returns `None` if the name is unknown.
 fn records(names: &Names, view: &DnsView, question: &Query, rotation: &mut Rotation) -> Option<Vec<Data>> {
     if !matches!(question.query_class(), DNSClass::IN | DNSClass::ANY) {
         return None;

@@ -35,10 +35,11 @@ fn is_reply_to(reply: &[u8], query: &[u8], id: [u8; 2]) -> bool {
     header[..2] == id && is_reply && same_question
 }
 
-/// Returns the first usable upstream reply with the client's ID restored, or SERVFAIL if there is none.
+/// Returns the first usable upstream reply with the client's query ID restored, or SERVFAIL if there is no usable
+/// reply.
 ///
-/// As in Docker, SERVFAIL and REFUSED move on to the next server. All other replies are passed through, including
-/// NXDOMAIN and truncated ones, which the client retries over TCP.
+/// As in Docker, the next server is tried after a SERVFAIL or REFUSED reply. All other replies are passed to the
+/// client, including NXDOMAIN and truncated replies. After a truncated reply, the client retries over TCP.
 pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[SocketAddr]) -> Option<Vec<u8>> {
     for server in servers.iter().take(MAX_SERVERS) {
         let exchange = async {
@@ -65,7 +66,7 @@ pub(super) async fn forward(query: &[u8], transport: Transport, servers: &[Socke
     failure(query, ResponseCode::ServFail)
 }
 
-/// Returns a copy of the query with a new random ID, and that ID.
+/// Copies the query and gives the copy a new random ID. Returns the copy and its ID.
 fn with_new_id(query: &[u8]) -> (Vec<u8>, [u8; 2]) {
     let id = Message::query().metadata.id.to_be_bytes();
     let mut query = query.to_vec();
@@ -82,8 +83,8 @@ pub(super) async fn query_udp(query: &[u8], server: SocketAddr) -> io::Result<Ve
     };
     let socket = UdpSocket::bind((any, 0)).await?;
     socket.connect(server).await?;
-    // Without this option, the kernel reports closed ports but not unreachable hosts. If it can't be set, we just wait
-    // for the timeout.
+    // Without this socket option, the kernel reports closed ports but not unreachable hosts. If the option can't be
+    // set, a query to an unreachable host just times out.
     let _ = match server {
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
@@ -102,7 +103,8 @@ pub(super) async fn query_udp(query: &[u8], server: SocketAddr) -> io::Result<Ve
     }
 }
 
-/// Reads one datagram. The buffer is on the stack only during the read, so a waiting task doesn't hold it.
+/// Reads one datagram. The buffer is on the stack only during the read, so an async task that is waiting for a reply
+/// holds no buffer.
 fn received(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     let mut buffer = [0; 65_535];
     let length = socket.try_recv(&mut buffer)?;
@@ -142,7 +144,7 @@ mod tests {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
         let reply = runtime.block_on(async {
             let free = [UdpSocket::bind(("127.0.0.1", 0)).await.unwrap().local_addr().unwrap()];
-            // A raw A query for `nosuch`.
+            // The bytes of a DNS query for the A record of the name `nosuch`.
             let query = b"\x12\x34\x01\0\0\x01\0\0\0\0\0\0\x06nosuch\0\0\x01\0\x01";
             let forwarding = tokio::time::timeout(TIMEOUT / 2, forward(query, Transport::Udp, &free));
             forwarding.await.expect("a closed port should fail before the timeout")

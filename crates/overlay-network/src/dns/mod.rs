@@ -44,8 +44,9 @@ pub use server::{ADDRESS, DnsServers};
 /// The DNS configuration of one container.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DnsView {
-    /// The container's networks in lookup order, as (key passed to [`Names::set_network`], name). On a swarm node,
-    /// Docker's order is overlays, then ingress, then local networks.
+    /// The container's networks in lookup order. Each entry holds the key that was passed to [`Names::set_network`] and
+    /// the network's name. On a swarm node, Docker's order is overlay networks, then the ingress network, then local
+    /// networks.
     pub networks: Vec<(String, String)>,
     /// The upstream servers for unknown names, queried from the node's namespace. As in Docker and `resolv.conf`, only
     /// the first three are used.

@@ -13,8 +13,8 @@ pub struct NameEntry {
     pub names: Vec<String>,
     /// The addresses. If several entries share a name, their addresses are concatenated in order.
     pub addresses: Vec<IpAddr>,
-    /// The PTR name of the addresses, without a trailing dot. Docker uses `<name>.<network name>`. If several entries
-    /// share an address, the first with a PTR name wins.
+    /// The name that a reverse (PTR) lookup of the addresses returns, without a trailing dot. Docker uses
+    /// `<name>.<network name>`. If several entries share an address, the first entry that has such a name is used.
     pub reverse: Option<String>,
 }
 
@@ -105,14 +105,15 @@ impl Names {
         self.resolve(view, name, Family::V4).is_some()
     }
 
-    /// Returns the PTR name of an address, from the first of the container's networks that has one.
+    /// Returns the name for a reverse (PTR) lookup of an address, from the first of the container's networks that has a
+    /// name for it.
     pub(super) fn reverse(&self, view: &DnsView, address: IpAddr) -> Option<&str> {
         let tables = view.networks.iter().filter_map(|(key, _)| self.networks.get(key));
         tables.filter_map(|table| table.reverse.get(&address)).map(String::as_str).next()
     }
 }
 
-/// The maximum number of rotation counters per server.
+/// The maximum number of round-robin counters that one container's DNS server keeps.
 const MAX_COUNTERS: usize = 256;
 
 /// One container's round-robin counters for names that have several addresses.

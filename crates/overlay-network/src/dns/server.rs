@@ -1,5 +1,5 @@
-//! A node's DNS servers. Each container gets a UDP and a TCP socket at 127.0.0.11:53 in its namespace, and one task on
-//! the daemon's runtime serves both. An idle server costs only those two sockets and the task.
+//! A node's DNS servers. Each container gets a UDP and a TCP socket at 127.0.0.11:53 in its namespace, and one tokio
+//! task in the daemon serves both sockets. An idle server costs only those two sockets and that task.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,7 +30,7 @@ const MAX_OUTSTANDING: usize = 64;
 const MAX_CONNECTIONS: usize = 16;
 /// The maximum length of a query. A name takes at most 255 bytes, and the rest leaves room for options.
 const MAX_QUERY_SIZE: usize = 4096;
-/// The number of datagrams to answer before yielding to other tasks.
+/// The number of datagrams to answer before yielding to other tokio tasks.
 const BATCH: usize = 32;
 /// How long a TCP connection may be idle between queries.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -46,7 +46,7 @@ pub struct DnsServers {
 struct Shared {
     names: Arc<Mutex<Names>>,
     servers: Mutex<BTreeMap<String, Server>>,
-    /// Aborted tasks, which hold their sockets until the runtime drops them.
+    /// The aborted tokio tasks of stopped servers. They hold their sockets until the runtime drops them.
     stopping: Mutex<Vec<(String, JoinHandle<()>)>>,
     started: AtomicUsize,
 }
@@ -56,7 +56,7 @@ struct Server {
     task: JoinHandle<()>,
 }
 
-/// The state shared by the tasks of one container's server.
+/// The state shared by the tokio tasks of one container's DNS server.
 struct ServerState {
     names: Arc<Mutex<Names>>,
     view: Mutex<Arc<DnsView>>,
@@ -89,7 +89,7 @@ impl DnsServers {
         }
     }
 
-    /// Modifies the name tables. The change applies from the next query on.
+    /// Modifies the name tables. The change takes effect with the next query.
     pub fn update(&self, f: impl FnOnce(&mut Names)) {
         f(&mut lock(&self.shared.names));
     }
@@ -128,14 +128,16 @@ impl DnsServers {
         Ok(())
     }
 
-    /// Replaces a container's networks and upstream servers. Does nothing if it has no server.
+    /// Replaces a container's networks and upstream servers. Does nothing if no DNS server is running for the
+    /// container.
     pub fn change(&self, container: &str, view: DnsView) {
         if let Some(server) = lock(&self.shared.servers).get(container) {
             *lock(&server.state.view) = Arc::new(view);
         }
     }
 
-    /// Stops a container's server and cancels its pending queries. Does nothing if it has no server.
+    /// Stops a container's DNS server and cancels its pending queries. Does nothing if no server is running for the
+    /// container.
     pub fn stop(&self, container: &str) {
         let Some(server) = lock(&self.shared.servers).remove(container) else { return };
         server.task.abort();

@@ -18,7 +18,8 @@ fn entry(names: &[&str], addresses: &[&str], reverse: Option<&str>) -> NameEntry
     }
 }
 
-/// Returns tables for the container's networks, `back` and `front`, and for a third that it isn't on.
+/// Returns name tables for the container's networks, `back` and `front`, and for a third network that the container
+/// isn't attached to.
 fn names() -> Names {
     let mut names = Names::default();
     names.set_network(

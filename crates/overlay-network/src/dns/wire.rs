@@ -4,7 +4,7 @@
 pub(super) const HEADER: usize = 12;
 
 /// Returns a message's raw question: the encoded name, and then its type and class. Returns `None` if the message is
-/// truncated or the name is compressed, since the first name has nothing to point to.
+/// truncated or the name is compressed. Compression is invalid here, because there is no earlier name to point to.
 pub(super) fn question(message: &[u8]) -> Option<(&[u8], &[u8; 4])> {
     let rest = message.get(HEADER..)?;
     let mut end = 0;

@@ -1,13 +1,14 @@
 //! Security associations, which hold the keys for ESP packets to and from each node.
 //!
-//! All nodes share the secrets that the managers distribute. A sender derives a separate key for each receiver, daemon
-//! start and secret, identified by a random SPI. The receiver derives the same key from the SPI and the two addresses,
-//! so no handshake is needed and a restarted node is understood immediately. IVs count up from a random value, so even
-//! if two starts pick the same SPI, the chance of reusing a nonce is about 1 in 2^60.
+//! All nodes share the secrets that the managers distribute. A sender derives a separate key for each combination of
+//! receiver, daemon start and secret. A random security parameter index (SPI) identifies the key. The receiver derives
+//! the same key from the SPI and the two nodes' addresses, so no handshake is needed and packets from a restarted node
+//! can be decrypted immediately. Initialization vectors count up from a random value, so even if two daemon starts pick
+//! the same SPI, the chance of reusing a nonce is about 1 in 2^60.
 //!
-//! The first secret encrypts and all secrets decrypt, so key rotation loses no packets. Replayed packets are rejected,
-//! with one exception: after the receiver restarts, an old packet can be replayed once while its secret is valid. To
-//! containers, that looks like a duplicated packet.
+//! The first secret is used for encryption and any secret can be used for decryption, so key rotation loses no packets.
+//! Replayed packets are rejected, with one exception: after the receiver restarts, an old packet can be replayed once
+//! while its secret is valid. To containers, that looks like a duplicated packet.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::net::IpAddr;
@@ -19,8 +20,8 @@ use swarm_types::SecretBytes;
 
 use super::packet::{Association, KEY, RESERVED_SPIS, SALT, Window, spi_and_sequence};
 
-/// The maximum number of incoming associations kept per node. A node needs one, plus one for each restart between key
-/// rotations.
+/// The maximum number of incoming security associations kept per peer node. A peer needs one association, plus another
+/// for each time it restarts between key rotations.
 const MAX_INCOMING: usize = 64;
 
 /// The security associations between this node and all others.
@@ -65,8 +66,8 @@ impl Associations {
         self.secrets = secrets;
     }
 
-    /// Encrypts the payload in `buffer` into a packet for node `to`; see [`Association::seal`]. Also returns `None` if
-    /// there is no secret.
+    /// Encrypts the payload in `buffer` into a packet for node `to`. Returns `None` in the same cases as
+    /// [`Association::seal`], or if no secret has been set.
     pub fn seal(&mut self, to: IpAddr, protocol: u8, buffer: &mut [u8], payload: Range<usize>) -> Option<Range<usize>> {
         let exhausted = self.to.get(&to).is_none_or(|one| one.sequence == u32::MAX);
         if exhausted {
@@ -93,8 +94,8 @@ impl Associations {
         Some(Outgoing { association, sequence: 0, iv: u64::from_be_bytes(*drawn.last_chunk()?) })
     }
 
-    /// Decrypts a packet in place, and returns the payload's protocol and position; see [`Association::open`]. Also
-    /// returns `None` for a replayed packet.
+    /// Decrypts a packet in place, and returns the payload's protocol and position. Returns `None` in the same cases as
+    /// [`Association::open`], or if the packet is a replay.
     pub fn open(&mut self, from: IpAddr, packet: &mut [u8]) -> Option<(u8, Range<usize>)> {
         let (spi, sequence) = spi_and_sequence(packet)?;
         let known = self.from.get_mut(&from).into_iter().flatten().find(|one| one.association.spi() == spi);
@@ -192,7 +193,8 @@ mod tests {
 
     #[test]
     fn a_rotation_loses_no_packet_whichever_side_rotates_first() {
-        // As in the managers' key ring, the second-newest secret encrypts and the newest isn't used yet.
+        // As in the managers' key ring, the second-newest secret is used for encryption, and the newest secret isn't
+        // used yet.
         let (before, after) = ([2, 3, 1], [3, 4, 2]);
         let (mut one, mut two) = (node(1, &before), node(2, &before));
         let early = seal(&mut one, 2);

@@ -14,7 +14,8 @@ const MAX_BATCH: usize = 64;
 /// The maximum size of a packet.
 const MAX_PACKET: usize = 65536;
 
-/// The stride between receive slots. A power of two would map all slots to the same few CPU cache sets.
+/// The distance in bytes between the packet slots of the receive buffer. It isn't a power of two, because that would
+/// map all slots to the same few CPU cache sets.
 const SLOT: usize = MAX_PACKET + 2048 + 64;
 
 /// Builds the `mmsghdr` for one packet from its buffer and peer address.

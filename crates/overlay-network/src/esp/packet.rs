@@ -26,7 +26,7 @@ const ALIGNMENT: usize = 4;
 /// SPIs up to this value are reserved (RFC 4303, 2.1).
 pub(super) const RESERVED_SPIS: u32 = 255;
 
-/// The sizes of the key and of the salt, which is the part of the nonce that isn't transmitted.
+/// The sizes in bytes of the key and the salt. The salt is the part of the nonce that isn't transmitted.
 pub(super) const KEY: usize = 16;
 pub(super) const SALT: usize = 4;
 
@@ -122,7 +122,8 @@ impl Window {
         }
     }
 
-    /// Marks a [new](Self::is_new) sequence number as seen. Only call this after authenticating the packet.
+    /// Marks a sequence number as seen. Only call this if [`is_new`](Self::is_new) returned `true` and the packet has
+    /// been authenticated.
     pub fn mark_seen(&mut self, sequence: u32) {
         match self.newest.checked_sub(sequence) {
             Some(back) => self.seen |= 1u64.checked_shl(back).unwrap_or(0),

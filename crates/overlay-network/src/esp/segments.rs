@@ -48,10 +48,11 @@ fn put(bytes: &mut [u8], at: usize, number: u16) {
     }
 }
 
-/// The offload work that is pending for a datagram.
+/// The checksum and segmentation work that the kernel has left undone (offloaded) for a datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Offload {
-    /// A pending checksum: the offset where the summed data starts, and the checksum field's offset from there.
+    /// A checksum that has yet to be computed: the offset of the data that it covers, and the offset of the checksum
+    /// field within that data.
     pub sum: Option<(usize, usize)>,
     /// The TCP payload size per segment, or 0 if the datagram needs no segmentation.
     pub segment: usize,
@@ -160,7 +161,8 @@ fn update_checksum(sum: u16, old: u16, new: u16) -> u16 {
 /// one.
 pub(super) fn split(datagram: &mut [u8], offload: Offload, mut each: impl FnMut(u8, &[u8], &[u8])) {
     let Some((at, offset)) = offload.sum else { return each(UDP, datagram, &[]) };
-    // An offset of 0 means the outer UDP checksum, which ESP makes unnecessary.
+    // An offset of 0 means that the pending checksum is the outer UDP checksum. It can be omitted, because ESP
+    // authenticates the packet.
     let missing = if at == 0 { Some(0) } else { u16::try_from(at << 6 | offset & 63).ok() };
     let Some(missing) = missing else { return };
     put(datagram, UDP_CHECKSUM, missing);
@@ -186,16 +188,17 @@ pub(super) fn split(datagram: &mut [u8], offload: Offload, mut each: impl FnMut(
     }
 }
 
-/// A datagram on its way to the kernel, to which consecutive TCP segments are appended.
+/// Merges consecutive TCP segments into one large datagram before they are passed to the kernel.
 pub(super) struct Coalescer {
-    /// The headroom, followed by the datagram.
+    /// Free space for prepending headers, followed by the datagram.
     pub buffer: Vec<u8>,
     room: usize,
-    /// The datagram's length, or 0 if there is none.
+    /// The length of the pending datagram, or 0 if no datagram is pending.
     length: usize,
     from: Option<IpAddr>,
     offload: Offload,
-    /// While segments can be appended: the header layout, the fields that must match, and the next TCP sequence number.
+    /// The header layout, the header fields that the next segment must match, and the next TCP sequence number. `None`
+    /// if no more segments can be appended.
     open: Option<(Headers, Vec<u8>, u32)>,
     /// Whether the kernel accepts coalesced packets.
     enabled: bool,
@@ -208,7 +211,8 @@ impl Coalescer {
         Self { buffer, room, length: 0, from: None, offload: Offload::default(), open: None, enabled }
     }
 
-    /// Starts a new datagram or appends to the pending one. Returns `false` if the pending one must be flushed first.
+    /// Starts a new datagram with this segment, or appends the segment to the pending datagram. Returns `false` if the
+    /// pending datagram must be flushed first.
     pub fn take(&mut self, from: IpAddr, protocol: u8, datagram: &[u8]) -> bool {
         let sum = match (protocol, number(datagram, UDP_CHECKSUM)) {
             (PARTIAL_CHECKSUM, Some(missing)) => Some((usize::from(missing >> 6), usize::from(missing & 63))),
@@ -347,8 +351,8 @@ mod tests {
             let count = payload.len().div_ceil(segment);
             prop_assert_eq!(pieces.len(), count);
             for (index, (piece, part)) in pieces.iter().zip(payload.chunks(segment)).enumerate() {
-                // The segment must equal a kernel-built one, apart from the sequence number, the IP ID and the
-                // pending-checksum marker.
+                // The segment must equal a segment built by the kernel, apart from the sequence number, the IP ID and
+                // the marker for a pending checksum.
                 let (mut expected, _) = datagram(ipv6, options, part, if index + 1 < count { 0x10 } else { flags });
                 let tcp = offload.sum.unwrap().0;
                 let sequence = 0xffff_ff00_u32.wrapping_add((index * segment) as u32);

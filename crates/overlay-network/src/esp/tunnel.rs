@@ -24,7 +24,8 @@ use crate::apply::{NetError, NetNamespace, io, program, tap_remedy};
 use crate::overlay_config::OverlayConfig;
 use crate::plan::{LinkKind, LinkPlan, NetPlan, RoutePlan};
 
-/// The file name of the namespace's pin, in the same directory as the networks' pins.
+/// The name of the file at which the namespace is pinned (bind-mounted). It is in the same directory as the files of
+/// the overlay namespaces.
 pub const PIN: &str = "ipsec";
 /// The TUN device's MTU. It is the maximum, so that only the containers' MTU limits packet sizes.
 const DEVICE_MTU: u32 = 65535;
@@ -36,13 +37,13 @@ pub(crate) struct EspTunnel {
     namespace: Arc<NetNamespace>,
     pin: PathBuf,
     local: IpAddr,
-    /// Sends new secrets to the thread. Only `None` during `drop`.
+    /// The channel that sends new secrets to the worker thread. It is `None` only during `drop`.
     secrets: Option<Sender<Vec<SecretBytes>>>,
     wake: Arc<EventFd>,
     thread: Option<JoinHandle<()>>,
 }
 
-/// Checks that this machine supports encrypted networks. The error explains how to fix it.
+/// Checks that this machine supports encrypted networks. If it doesn't, the error explains how to enable them.
 pub fn can_encrypt() -> Result<(), NetError> {
     let found = File::options().read(true).write(true).open("/dev/net/tun").map(drop);
     found.map_err(io("open /dev/net/tun")).map_err(unsupported)
@@ -55,8 +56,8 @@ fn unsupported(error: NetError) -> NetError {
 }
 
 impl EspTunnel {
-    /// Creates the namespace, or reuses a previous daemon's, and starts the thread. The first secret encrypts and all
-    /// secrets decrypt.
+    /// Creates the namespace, or reuses the one that a previous daemon left, and starts the worker thread. The first
+    /// secret is used for encryption, and any secret can be used for decryption.
     pub async fn start(
         config: &OverlayConfig,
         node: &NetNamespace,
@@ -78,8 +79,8 @@ impl EspTunnel {
         node: &NetNamespace,
         secrets: Vec<SecretBytes>,
     ) -> Result<Self, NetError> {
-        // The daemon's user namespace owns this one. The node's root user may enter the networks' namespaces, but must
-        // not enter this.
+        // Make the daemon's user namespace the owner of this network namespace. The node's root user may enter the
+        // overlay networks' namespaces, but must not be able to enter this one.
         let namespace = Arc::new(NetNamespace::pinned(pin, None)?);
         let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(unsupported)?;
         let socket = node.within(|| esp_socket(local))?.map_err(io(format!("open a socket for ESP at {local}")))?;
@@ -119,7 +120,7 @@ impl EspTunnel {
         Arc::clone(&self.namespace)
     }
 
-    /// Replaces the secrets. The first one encrypts and all of them decrypt.
+    /// Replaces the secrets. The first secret is used for encryption, and any secret can be used for decryption.
     pub fn rotate(&self, secrets: Vec<SecretBytes>) {
         // Ignore errors. If the thread has exited, its replacement starts with the new secrets.
         let _ = self.secrets.as_ref().map(|sender| sender.send(secrets));
@@ -142,7 +143,7 @@ impl Drop for EspTunnel {
     }
 }
 
-/// Opens a raw socket for ESP packets (IP protocol 50), bound to `own`.
+/// Opens a raw socket for ESP packets (IP protocol 50), bound to `local`.
 fn esp_socket(local: IpAddr) -> std::io::Result<UdpSocket> {
     let family = if local.is_ipv4() { libc::AF_INET } else { libc::AF_INET6 };
     let kind = libc::SOCK_RAW | libc::SOCK_CLOEXEC | libc::SOCK_NONBLOCK;
@@ -160,10 +161,11 @@ fn esp_socket(local: IpAddr) -> std::io::Result<UdpSocket> {
         libc::setsockopt(file.as_raw_fd(), level, option, (&raw const never).cast(), size_of_val(&never) as u32)
     };
     Errno::result(set)?;
-    // Forcing the size requires privileges. Without them, settle for the system's limit.
+    // Forcing the receive buffer size requires privileges. Without them, accept the largest size that the system
+    // allows.
     let _ = setsockopt(&file, sockopt::RcvBufForce, &RECEIVE_BUFFER_SIZE)
         .or_else(|_| setsockopt(&file, sockopt::RcvBuf, &RECEIVE_BUFFER_SIZE));
     nix::sys::socket::bind(file.as_raw_fd(), &nix::sys::socket::SockaddrStorage::from(SocketAddr::new(local, 0)))?;
-    // This isn't a UDP socket, but it uses the same send and receive calls.
+    // This is a raw socket, but `UdpSocket` can wrap it because the send and receive calls are the same.
     Ok(UdpSocket::from(file))
 }

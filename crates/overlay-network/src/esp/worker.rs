@@ -27,8 +27,9 @@ const MAX_PACKET: usize = VNET_HEADER_SIZE + 65535;
 /// The maximum number of packets to read from the TUN device before servicing the ESP socket.
 const BATCH_SIZE: usize = 16;
 
-/// Candidate corrections to the UDP header offset in the virtio-net header of a coalesced packet. Linux 6.17 and some
-/// later versions count an Ethernet header that TUN devices don't have. Newer versions expect the true offset.
+/// The values to try adding to the UDP header offset in the virtio-net header of a coalesced packet. Linux 6.17 and
+/// some later versions expect the offset to include a 14-byte Ethernet header, which TUN devices don't have. Newer
+/// versions expect the true offset.
 const OFFSETS: [usize; 2] = [0, 14];
 
 /// The state of the worker thread.
@@ -45,8 +46,9 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    /// Creates a worker between the TUN device and the ESP socket bound to `own`. The first secret encrypts and all
-    /// secrets decrypt. New secrets arrive on `rotations`, and `woken` signals their arrival.
+    /// Creates a worker that moves packets between the TUN device and the ESP socket bound to `local`. The first secret
+    /// is used for encryption, and any secret can be used for decryption. New secrets arrive on `rotations`, and
+    /// `woken` signals their arrival.
     pub fn new(
         local: IpAddr,
         tun: File,
@@ -172,7 +174,8 @@ impl Worker {
             }
             self.offsets = &self.offsets[1..];
         }
-        // The kernel rejected every offset. Drop the packet, which TCP will retransmit, and stop coalescing.
+        // The kernel rejected the packet with every entry of `OFFSETS`. Drop the packet, which TCP will retransmit, and
+        // stop coalescing.
         self.offsets = &OFFSETS[..1];
         self.coalescer.stop_coalescing();
         Ok(())

@@ -17,14 +17,18 @@ use crate::rules::{OverlayRules, Protocol};
 pub(super) struct Joined {
     pub desired: DesiredOverlay,
     pub namespace: NetNamespace,
-    /// The namespace that carries the VXLAN packets: the node's own, or the ESP tunnel's if the network is encrypted.
+    /// The namespace that carries the VXLAN packets: the node's own namespace or, if the network is encrypted, the ESP
+    /// tunnel's namespace.
     pub underlay: Arc<NetNamespace>,
     pin: PathBuf,
-    /// Each endpoint's namespace when it was attached. It detects that a container has exited and its PID was reused.
+    /// The network namespace that each endpoint's container had when it was attached. Used to detect that a container
+    /// has exited and its PID has been reused.
     inside: BTreeMap<String, NamespaceId>,
-    /// The backends that may have connections: those that are serving, and those that are draining and still exist.
+    /// The load balancer backends that may have connections: backends that are serving, and backends that are draining
+    /// but still exist.
     backends: BTreeSet<IpAddr>,
-    /// The rules in the kernel, if conntrack is known to be consistent with them.
+    /// The firewall rules that are loaded in the kernel, or `None` if the conntrack table isn't known to be consistent
+    /// with them.
     applied: Option<OverlayRules>,
 }
 
@@ -48,17 +52,19 @@ impl Joined {
         self.desired.plan(config.underlay())
     }
 
-    /// Applies the plan, except for missing veth pairs, whose containers may have exited.
+    /// Applies the plan to the namespace, but doesn't recreate missing veth pairs, because their containers may have
+    /// exited.
     pub async fn settle(&self, config: &OverlayConfig) -> Result<(), NetError> {
         let plan = self.plan(config);
         let observed = self.namespace.observe(&plan).await.map_err(self.context())?;
         self.execute_plan(plan, &observed).await
     }
 
-    /// Like [`Self::settle`], but only updates tables and addresses.
+    /// Like [`Self::settle`], but skips the sysctls. Used to update the neighbour and forwarding tables and the
+    /// addresses.
     ///
     /// Reading sysctls needs a new thread, which on a busy machine would delay traffic to a new task. [`Self::settle`]
-    /// handles them, and runs first whenever the network's configuration changes.
+    /// handles the sysctls, and runs first whenever the network's configuration changes.
     pub async fn settle_tables(&self, config: &OverlayConfig) -> Result<(), NetError> {
         let plan = self.desired.tables(config.underlay());
         let observed = self.namespace.observe(&plan).await.map_err(self.context())?;
@@ -102,7 +108,8 @@ impl Joined {
         let changed = self.namespace.replace_overlay_rules(&rules).await.map_err(self.context())?;
         if changed && !before.is_some_and(|before| only_adds_backends(&before, &rules)) {
             let connected = self.namespace.flush_stale_backends(&rules).map_err(self.context())?;
-            // A backend that no longer serves gets no new connections.
+            // Stop tracking backends that have no connections and no longer serve, because they can't get new
+            // connections.
             let serves = |backend| rules.services.iter().any(|service| service.backends.contains(&backend));
             self.backends.retain(|backend| connected.contains(backend) || serves(*backend));
         }

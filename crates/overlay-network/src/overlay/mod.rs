@@ -35,7 +35,8 @@ pub struct OverlayDriver {
     config: OverlayConfig,
     node: Arc<NetNamespace>,
     joined: BTreeMap<String, Joined>,
-    /// The secrets for encrypted networks. The first one encrypts and all of them decrypt.
+    /// The secrets for encrypted networks. The first secret is used for encryption, and any secret can be used for
+    /// decryption.
     secrets: Vec<SecretBytes>,
     /// The ESP tunnel, which exists while this node has an encrypted network.
     tunnel: Option<EspTunnel>,
@@ -52,13 +53,13 @@ impl OverlayDriver {
                 "cannot receive VXLAN packets on {ip} port {port}: a unicast address and a non-zero port are required"
             )));
         }
-        // Open the namespace by its file, so that it is the same one on every thread.
+        // Open the node's namespace through its file, so that the handle refers to the same namespace on every thread.
         let node = Arc::new(NetNamespace::at(Path::new("/proc/thread-self/ns/net"))?);
         Ok(Self { config, node, joined: BTreeMap::new(), secrets: Vec::new(), tunnel: None })
     }
 
-    /// Sets the secrets for encrypted networks. The first one encrypts and all of them decrypt. Encrypted networks
-    /// can't be set up without a secret.
+    /// Sets the secrets for encrypted networks. The first secret is used for encryption, and any secret can be used for
+    /// decryption. Encrypted networks can't be set up without a secret.
     pub fn set_secrets(&mut self, secrets: Vec<SecretBytes>) {
         if self.secrets == secrets {
             return;
@@ -83,7 +84,7 @@ impl OverlayDriver {
             tunnel.settle().await?;
             return Ok(tunnel.namespace());
         }
-        // Drop the old tunnel first, because its TUN device has the same name as the new one.
+        // Drop the old tunnel first, because the new tunnel's TUN device will have the same name.
         self.tunnel = None;
         let tunnel = EspTunnel::start(&self.config, &self.node, self.secrets.clone()).await?;
         Ok(self.tunnel.insert(tunnel).namespace())
@@ -108,7 +109,8 @@ impl OverlayDriver {
         let pin = self.pin(&network.id);
         let mut joined = match self.joined.remove(&network.id) {
             Some(mut joined) => {
-                // The pin may have been removed externally. Our handle kept the namespace alive, so pin it again.
+                // Another program may have removed the namespace's pin (its bind mount). Our handle kept the namespace
+                // alive, so pin it again.
                 joined.namespace.pin(&pin)?;
                 joined.desired.network = network.clone();
                 joined.underlay = underlay;
@@ -162,15 +164,16 @@ impl OverlayDriver {
         joined.settle_tables(config).await
     }
 
-    /// Replaces the network's services. Their virtual IPs are assigned to the bridge, and connections to them are
+    /// Replaces the network's services. Their virtual IPs are assigned to the bridge, and connections to those IPs are
     /// load-balanced.
     ///
-    /// Connections to a former backend that is no longer an endpoint of the network are reset on their next packet, so
+    /// If a former backend is no longer an endpoint of the network, its connections are reset on their next packet, so
     /// call [`set_peers`](Self::set_peers) first.
     pub async fn set_services(&mut self, network: &str, services: &[VirtualService]) -> Result<(), NetError> {
         let (joined, config, _) = self.joined(network)?;
         joined.desired.services = Some(services.to_vec());
-        // Install the rules before the virtual IPs, so that a connection to a new IP already has backends.
+        // Install the rules before adding the virtual IPs, so that even the first connection to a new virtual IP
+        // reaches a backend.
         joined.apply_rules().await?;
         joined.settle_tables(config).await?;
         joined.flush_removed_backends().await
@@ -230,8 +233,8 @@ impl OverlayDriver {
         Ok((joined, &self.config, &*self.node))
     }
 
-    /// Removes any leftover namespace that holds this network's VXLAN ID. That happens if the ID was reassigned from a
-    /// deleted network that this daemon was never told to remove.
+    /// Removes any leftover namespace that holds this network's VXLAN ID. Such a namespace exists if the ID previously
+    /// belonged to a deleted network that this daemon was never told to remove.
     async fn free_vni(&self, network: &OverlayNetwork) -> Result<(), NetError> {
         let known: BTreeSet<String> = self.joined.keys().map(|id| pin_name(id)).collect();
         for name in pins(&self.config.netns_dir)? {
@@ -254,7 +257,8 @@ impl OverlayDriver {
     }
 }
 
-/// Returns the file names in `dir` that look like overlay pins: `1-` plus ten characters. Other files aren't ours.
+/// Returns the names of the files in `dir` that look like pinned overlay namespaces: `1-` followed by ten characters.
+/// Other files don't belong to this driver.
 fn pins(dir: &Path) -> Result<Vec<String>, NetError> {
     let what = || format!("list network namespaces in {}", dir.display());
     let entries = match std::fs::read_dir(dir) {
@@ -274,8 +278,8 @@ fn pins(dir: &Path) -> Result<Vec<String>, NetError> {
     Ok(names)
 }
 
-/// Deletes a namespace's links and then its pin. The links are deleted explicitly, because another process may keep the
-/// namespace alive.
+/// Deletes a namespace's links and then its pin (its bind mount). The links are deleted explicitly, because another
+/// process may keep the namespace alive.
 async fn tear_down(pin: &Path, namespace: Option<NetNamespace>) -> Result<(), NetError> {
     let namespace = match namespace {
         Some(namespace) => Some(namespace),

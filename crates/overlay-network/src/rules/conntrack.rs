@@ -1,11 +1,11 @@
 //! Deletes conntrack entries that no longer agree with the NAT rules.
 //!
-//! NAT rules only see the first packet of a flow, and later packets follow its conntrack entry. That works for TCP,
-//! where connections end. A UDP flow only ends when it goes idle, so a busy client would keep sending to a backend that
-//! is gone.
+//! NAT rules only see the first packet of a flow, and later packets follow the flow's conntrack entry. That works for
+//! TCP, where connections end. A UDP flow only ends when it goes idle, so a busy client would keep sending to a backend
+//! that is gone.
 //!
 //! To list one namespace's entries, the kernel locks every bucket of the machine-wide table in turn. That takes tens of
-//! milliseconds however few entries there are, so this module lists as rarely as possible.
+//! milliseconds even if there are few entries, so this module lists the entries as rarely as possible.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -48,12 +48,12 @@ impl Flow {
         };
         match virtual_ip.or_else(by_port) {
             Some(service) => !service.backends.contains(&self.translated.0),
-            // No service matches, so a translated flow belongs to one that was removed.
+            // No service matches this flow. If NAT was applied to it, it belongs to a service that has been removed.
             None => self.is_translated(),
         }
     }
 
-    /// Returns whether a node's rules would send this flow somewhere else.
+    /// Returns whether a node's rules would no longer send this flow to its current destination.
     fn is_stale_on_node(&self, rules: &NodeRules) -> bool {
         let (original, port) = self.original;
         let fits = |host: Option<IpAddr>| host.is_none_or(|host| host.is_unspecified() || host == original);
@@ -96,7 +96,7 @@ impl NetNamespace {
         self.flush_backends(&[protocol], backends).await
     }
 
-    /// Like [`Self::flush_conntrack`], but handles several protocols with one listing.
+    /// Like [`Self::flush_conntrack`], but handles several protocols while listing the conntrack table only once.
     pub(crate) async fn flush_backends(
         &self,
         protocols: &[Protocol],
@@ -108,7 +108,8 @@ impl NetNamespace {
 
     /// Deletes the UDP flows that these rules would send elsewhere. Returns the backends that still have connections.
     pub(crate) fn flush_stale_backends(&self, rules: &OverlayRules) -> Result<BTreeSet<IpAddr>, NetError> {
-        // Only address families with a load balancer address can have translated flows.
+        // NAT can only apply to flows of an IP version for which the load balancer has an address, so skip the other
+        // version.
         let open = self.open_connections(rules.load_balancer.iter().copied())?;
         self.forget(&open, &[Protocol::Udp], |flow| flow.is_stale_in_overlay(rules))?;
         let connected = open.iter().filter(|one| one.protocol != protocol_number(Protocol::Udp));
@@ -129,8 +130,8 @@ impl NetNamespace {
 
     /// Lists the open connections in the address families of `addresses`.
     ///
-    /// Closed connections are skipped. Their client may reuse the port before we delete the entry, and we would then
-    /// delete its new connection.
+    /// Closed connections are skipped. The client of a closed connection may reuse its port before we delete the entry,
+    /// and we would then delete the entry of the client's new connection.
     fn open_connections(&self, addresses: impl Iterator<Item = IpAddr>) -> Result<Vec<Connection>, NetError> {
         let families: BTreeSet<Family> = addresses.map(Family::of).collect();
         let mut open = Vec::new();
@@ -169,8 +170,8 @@ impl NetNamespace {
     }
 }
 
-/// Returns whether the only change is that services which already had backends gained more. No flow needs to move in
-/// that case.
+/// Returns whether the only change is that backends were added to services that already had backends. In that case, no
+/// existing flow needs to be redirected.
 pub(crate) fn only_adds_backends(before: &OverlayRules, after: &OverlayRules) -> bool {
     let mut without_new = after.clone();
     for (service, old) in without_new.services.iter_mut().zip(&before.services) {

@@ -24,13 +24,15 @@ use super::{
 };
 use crate::apply::{NetError, NetNamespace, netlink};
 
-/// The prefix of our tables' comments. It identifies the creator and the version of [`lower`].
+/// The prefix of the comment on each of our nftables tables. It identifies swarmlab as the creator, and the version of
+/// the [`lower`] module that compiled the table.
 const COMMENT_PREFIX: &str = "swarmlab 1";
 /// The suffix of a node table's comment if the table publishes UDP ports.
 const UDP: &str = " udp";
 /// The name suffix of the temporary table used during a replacement.
 const TEMPORARY_SUFFIX: &str = "-next";
-/// The number of attempts if another process changes the tables between our listing and our transaction.
+/// The maximum number of attempts to replace a table. An attempt fails if another process changes the tables after we
+/// list them and before our transaction runs.
 const MAX_ATTEMPTS: usize = 3;
 
 impl NetNamespace {
@@ -57,8 +59,8 @@ impl NetNamespace {
     /// Call this after creating the bridges, because the sysctls of missing bridges are skipped.
     pub async fn apply_node_rules(&self, rules: &NodeRules) -> Result<bool, NetError> {
         self.set_sysctls(&node_settings(rules))?;
-        // Listing conntrack entries takes milliseconds, so record whether UDP ports are published and skip it if none
-        // ever were, as at boot.
+        // Listing conntrack entries takes milliseconds. The table's comment therefore records whether UDP ports are
+        // published, so that the listing can be skipped if neither the old nor the new rules publish any, as at boot.
         let note = if rules.has_udp_ports() { UDP } else { "" };
         let Some(former) = self.replace(NODE_TABLE, node_table(rules).as_ref(), note).await? else {
             return Ok(false);
@@ -74,7 +76,8 @@ impl NetNamespace {
         self.replace(NODE_TABLE, None, "").await.map(drop)
     }
 
-    /// Replaces the injected faults. An empty list removes their table. Returns whether they changed.
+    /// Replaces the rules for injected network faults, and returns whether they changed. An empty list removes the
+    /// nftables table that holds them.
     pub async fn apply_faults(&self, faults: &[FaultRule]) -> Result<bool, NetError> {
         Ok(self.replace(FAULT_TABLE, fault_table(faults).as_ref(), "").await?.is_some())
     }
@@ -172,8 +175,8 @@ impl Transaction {
     }
 }
 
-/// Computes the 128-bit FNV-1a hash, which is stable across builds. It needn't be collision-resistant, because only we
-/// write the text.
+/// Computes the 128-bit FNV-1a hash, which is stable across builds. The hash doesn't need to be collision-resistant,
+/// because the text never comes from another program.
 fn digest(text: &str) -> u128 {
     const START: u128 = 0x6c62_272e_07bb_0142_62b8_2175_6295_c58d;
     const PRIME: u128 = 0x0000_0000_0100_0000_0000_0000_0000_013b;

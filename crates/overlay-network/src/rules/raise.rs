@@ -204,7 +204,8 @@ fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
         register += width(field.kind());
         count += 1;
     }
-    // A family check without a corresponding address field is a separate match.
+    // If the key has no address field of the checked family, the family check is a separate match rather than part of
+    // the key.
     let has = |family: &Family| fields.iter().any(|field| matches!(field, Field::Address(of, _) if of == family));
     (!fields.is_empty() && families.iter().all(has)).then_some((fields, count))
 }

@@ -55,7 +55,7 @@ fn run_if_child(inside: impl AsyncFnOnce()) -> bool {
     true
 }
 
-/// Returns the runs to perform: `true` for an unprivileged user and `false` for root.
+/// Returns one entry per test run: `true` to run as an unprivileged user, and `false` to run as root.
 fn users(test: &str) -> Vec<bool> {
     if nix::unistd::geteuid().is_root() {
         return vec![false, true];
@@ -118,7 +118,7 @@ fn reexec(test: &str, ordinary: bool) -> Result<(), String> {
         return Err(format!("as {who}:\n{out}{err}"));
     }
     assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
-    // Pass on the test's measurements.
+    // Print the measurements that the child process reported.
     err.lines().filter(|line| line.starts_with("measured: ")).for_each(|line| eprintln!("as {who}: {line}"));
     Ok(())
 }

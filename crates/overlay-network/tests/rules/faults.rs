@@ -1,4 +1,4 @@
-//! Tests of faults injected between a node and its neighbour.
+//! Tests of network faults injected between a node and a neighbouring machine.
 
 use std::net::IpAddr;
 
@@ -8,14 +8,15 @@ use super::namespaces::{Net, TIMEOUT, ask, in_namespaces};
 use super::node::*;
 use super::overlay::{FAMILIES, PORT};
 
-/// A port that no fault applies to, used for sentinel datagrams.
+/// A port that no fault applies to. A datagram sent to it marks the end of a test's traffic (a sentinel).
 const SENTINEL_PORT: u16 = 9;
 
 fn drop_of(peer: Option<IpAddr>, protocol: Option<Protocol>, port: Option<u16>, direction: Direction) -> FaultRule {
     FaultRule::Drop { peer, protocol, port, direction }
 }
 
-/// Sends a datagram from and to `port`, and asserts that it arrives exactly if `comes` is set.
+/// Sends a datagram with `port` as both its source and destination port. Asserts that it arrives if `comes` is true,
+/// and that it doesn't arrive otherwise.
 fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
     let any: IpAddr = if to.is_ipv4() { "0.0.0.0" } else { "::" }.parse().unwrap();
     let socket = |net: &Net, port: u16| {
@@ -24,10 +25,11 @@ fn datagram(from: &Net, to: IpAddr, at: &Net, port: u16, comes: bool) {
         socket
     };
     let (sender, receiver, later) = (socket(from, port), socket(at, port), socket(at, SENTINEL_PORT));
-    // Ignore the result, because a local drop makes the send fail.
+    // Ignore the result, because the send fails if a rule on the sending side drops the packet.
     let _ = sender.send_to(b"x", (to, port));
     if !comes {
-        // Once a later sentinel has arrived, the first datagram can no longer be in flight.
+        // Send a second datagram to a port that has no faults. Once it arrives, the first datagram can no longer be in
+        // flight.
         socket(from, SENTINEL_PORT).send_to(b"y", (to, SENTINEL_PORT)).unwrap();
         later.recv_from(&mut [0; 8]).unwrap();
         receiver.set_nonblocking(true).unwrap();
@@ -123,7 +125,8 @@ fn the_loss_rate_matches_the_configured_percentage() {
                         arrived += 1;
                     }
                 }
-                // Remove the fault and send a sentinel. Every surviving packet arrives before it.
+                // Remove the fault and send a final marker datagram. Every packet that wasn't dropped arrives before
+                // the marker.
                 node.net.faults(&[]);
                 sender.send(b"last").unwrap();
                 receiver.set_nonblocking(false).unwrap();

@@ -1,4 +1,4 @@
-//! Checks that `nft` lists the tables that we load over netlink exactly as if it had loaded their text form.
+//! Checks that `nft` lists a table identically whether we load the table over netlink or `nft` loads it from text.
 
 use std::collections::BTreeSet;
 

@@ -57,7 +57,7 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{out}{err}");
     assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
-    // Pass on the child's measurements and its reasons for skipping checks.
+    // Print the child process's measurements and its reasons for skipping checks.
     for line in out.lines().filter_map(|line| line.split_once("note: ")) {
         println!("note: {}", line.1);
     }
@@ -75,7 +75,8 @@ impl Net {
         };
         let net = Self(std::thread::spawn(make).join().unwrap());
         net.ip("link set lo up");
-        // Use Reno, so that benchmarks don't depend on the host's default algorithm. Some others pace their packets.
+        // Use Reno congestion control, so that benchmarks don't depend on the host's default algorithm. Some other
+        // algorithms pace their packets.
         net.setting("net/ipv4/tcp_congestion_control", "reno");
         net
     }

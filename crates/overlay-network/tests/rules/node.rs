@@ -9,21 +9,21 @@ use super::overlay::PORT;
 
 /// The node, its containers, and its neighbour.
 pub struct Node {
-    /// The node's namespace, which holds the rules. It serves as `node` on port 7.
+    /// The node's namespace, which holds the rules. It runs a test server named `node` on port 7.
     pub net: Net,
-    /// Two containers on `docker0`, serving as `docker0-0` and `docker0-1`.
+    /// Two containers on `docker0`, which run test servers named `docker0-0` and `docker0-1`.
     pub docker0: [Net; 2],
     /// Two containers on a user-defined bridge.
     pub user: [Net; 2],
     /// Two containers on an internal bridge.
     pub internal: [Net; 2],
-    /// The neighbouring machine. Its default route goes through the node, and it serves as `outside`.
+    /// The neighbouring machine. Its default route goes through the node, and it runs a test server named `outside`.
     pub outside: Net,
 }
 
 /// Each bridge's name and the number `N` of its subnets, `172.N.0.0/16` and `fdN::/64`.
 const BRIDGES: [(&str, u16); 3] = [("docker0", 17), ("br-0123456789ab", 19), ("br-ba9876543210", 20)];
-/// The port on which the node itself serves.
+/// The port of the test server on the node itself.
 pub const NODE_PORT: u16 = 7;
 
 fn of(v4: bool, net: u16, host: u16) -> IpAddr {
@@ -60,7 +60,7 @@ pub fn outside_address(v4: bool) -> IpAddr {
     if v4 { "192.0.2.2" } else { "fd99::2" }.parse().unwrap()
 }
 
-/// Combines an address with the port on which containers serve.
+/// Combines an address with the port of the containers' test servers.
 pub fn served(address: IpAddr) -> SocketAddr {
     (address, PORT).into()
 }

@@ -6,18 +6,18 @@ use overlay_network::rules::{OverlayRules, VirtualService};
 
 use super::namespaces::Net;
 
-/// The port on which the containers serve.
+/// The port of the containers' test servers.
 pub const PORT: u16 = 80;
 
 /// The network's namespace, and the containers attached to its bridge.
 pub struct Overlay {
     /// The network's namespace, which holds the rules.
     pub balancer: Net,
-    /// The containers. Container `n` has the addresses that [`address`] returns, and serves under the name `n`.
+    /// The containers. Container `n` has the addresses that [`address`] returns, and runs a test server named `n`.
     pub containers: Vec<Net>,
 }
 
-/// The values of `v4` for IPv4 and IPv6. Tests run once for each.
+/// The values of the `v4` parameter: `true` for IPv4 and `false` for IPv6. Tests run once for each value.
 pub const FAMILIES: [bool; 2] = [true, false];
 
 fn of(v4: bool, host: u16) -> IpAddr {

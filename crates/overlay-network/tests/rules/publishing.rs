@@ -80,7 +80,7 @@ fn loopback_only_listeners_are_unreachable_from_outside() {
     in_namespaces("publishing::loopback_only_listeners_are_unreachable_from_outside", || {
         let node = Node::new();
         node.net.node(&node::rules(published(true, Some(LOCALHOST), 81).into()));
-        // Make a neighbour route packets for 127.0.0.1 to the node.
+        // Configure the neighbouring machine, and then a container, to send packets for 127.0.0.1 to the node.
         for (neighbour, via) in [(&node.outside, node_address(true)), (&node.docker0[1], gateway(true))] {
             neighbour.setting("net/ipv4/conf/eth0/route_localnet", "1");
             neighbour.ip("address del 127.0.0.1/8 dev lo");

@@ -105,7 +105,8 @@ fn replacing_the_rules_of_many_services() {
     });
 }
 
-/// Pins the calling thread to one CPU. The client and the server each get their own, as they would on an idle machine.
+/// Pins the calling thread to one CPU. The client and the server each get their own CPU, as they would on an idle
+/// machine.
 fn pin_to_cpu(number: usize) {
     let mut set = CpuSet::new();
     set.set(number).unwrap();

@@ -27,8 +27,8 @@ pub fn command() -> Command {
         .also(&["docker container cp", "docker cp"])
 }
 
-/// Splits `CONTAINER:PATH`. The container is empty for a local path, which may contain colons if it starts with `/` or
-/// `.`.
+/// Splits `CONTAINER:PATH` into the container name and the path. For a local path, the container name is empty. A local
+/// path may contain colons if it starts with `/` or `.`.
 fn split(argument: &str) -> (&str, &str) {
     match argument.split_once(':') {
         Some((container, path)) if !argument.starts_with(['/', '.']) => (container, path),
@@ -56,7 +56,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// A local or container path, and the type of file at it, if any.
+/// A path on this machine or in a container, and the type of the file at that path, if the file exists.
 struct Location {
     path: String,
     kind: Option<FileKind>,

@@ -55,7 +55,7 @@ pub fn request(context: &Context, flags: &ContainerFlags, args: &[String], comma
     build().map_err(|error| with_help(error, command, EXIT_USAGE))
 }
 
-/// Creates a container from the image `named` and returns its ID.
+/// Creates a container from the image that `named` refers to, and returns the container's ID.
 pub async fn create(
     context: &Context,
     flags: &ContainerFlags,
@@ -86,8 +86,8 @@ pub async fn create(
     let make = async || context.client.post("/containers/create", &query.to_query(), Some(body.clone())).await;
     let answer = match (make().await, &image) {
         (Err(error), Some(image)) if missing(&error) && flags.pull != "never" => {
-            // A name without a registry refers to Docker Hub, which is not contacted here, so the image must exist
-            // locally.
+            // A name without a registry refers to Docker Hub. swarmlab never contacts Docker Hub, so the image must
+            // exist locally.
             if image.domain == "docker.io" {
                 return Err(CliError::new(format!(
                     "Unable to find image '{named}' locally\ndocker: {error}\nDocker Hub is not available here. Run `docker images` to list the local images."

@@ -9,7 +9,8 @@ use futures_util::future::{Either, select};
 use serde_json::Value;
 use std::time::Duration;
 
-/// Attaches to a container. If `forward_signals` is set, starts catching signals so that they can be forwarded to it.
+/// Attaches to a container. If `forward_signals` is set, also starts catching signals so that they can be forwarded to
+/// the container.
 pub async fn attach(
     context: &Context,
     id: &str,

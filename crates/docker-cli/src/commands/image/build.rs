@@ -154,7 +154,7 @@ fn from_folder(context: &Context, folder: &str, file: &str) -> Result<(String, B
     };
     let needed = dockerfile.clone();
     let chooser = move |path: &str| match patterns.choose(path) {
-        // The engine needs these files, so they are sent even if ignored.
+        // The engine needs the Dockerfile and `.dockerignore`, so they are sent even if `.dockerignore` excludes them.
         _ if path == needed || path == ".dockerignore" => Choice::Packed,
         Choice::LeftOut if needed.starts_with(&format!("{path}/")) => Choice::Searched,
         choice => choice,

@@ -1,4 +1,4 @@
-//! `docker pull`, which `run` and `create` also use to pull images.
+//! `docker pull`. `docker run` and `docker create` also use this module to pull images.
 
 use super::transfer::{self, ProgressOutput};
 use crate::command::{Arity, Command};

@@ -43,7 +43,8 @@ pub fn wanted(context: &Context, name: &str, all_tags: bool, quiet: bool) -> Res
     }
 }
 
-/// Reads the engine's next message. An error message becomes an `Err` with the exit code it specifies.
+/// Reads the engine's next progress message. If the message reports an error, returns an `Err` with the exit code from
+/// that message.
 pub async fn next(lines: &mut JsonLines) -> Result<Option<Value>> {
     let Some(line) = lines.read().await? else { return Ok(None) };
     if let Some(detail) = at(&line, "errorDetail") {

@@ -9,8 +9,8 @@ use crate::spec::json::{base64, set, text};
 use futures_util::StreamExt;
 use serde_json::json;
 
-/// The maximum number of bytes read for a secret. It is twice the engine's limit, so that the engine reports oversized
-/// input.
+/// The maximum number of bytes read for a secret. This is twice the engine's limit, so that an oversized secret reaches
+/// the engine and is rejected with the engine's own error.
 const MAX_SECRET_READ: usize = 2 * 500 * 1024;
 /// The maximum number of bytes read for a config, also twice the engine's limit.
 const MAX_CONFIG_READ: usize = 2 * 1000 * 1024;

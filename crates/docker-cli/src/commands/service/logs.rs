@@ -56,7 +56,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         timestamps: flags.timestamps,
         follow: flags.follow,
         tail: flags.tail.clone(),
-        // The prefix of each message is built from its details.
+        // Request the details (node, service and task IDs), because the prefix of each log line is built from them.
         details: flags.details || !raw,
         ..Default::default()
     };

@@ -17,7 +17,7 @@ pub fn login(context: &Context, image: &str, wanted: Option<bool>) -> Vec<(&'sta
 /// Pins the image in a service spec to its current digest and records the platforms that the image supports.
 ///
 /// If the registry lookup fails, the image is left unchanged and a warning is returned. The built-in `swarmlab/` images
-/// look like Docker Hub images to nodes, but are never looked up.
+/// are never looked up, although nodes read their names as Docker Hub names.
 pub async fn pin(context: &Context, spec: &mut Value, login: &[(&'static str, String)]) -> Option<String> {
     let named = text(spec, "TaskTemplate.ContainerSpec.Image").to_owned();
     let image = named.parse::<ImageReference>().ok()?.with_default_tag();

@@ -65,8 +65,8 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             "this node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again",
         ));
     }
-    // Read the files before changing anything. Docker reads them later, so a missing file fails only after it has
-    // pruned services and created networks.
+    // Read the secret and config files before changing anything. Docker reads them later, so it only reports a missing
+    // file after it has pruned services and created networks.
     let open = |path: &str| {
         context.host().read_file(path, super::MAX_FILE_SIZE).map_err(|error| format!("open {path}: {error}"))
     };
@@ -191,8 +191,8 @@ async fn services(
                 let id = text(known, "ID");
                 context.line(format_args!("Updating service {name} (id: {id})"));
                 if resolve != "always" && known["Spec"]["Labels"][service::IMAGE] == image.as_str() {
-                    // Keep the deployed image, which may be pinned to a digest. A different string would restart every
-                    // task.
+                    // Keep the deployed image reference, which may be pinned to a digest. Changing the reference in any
+                    // way would restart every task.
                     let known = &known["Spec"]["TaskTemplate"];
                     spec["TaskTemplate"]["ContainerSpec"]["Image"] = known["ContainerSpec"]["Image"].clone();
                     if let Some(platforms) = at(known, "Placement.Platforms") {

@@ -64,7 +64,8 @@ async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
         config.insert("ForceRotate".into(), json!(rotations));
     }
     if let Some(mut authorities) = authorities {
-        // External CAs sign for the new root, so it overrides their `cacert` option.
+        // The external CAs will sign on behalf of the new root CA, so the new root certificate replaces each CA's
+        // `cacert` option.
         for authority in &mut authorities {
             authority["CACert"] = json!(certificate);
         }
@@ -106,7 +107,7 @@ fn show(context: &Context, swarm: &Value) -> Result {
     }
 }
 
-/// Waits until every node has a certificate issued by the new root and trusts that root.
+/// Waits until every node has a certificate issued by the new root CA and trusts that CA.
 async fn watch(context: &Context, quiet: bool) -> Result {
     let mut screen = Screen::new(context, quiet).await;
     screen.show(&Message::new("desired root digest", ""));
@@ -125,7 +126,8 @@ async fn watch(context: &Context, quiet: bool) -> Result {
             return Ok(());
         }
         if !screen.pause().await {
-            // Docker's message also mentions a SwarmKit tool. It is omitted because that tool doesn't ship with Docker.
+            // Docker's version of this message also mentions a SwarmKit tool. We omit that part, because the tool
+            // doesn't ship with Docker.
             screen.plain("Operation continuing in background.");
             return Ok(());
         }
@@ -135,12 +137,12 @@ async fn watch(context: &Context, quiet: bool) -> Result {
 const CERTIFICATES: &str = "  rotated TLS certificates";
 const ROOTS: &str = "  rotated CA certificates";
 
-/// The progress of a root CA rotation, in nodes.
+/// The progress of a root CA rotation, as counts of nodes.
 struct Progress {
     nodes: u64,
-    /// The number of nodes with a certificate issued by the new root.
+    /// The number of nodes with a certificate issued by the new root CA.
     certificates: u64,
-    /// The number of nodes that trust the new root. This is 0 until every node has its new certificate.
+    /// The number of nodes that trust the new root CA. This is 0 until every node has its new certificate.
     roots: u64,
 }
 

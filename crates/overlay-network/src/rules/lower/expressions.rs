@@ -40,8 +40,8 @@ pub fn protocol_number(protocol: Protocol) -> u8 {
 /// A builder for the expressions of one rule.
 pub(super) struct Lowering<'a, 'b> {
     expressions: Vec<Expression>,
-    /// The address family that the rule has already matched. Like `nft`, we don't match it twice, because `nft` lists
-    /// rules accordingly.
+    /// The address family that the rule has already matched. Like `nft`, we emit the family match only once per rule,
+    /// because `nft list` expects rules in that form.
     family: Option<Family>,
     anonymous: &'a mut Anonymous<'b>,
 }
@@ -82,7 +82,8 @@ impl<'a, 'b> Lowering<'a, 'b> {
         self.expressions.push(load(field, to));
     }
 
-    /// Loads fields into consecutive registers to form a set key. An address field adds a match on its family first.
+    /// Loads packet fields into consecutive registers to form the key for a set lookup. For an address field, this
+    /// first adds a match on the address family.
     fn key(&mut self, fields: &[Field]) {
         for field in fields {
             if let Field::Address(family, _) = field {
@@ -254,7 +255,8 @@ fn mask(prefix: u8, bytes: usize) -> Vec<u8> {
     (0..bytes).map(|index| (0xff00_u16 >> ones(index)) as u8).collect()
 }
 
-/// Looks up the first register in an anonymous set. For a map, stores the value in `to`.
+/// Returns an expression that looks up the value of the first register in an anonymous set. For a map, the expression
+/// stores the mapped value in register `to`.
 fn look_up(set: &Reference, to: Option<u32>) -> Expression {
     Expression::Lookup { set: set.name.to_owned(), number: Some(set.number), from: FIRST, to }
 }

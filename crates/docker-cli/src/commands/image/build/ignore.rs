@@ -5,7 +5,7 @@
 
 use crate::context::Choice;
 
-/// The maximum number of patterns. Further ones are ignored.
+/// The maximum number of patterns in a `.dockerignore` file. Any further patterns have no effect.
 const MAX_PATTERNS: usize = 10_000;
 
 /// The patterns of a `.dockerignore` file.
