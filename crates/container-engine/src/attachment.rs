@@ -1,4 +1,5 @@
-//! The networks that a container requests, and its actual endpoints. Both are stored in the container's record.
+//! The network attachments that a container requests, and the endpoints that it gets for them. Both are stored in the
+//! container's record.
 
 use std::net::IpAddr;
 
@@ -15,9 +16,10 @@ const INGRESS: &str = "ingress";
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Attachment {
-    /// The network's name, or the user's reference to it if the network didn't exist at the time.
+    /// The network's name. If the network didn't exist when the attachment was requested, this is the name or ID that
+    /// the user gave.
     pub network: String,
-    /// The network's ID, once known. This distinguishes it from a later network with the same name.
+    /// The network's ID, once known. The ID distinguishes the network from a later one with the same name.
     pub network_id: String,
     /// Additional DNS names for the container on this network.
     pub aliases: Vec<String>,
@@ -33,7 +35,7 @@ impl Attachment {
         Self { network: network.into(), ..Self::default() }
     }
 
-    /// Creates the attachment for a task, whose addresses are assigned by the managers.
+    /// Creates the attachment for a swarm task. The managers assign a task's addresses.
     pub fn to_swarm(attachment: &SwarmAttachment) -> Self {
         Self {
             network: attachment.name.clone(),
@@ -90,7 +92,8 @@ impl Endpoint {
         self.info.is_some() && self.network != "bridge" && self.is_own_address()
     }
 
-    /// Returns whether this endpoint gives the container an embedded DNS server. An ingress endpoint does too.
+    /// Returns whether this endpoint gives the container an embedded DNS server. Endpoints on networks with DNS names
+    /// do, and so do endpoints on the ingress network.
     pub fn has_server(&self) -> bool {
         self.has_names() || self.is_swarm()
     }
@@ -113,7 +116,7 @@ pub struct Published {
     pub port: u16,
     /// The protocol.
     pub protocol: PortProtocol,
-    /// The node's address. An unspecified address means all addresses of its family.
+    /// The node's address. `0.0.0.0` means all of the node's IPv4 addresses, and `::` all of its IPv6 addresses.
     pub host_ip: IpAddr,
     /// The node's port.
     pub host_port: u16,

@@ -96,7 +96,7 @@ impl Engine {
     fn check_mode(&self, request: &mut CreateContainer) -> Result<()> {
         if let Some(other) = request.network.strip_prefix("container:") {
             // Resolve the name now, because it may refer to another container later. As in Docker, an unknown name only
-            // fails at start.
+            // causes an error when the container is started.
             if let Ok(other) = self.resolve(other) {
                 request.network = format!("container:{other}");
                 if !request.host_json.is_null() {
@@ -236,8 +236,8 @@ fn bind(host: Option<Host>, mount: &Mount, point: &mut MountPoint) -> Result<Mou
     Ok(MountSource::Bind(path))
 }
 
-/// Adds the image's defaults to the configuration that `inspect` shows. The entrypoint and command are only inherited
-/// if unset.
+/// Adds the image's defaults to the configuration that `inspect` shows. The image's entrypoint and command are only
+/// used if the request doesn't set its own.
 fn fill_config_json(shown: &mut Value, config: &ContainerConfig, image: &ImageConfig) {
     if config.entrypoint.is_none() {
         if config.cmd.is_none() && !image.cmd.is_empty() {

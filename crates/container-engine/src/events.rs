@@ -28,7 +28,7 @@ pub struct DockerEvent {
     pub attributes: BTreeMap<String, String>,
     /// The scope: `local` or `swarm`.
     pub scope: &'static str,
-    /// The runtime event that caused this one, for subscribers that act on it.
+    /// The runtime event that caused this Docker event, for subscribers that need to react to the cause.
     pub cause: Option<EventKind>,
 }
 
@@ -144,7 +144,7 @@ impl EventHub {
         (self.published.load(Ordering::Relaxed), self.sender.receiver_count())
     }
 
-    /// Returns the buffered events and a receiver for new ones, with no gap between them.
+    /// Returns the buffered events and a receiver for new events. No event is lost between the buffer and the receiver.
     pub fn subscribe(&self) -> (Vec<Arc<DockerEvent>>, broadcast::Receiver<Arc<DockerEvent>>) {
         let recent = lock(&self.recent);
         (recent.iter().cloned().collect(), self.sender.subscribe())

@@ -99,7 +99,8 @@ struct Inner {
     clock: OnceLock<ActionClock>,
 }
 
-/// A callback that receives Docker's name and the duration of each successful container action.
+/// A callback that is called after each successful container action, with Docker's name for the action and its
+/// duration.
 pub type ActionClock = Box<dyn Fn(&'static str, Duration) + Send + Sync>;
 
 /// A simplified container state, for statistics.
@@ -123,7 +124,7 @@ pub struct Entry {
     busy: tokio::sync::Mutex<()>,
     /// Set while the container is waiting to be restarted. Notifying it cancels the restart.
     restarting: Mutex<Option<Arc<Notify>>>,
-    /// Clients that attached before the start.
+    /// The clients that attached before the container was started.
     waiting: Mutex<Vec<PendingAttach>>,
     /// Set during a user-requested restart, so that the exit doesn't trigger `--rm`.
     skip_auto_remove: AtomicBool,
@@ -131,7 +132,7 @@ pub struct Entry {
     gone: watch::Sender<bool>,
 }
 
-/// A client that attached before the start, and the streams that it requested.
+/// A client that attached before the container was started, and the streams that the client requested.
 struct PendingAttach {
     stdin: bool,
     stdout: bool,
@@ -186,16 +187,16 @@ pub async fn open_local(state_dir: &Path, options: Options) -> Result<(Runtime, 
     Ok((runtime, Networks::open(state_dir, events).await?))
 }
 
-// Ignore poisoning. Each value is updated in a single step, so a panic can't leave it inconsistent.
+// Locks a mutex, ignoring poisoning. Each value is updated in a single step, so a panic can't leave it inconsistent.
 fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
     mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Engine {
-    /// Adopts the containers that the runtime found, and starts those whose restart policy requires it.
+    /// Takes over the containers that the runtime found, and starts those whose restart policy requires it.
     ///
-    /// `networks` are the node's local networks and `swarm` provides the swarm's. This function must be called from
-    /// within a Tokio runtime.
+    /// `networks` provides the node's local networks, and `swarm` provides the swarm's networks. This function must be
+    /// called from within a Tokio runtime.
     pub async fn open(
         state_dir: &Path,
         runtime: Runtime,
@@ -252,7 +253,7 @@ impl Engine {
         self.inner.registries.get_or_init(Registries::default)
     }
 
-    /// Sets the callback for action durations. Only the first call has an effect.
+    /// Sets the callback that receives the duration of each container action. Only the first call has an effect.
     pub fn set_clock(&self, clock: ActionClock) {
         let _ = self.inner.clock.set(clock);
     }
@@ -329,7 +330,7 @@ impl Engine {
         self.inner.runtime.save(id)
     }
 
-    /// Migrates records from earlier versions, which stored them in a separate directory.
+    /// Migrates container records from earlier versions of swarmlab, which stored the records in a separate directory.
     fn adopt_records(&self, folder: &Path) {
         if !folder.exists() {
             return;
@@ -340,7 +341,7 @@ impl Engine {
                 continue;
             }
             let record = durable::read(&folder.join(format!("{id}.json"))).unwrap_or_else(|error| {
-                tracing::warn!(container = %id, "{error}; continuing with default settings");
+                tracing::warn!(container = %id, "{error}; using default settings for this container");
                 None
             });
             if let Err(error) = self.inner.runtime.set_metadata(id, Arc::new(Entry::new(record.unwrap_or_default()))) {

@@ -33,7 +33,7 @@ impl Engine {
             self.save(id)?;
             self.run(id, &entry).await
         };
-        // `docker run --rm` waits for the removal even if the start failed.
+        // Auto-remove the container even if it failed to start, because `docker run --rm` waits for the removal.
         if result.is_err()
             && entry.should_auto_remove()
             && let Err(error) = self.remove(id, true, true).await
@@ -180,7 +180,7 @@ impl Engine {
         self.cancel_restart(&entry);
         let _busy = entry.busy.lock().await;
         if running {
-            // Kill it explicitly, so that the `kill` and `die` events are emitted.
+            // Kill the container explicitly, so that the `kill` and `die` events are emitted.
             let _ = self.inner.runtime.kill(id, 9).await;
             let _ = self.inner.runtime.wait(id, false).await;
         }
@@ -204,8 +204,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Attaches to a container's streams, immediately if it is running or otherwise when it starts. The receiver fails
-    /// if that start fails.
+    /// Attaches to a container's streams: immediately if the container is running, or otherwise when it starts. If the
+    /// container fails to start, the returned receiver reports an error.
     pub async fn attach(
         &self,
         id: &ContainerId,

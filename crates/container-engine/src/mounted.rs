@@ -70,7 +70,8 @@ fn mount_volume(options: &Options, to: &Path) -> Result<()> {
     let (kind, device) = (option("type"), option("device"));
     let (flags, data) = parse_mount_options(option("o"));
     let done = if flags.contains(MsFlags::MS_BIND) {
-        // Always bind recursively, because the kernel forbids exposing paths covered by mounts from a parent namespace.
+        // Always bind recursively. The kernel refuses a non-recursive bind that would expose files hidden under mounts
+        // inherited from a parent namespace.
         let bind = MsFlags::MS_BIND | MsFlags::MS_REC;
         let remount_flags = flags - bind;
         mount(Some(device), to, None::<&str>, bind, None::<&str>).and_then(|()| match remount_flags.is_empty() {
@@ -109,7 +110,7 @@ pub(super) fn unmount_all(from: &Path) {
 }
 
 impl Engine {
-    /// Returns those of a container's volumes that have mount options.
+    /// Returns the container's volumes that have mount options.
     fn to_mount(&self, entry: &Entry) -> Vec<(String, Options)> {
         let record = entry.record();
         let names = record.mounts.iter().filter(|mount| mount.kind == "volume").map(|mount| &mount.name);
@@ -117,8 +118,8 @@ impl Engine {
         volumes.filter(|volume| !volume.options.is_empty()).map(|volume| (volume.name, volume.options)).collect()
     }
 
-    /// Returns the containers that a volume is mounted for. After a daemon restart, these are initially its running
-    /// users.
+    /// Returns the containers that a volume is mounted for. After a daemon restart, the set starts out as the running
+    /// containers that use the volume.
     fn users<'a>(&self, mounted: &'a mut Mounted, name: &str) -> &'a mut BTreeSet<ContainerId> {
         mounted.entry(name.to_owned()).or_insert_with(|| {
             let runs = |id: &ContainerId| self.status(id).is_ok_and(|status| status == Status::Running);
@@ -126,7 +127,7 @@ impl Engine {
         })
     }
 
-    /// Mounts those of a container's volumes that aren't mounted yet.
+    /// Mounts each of the container's volumes that isn't mounted yet.
     pub(super) async fn mount_volumes(&self, id: &ContainerId, entry: &Entry) -> Result<()> {
         for (name, options) in self.to_mount(entry) {
             let mut mounted = self.inner.mounted.lock().await;
@@ -146,7 +147,7 @@ impl Engine {
         Ok(())
     }
 
-    /// Unmounts those of a container's volumes that no other container uses.
+    /// Unmounts each of the container's volumes that no other container uses.
     pub(super) async fn unmount_volumes(&self, id: &ContainerId, entry: &Entry) {
         for (name, _) in self.to_mount(entry) {
             let mut mounted = self.inner.mounted.lock().await;

@@ -19,8 +19,8 @@ pub struct Record {
     pub auto_remove: bool,
     /// The network mode: `bridge`, `host`, `none`, `container:<id>`, or a network's name or ID.
     pub network: String,
-    /// The requested networks, in interface order. Records from earlier versions have `None`, which means only the
-    /// network in `network`.
+    /// The requested networks, in interface order. This is `None` in records from earlier versions of swarmlab, where
+    /// the `network` field names the only network.
     pub attachments: Option<Vec<Attachment>>,
     /// The ports to publish or expose.
     pub ports: DesiredPorts,
@@ -48,7 +48,8 @@ pub struct Record {
     pub task: Option<String>,
     /// The container's attachments to swarm networks.
     pub swarm: Vec<SwarmAttachment>,
-    /// For a standalone container, the IDs of the attachment tasks that hold its addresses on the managers.
+    /// For a standalone container, the IDs of its attachment tasks. These are placeholder tasks through which the
+    /// managers reserve the container's addresses.
     pub swarm_attachments: Vec<String>,
 }
 
@@ -109,7 +110,8 @@ impl Record {
         }
         let hostname = config.hostname.clone().unwrap_or_else(|| inspect.id.short().to_owned());
         settings["Hostname"] = json!(hostname);
-        // List the client's variables first, including those without a value, and then the image's.
+        // List the environment variables that the client gave first, including those without a value, and then the
+        // image's variables.
         let name = |entry: &String| entry.split('=').next().unwrap_or_default().to_owned();
         let container_env = &config.env;
         let image_env = inspect.env.iter().filter(|entry| container_env.iter().all(|known| name(known) != name(entry)));

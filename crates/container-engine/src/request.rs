@@ -13,7 +13,8 @@ use super::ports::DesiredPorts;
 /// A request to create a container.
 #[derive(Debug, Clone, Default)]
 pub struct CreateContainer {
-    /// The runtime configuration. Its mounts are only the engine's own files. All others are resolved from `mounts`.
+    /// The runtime configuration. Initially, `config.mounts` lists only files that the engine itself supplies. The
+    /// other mounts are added to it later, from the `mounts` field below.
     pub config: ContainerConfig,
     /// Volumes, bind mounts and tmpfs mounts.
     pub mounts: Vec<Mount>,

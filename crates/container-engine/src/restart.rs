@@ -10,8 +10,8 @@ use tokio::sync::broadcast::{self, error::RecvError};
 use super::request::RestartPolicy;
 use super::{DockerEvent, Engine, Entry, lock};
 
-/// Docker's restart backoff. The delay doubles from the initial value up to the maximum, and resets after a long enough
-/// run.
+/// Docker's restart backoff. The delay doubles from the initial value up to the maximum, and resets once the container
+/// has run for long enough.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 const BACKOFF_RESET_AFTER: Duration = Duration::from_secs(10);
@@ -44,7 +44,10 @@ impl Engine {
                     }
                 }
                 Err(RecvError::Lagged(lost)) => {
-                    tracing::warn!(lost, "missed some events; checking all containers for exits");
+                    tracing::warn!(
+                        lost,
+                        "missed some container events; checking every container to see whether it has exited"
+                    );
                     for one in self.inner.runtime.list().into_iter().filter(|one| one.state.status == Status::Exited) {
                         if self.entry(&one.id).is_ok_and(|entry| !entry.is_restarting()) {
                             tokio::spawn(self.clone().ended(one.id, one.state.exit_code));
@@ -75,8 +78,8 @@ impl Engine {
         }
     }
 
-    /// Releases an exited container's networks and volumes, unless that has already been done. Returns `false` if it
-    /// has been restarted.
+    /// Releases an exited container's networks and volumes, unless they have already been released. Returns `false` if
+    /// the container is no longer in the exited state, for example because it has been restarted.
     pub(super) async fn unplug_ended(&self, id: &ContainerId, entry: &Entry) -> bool {
         let _busy = entry.busy.lock().await;
         let ended = self.status(id).is_ok_and(|status| status == Status::Exited);

@@ -63,8 +63,8 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
             "max-buffer-size" => {
                 return Err(invalid("logger: max-buffer-size option is only supported with 'mode=non-blocking'"));
             }
-            // These options control compression and the per-line attributes that `docker logs --details` shows, not the
-            // limits.
+            // These options don't affect the log limits. They control compression and the per-line attributes that
+            // `docker logs --details` shows.
             "compress" | "env" | "env-regex" | "labels" | "labels-regex" | "tag" => {}
             other => return Err(invalid(format!("unknown log opt '{other}' for json-file log driver"))),
         }

@@ -22,8 +22,8 @@ pub struct Volume {
     pub options: BTreeMap<String, String>,
 }
 
-/// The volumes of a node. Users on the node can modify their contents, including symlinks, so every path is resolved in
-/// the host's mount namespace.
+/// The volumes of a node. Users on the node can modify a volume's contents and create symlinks there, so every path is
+/// resolved in the host's mount namespace instead of the daemon's.
 #[derive(Debug)]
 pub struct Volumes {
     dir: PathBuf,

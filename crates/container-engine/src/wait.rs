@@ -10,7 +10,7 @@ pub enum WaitCondition {
     /// The container isn't running. This is met immediately if it is already stopped.
     #[default]
     NotRunning,
-    /// The container's next exit, even if that run hasn't started yet.
+    /// The container's next exit, even if the container hasn't been started yet.
     NextExit,
     /// The container has been removed.
     Removed,
@@ -28,7 +28,7 @@ impl WaitCondition {
     }
 }
 
-/// A registered wait. It observes every change after [`Engine::begin_wait`].
+/// A pending wait for a container. It sees every state change that happens after the call to [`Engine::begin_wait`].
 pub struct Wait {
     engine: Engine,
     id: ContainerId,
@@ -70,7 +70,8 @@ impl Wait {
             code
         };
         let code = tokio::select! {
-            // A forced removal kills the container first, so prefer that exit code.
+            // A forced removal kills the container first. Check for that exit before the removal, so that its exit code
+            // is returned.
             biased;
             code = ended => code,
             () = removed => None,

@@ -82,7 +82,8 @@ impl Caps {
         number(name).is_some_and(|number| self.0 & (1 << number) != 0)
     }
 
-    /// Drops all other capabilities from the bounding set, which limits this process and its children under any user.
+    /// Drops all capabilities that aren't in this set from the bounding set. The bounding set limits this process and
+    /// its children, whichever user they run as.
     pub(crate) fn limit_bounding_set(self) -> nix::Result<()> {
         for number in 0..u64::BITS {
             // SAFETY: neither call takes a pointer.

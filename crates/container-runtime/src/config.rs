@@ -1,6 +1,7 @@
 //! Container configuration, independent of the Docker API's JSON types.
 //!
-//! Networks are not configured here. The caller moves interfaces into the namespace between `set_up` and `start`.
+//! Networks are not configured here. The caller moves interfaces into the container's network namespace between
+//! `set_up` and `start`.
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
@@ -53,13 +54,13 @@ pub struct ContainerConfig {
     pub stop_signal: Option<String>,
     /// How long `stop` waits before SIGKILL.
     pub stop_grace: Option<Duration>,
-    /// Run a small reaping init as PID 1.
+    /// Run a small init process as PID 1, which reaps orphaned processes.
     pub init: bool,
     /// Capabilities to add (`NET_ADMIN`, `CAP_NET_ADMIN`, `ALL`).
     pub cap_add: Vec<String>,
     /// Capabilities to drop.
     pub cap_drop: Vec<String>,
-    /// Grant all capabilities and don't mask any paths.
+    /// Grant all capabilities, and don't hide sensitive kernel paths from the container.
     pub privileged: bool,
     /// Whether to set `no_new_privs`. Defaults to `true` unless the container is privileged.
     pub no_new_privileges: Option<bool>,
@@ -224,7 +225,7 @@ pub enum Network {
     /// The daemon's network namespace.
     Host,
     /// The namespace of another container, given by ID, name or unique ID prefix. That container must be running when
-    /// this one starts. Its hostname, `/etc/hosts` and `/etc/resolv.conf` are shared too.
+    /// this one starts. The two containers also share the hostname, `/etc/hosts` and `/etc/resolv.conf`.
     Container(String),
 }
 
@@ -247,10 +248,10 @@ impl ContainerConfig {
         }
         let strings = self.env.iter().chain(self.cmd.iter().flatten()).chain(self.entrypoint.iter().flatten());
         if strings.clone().any(|s| s.contains('\0')) {
-            return Err(Error::invalid("command and environment must not contain NUL bytes"));
+            return Err(Error::invalid("the command and environment variables must not contain NUL bytes"));
         }
         if strings.map(|s| s.len()).sum::<usize>() > 1 << 20 {
-            return Err(Error::invalid("command and environment together exceed 1 MiB"));
+            return Err(Error::invalid("the command and environment variables together exceed 1 MiB"));
         }
         if let Some(bad) = self.env.iter().find(|e| e.is_empty() || e.starts_with('=')) {
             return Err(Error::invalid(format!("invalid environment variable: {bad}")));
@@ -295,7 +296,9 @@ impl ContainerConfig {
             }
         }
         if self.log.max_files == 0 || self.log.max_size < 4096 {
-            return Err(Error::invalid("invalid log limits: allow at least one file of at least 4096 bytes"));
+            return Err(Error::invalid(
+                "invalid log limits: max-file must be at least 1, and max-size at least 4096 bytes",
+            ));
         }
         Ok(())
     }

@@ -1,4 +1,5 @@
-//! Helpers for raw file descriptors: taking ownership of new ones, and closing those inherited across a fork.
+//! Helpers for raw file descriptors: taking ownership of new descriptors, and closing descriptors inherited across a
+//! fork.
 
 use std::ffi::c_long;
 use std::os::fd::{FromRawFd, OwnedFd, RawFd};

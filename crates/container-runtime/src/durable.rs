@@ -30,7 +30,8 @@ pub(crate) fn write_synced<T: Serialize>(path: &Path, value: &T) -> Result<()> {
 }
 
 fn replace<T: Serialize>(path: &Path, value: &T, sync: bool) -> Result<()> {
-    let body = serde_json::to_vec(value).map_err(|e| Error::internal(format!("encoding {}: {e}", path.display())))?;
+    let body =
+        serde_json::to_vec(value).map_err(|e| Error::internal(format!("failed to encode {}: {e}", path.display())))?;
     let tmp = path.with_extension("tmp");
     let write = || -> std::io::Result<()> {
         let mut file = File::create(&tmp)?;
@@ -46,7 +47,7 @@ fn replace<T: Serialize>(path: &Path, value: &T, sync: bool) -> Result<()> {
             _ => Ok(()),
         }
     };
-    write().context(|| format!("writing {}", path.display()))
+    write().context(|| format!("failed to write {}", path.display()))
 }
 
 /// Reads and verifies a state file. Returns `None` if it doesn't exist.
@@ -54,16 +55,17 @@ pub fn read<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     let corrupt = |why: String| Error::new(Kind::Corrupt, format!("{} is damaged: {why}", path.display()));
     match fs::metadata(path) {
         Err(e) if e.kind() == std::io::ErrorKind::NotFound => return Ok(None),
-        Err(e) => return Err(e).context(|| format!("reading {}", path.display())),
+        Err(e) => return Err(e).context(|| format!("failed to read {}", path.display())),
         Ok(m) if m.len() > MAX_BYTES => return Err(corrupt(format!("{} bytes long", m.len()))),
         Ok(_) => {}
     }
-    let bytes = fs::read(path).context(|| format!("reading {}", path.display()))?;
+    let bytes = fs::read(path).context(|| format!("failed to read {}", path.display()))?;
     let Some(split) = bytes.iter().position(|b| *b == b'\n') else {
-        return Err(corrupt("no checksum line".into()));
+        return Err(corrupt("the file has no checksum line".into()));
     };
     let (sum, body) = (&bytes[..split], &bytes[split + 1..]);
-    // Network files and separate container metadata files from earlier versions use a CRC-32 checksum.
+    // Earlier versions of swarmlab used a CRC-32 checksum for network files and for the separate files that held
+    // container metadata.
     let expected = match sum.len() {
         8 => format!("{:08x}", crc32fast::hash(body)),
         _ => hex(&Sha256::digest(body)),

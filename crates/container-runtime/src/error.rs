@@ -12,7 +12,7 @@ pub enum Kind {
     NotFound,
     /// The request conflicts with the current state, such as a name or image in use or a stopped container (409).
     Conflict,
-    /// The object exists, but the user may not modify or take it (403).
+    /// The object exists, but the user may not modify it or take it over (403).
     Forbidden,
     /// The request is invalid (400).
     InvalidArgument,

@@ -1,11 +1,11 @@
-//! The host that a node's containers run on, for a daemon that is isolated from it.
+//! The node's host: the namespaces in which the node's users and containers run. The daemon is isolated from the host.
 //!
-//! The daemon runs in user, mount and PID namespaces above the host's, so that processes on the host can't reach it.
-//! Both share the network namespace. The process that creates the host identifies it to the daemon through the [`HOST`]
-//! variable.
+//! The host's user, mount and PID namespaces are nested inside the daemon's, so that processes on the host can't reach
+//! the daemon. The daemon and the host share a network namespace. The process that creates the host identifies it to
+//! the daemon through the [`HOST`] variable.
 //!
-//! User-supplied paths, such as bind mount sources and volumes, are resolved on the host, so that symlinks can't escape
-//! it.
+//! User-supplied paths, such as bind mount sources and volumes, are resolved on the host, so that symlinks can't lead
+//! out of the host's filesystem.
 
 use std::os::fd::OwnedFd;
 
@@ -30,7 +30,7 @@ pub fn open_process(pid: i32) -> nix::Result<OwnedFd> {
     descriptor::from_syscall(unsafe { libc::syscall(libc::SYS_pidfd_open, pid, 0) })
 }
 
-/// A host whose namespaces are nested inside the daemon's.
+/// The namespaces in which a node's users and containers run. They are nested inside the daemon's namespaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Host {
     first: i32,
@@ -47,7 +47,8 @@ impl Host {
         format!("/proc/{}/ns/user", self.first).into()
     }
 
-    /// Opens a pidfd for `setns`. The PID can't have been reused, because the whole node stops when this process exits.
+    /// Opens a pidfd of the host's init process, for `setns`. The PID can't have been reused, because the whole node
+    /// stops when that process exits.
     pub(crate) fn open(self) -> nix::Result<OwnedFd> {
         open_process(self.first)
     }
@@ -66,13 +67,13 @@ impl Host {
         };
         std::thread::scope(|scope| scope.spawn(on_thread).join())
             .map_err(|_| Error::internal("the thread running in the host's mount namespace panicked"))?
-            .context(|| "entering the host's mount namespace".into())
+            .context(|| "failed to enter the host's mount namespace".into())
     }
 
-    /// Translates `pid` from the daemon's PID namespace to the host's, which is the one that users see.
+    /// Translates `pid` from the daemon's PID namespace to the host's. Users on the node see the host's PIDs.
     pub fn number_of(self, pid: i32) -> i32 {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
-        // `NSpid` lists the PIDs from the reader's namespace inwards.
+        // `NSpid` lists the process's PID in each namespace, from the reading process's namespace to the innermost one.
         let numbers = status.lines().find_map(|line| line.strip_prefix("NSpid:")).unwrap_or_default();
         numbers.split_whitespace().nth(1).and_then(|number| number.parse().ok()).unwrap_or(pid)
     }
@@ -84,15 +85,16 @@ impl Host {
             .find(|pid| *pid != number && self.number_of(*pid) == number)
     }
 
-    /// Joins the host's user, PID and IPC namespaces in a forked process, so that its children run on the host. The
-    /// process itself can still see the daemon's files, so it is made non-dumpable to keep the host from inspecting it.
+    /// Joins the host's user, PID and IPC namespaces. Call this in a forked process, whose children will then run on
+    /// the host. The forked process can still see the daemon's files, so it is made non-dumpable to keep processes on
+    /// the host from inspecting it.
     pub(crate) fn enter(self) -> nix::Result<()> {
         nix::sys::prctl::set_dumpable(false)?;
         setns(self.open()?, CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWIPC)
     }
 
-    /// Call this in a child created after `enter`. It creates a mount namespace, whose mounts are locked for any
-    /// process that inherits them, and mounts the host's `/proc`.
+    /// Creates a mount namespace and mounts the host's `/proc` in it. The namespace's mounts are locked for any process
+    /// that inherits them. Call this in a child process created after `enter`.
     pub(crate) fn set_up_mounts() -> nix::Result<()> {
         unshare(CloneFlags::CLONE_NEWNS)?;
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;

@@ -38,7 +38,7 @@ pub fn random_id() -> Result<String> {
     let mut bytes = [0; 32];
     std::fs::File::open("/dev/urandom")
         .and_then(|mut f| f.read_exact(&mut bytes))
-        .map_err(|e| Error::internal(format!("reading /dev/urandom: {e}")))?;
+        .map_err(|e| Error::internal(format!("failed to read /dev/urandom: {e}")))?;
     Ok(hex(&bytes))
 }
 

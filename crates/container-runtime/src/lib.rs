@@ -81,7 +81,7 @@ pub trait Kept: ContainerMetadata {}
 #[allow(deprecated)]
 impl<T: ContainerMetadata> Kept for T {}
 
-// Ignore poisoning. Each table is updated in a single step, so a panic can't leave it inconsistent.
+// Locks a mutex, ignoring poisoning. Each table is updated in a single step, so a panic can't leave it inconsistent.
 pub(crate) fn lock<T>(m: &Mutex<T>) -> MutexGuard<'_, T> {
     m.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -56,9 +56,9 @@ pub(crate) struct LogWriter {
 
 impl LogWriter {
     pub(crate) fn open(dir: &Path, limits: LogLimits) -> Result<LogWriter> {
-        fs::create_dir_all(dir).context(|| format!("creating {}", dir.display()))?;
+        fs::create_dir_all(dir).context(|| format!("failed to create {}", dir.display()))?;
         let seq = files(dir).last().map_or(1, |s| s + 1);
-        let file = create(dir, seq).context(|| format!("opening a log in {}", dir.display()))?;
+        let file = create(dir, seq).context(|| format!("failed to open a log in {}", dir.display()))?;
         let mut w =
             LogWriter { dir: dir.into(), seq, file, size: 0, limits, pending: Default::default(), record: Vec::new() };
         w.prune();
@@ -166,7 +166,7 @@ impl LogReader {
                 return Ok(None);
             };
             let seq = *seq;
-            match record(file, payload).context(|| format!("reading logs in {}", self.dir.display()))? {
+            match record(file, payload).context(|| format!("failed to read logs in {}", self.dir.display()))? {
                 Some((entry, length)) => {
                     *offset += length;
                     return Ok(Some(entry));
@@ -174,7 +174,7 @@ impl LogReader {
                 None => {
                     // Seek back over any partial record, then move to the next file if there is one.
                     let back = *offset;
-                    file.seek(SeekFrom::Start(back)).context(|| "reading logs".into())?;
+                    file.seek(SeekFrom::Start(back)).context(|| "failed to read logs".into())?;
                     if !self.advance(seq)? {
                         return Ok(None);
                     }
@@ -191,7 +191,7 @@ impl LogReader {
                     return Ok(true);
                 }
                 Err(e) if e.kind() == std::io::ErrorKind::NotFound => {} // deleted by rotation since it was listed
-                Err(e) => return Err(e).context(|| "opening a log".into()),
+                Err(e) => return Err(e).context(|| "failed to open a log".into()),
             }
         }
         Ok(false)
@@ -213,7 +213,7 @@ impl LogReader {
             }
             let slot = entry.stream as usize - 1;
             if !inside[slot] && lines > 0 {
-                // The first record of a new file starts at offset 0 of that file.
+                // If the reader has just moved on to a new file, this record starts at offset 0 of that file.
                 let now = scan.current.as_ref().map_or(0, |(s, _, _)| *s);
                 let start = position.filter(|(s, _)| *s == now).unwrap_or((now, 0));
                 if starts.len() == lines {
@@ -226,8 +226,8 @@ impl LogReader {
         match starts.front() {
             None => Ok(scan), // The reader is at the end, so it only returns new lines.
             Some((seq, offset)) => {
-                let mut f = File::open(path(dir, *seq)).context(|| "opening a log".into())?;
-                f.seek(SeekFrom::Start(*offset)).context(|| "opening a log".into())?;
+                let mut f = File::open(path(dir, *seq)).context(|| "failed to open a log".into())?;
+                f.seek(SeekFrom::Start(*offset)).context(|| "failed to open a log".into())?;
                 Ok(LogReader { dir: dir.into(), current: Some((*seq, BufReader::with_capacity(32 << 10, f), *offset)) })
             }
         }
@@ -242,11 +242,11 @@ fn record(file: &mut BufReader<File>, payload: bool) -> std::io::Result<Option<(
     let stream = match (h[0], h[1]) {
         (MAGIC, 1) => Stream::Stdout,
         (MAGIC, 2) => Stream::Stderr,
-        _ => return Err(std::io::Error::other("damaged log record")),
+        _ => return Err(std::io::Error::other("a log record has an invalid header")),
     };
     let len = u32::from_le_bytes([h[4], h[5], h[6], h[7]]) as usize;
     if len > MAX_LINE {
-        return Err(std::io::Error::other("damaged log record (length)"));
+        return Err(std::io::Error::other("a log record has an invalid length"));
     }
     let mut at = [0; 8];
     at.copy_from_slice(&h[8..]);

@@ -41,7 +41,8 @@ mod tests {
         line.split_whitespace().nth(1).unwrap().parse().unwrap()
     }
 
-    /// Runs in a forked child, because tests run on threads and only the main thread's stack is released.
+    /// The test runs in a forked child, because the harness runs tests on other threads and only the main thread's
+    /// stack is released.
     #[test]
     fn startup_memory_is_released() {
         #[inline(never)]

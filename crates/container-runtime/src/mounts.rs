@@ -38,7 +38,7 @@ impl Tree {
             let result = unsafe { libc::syscall(libc::SYS_fsconfig, fresh.as_raw_fd(), command, name, value, 0) };
             Errno::result(result).map(drop)
         };
-        // `mount` shows the source in its device column.
+        // Set the source, which the `mount` command shows in its device column.
         configure(libc::FSCONFIG_SET_STRING, c"source".as_ptr(), kind.as_ptr())?;
         for (name, value) in options {
             let value = CString::new(*value).map_err(|_| Errno::EINVAL)?;
@@ -89,7 +89,8 @@ const PRIVATE: u64 = 1 << 18;
 /// The mounts that a restriction applies to.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Reach {
-    /// The mount and all its submounts. They also become private, so they stop receiving mount propagation.
+    /// The mount and all its submounts. They are also made private, so mounts made elsewhere no longer propagate to
+    /// them.
     Below,
     /// Only the mount at the path.
     Here,

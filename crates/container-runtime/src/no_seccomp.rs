@@ -1,5 +1,5 @@
-//! A stub for `seccomp` on 32-bit x86, where filters can't be built. That target is only used by the machines embedded
-//! in the book's pages.
+//! A stub for the `seccomp` module on 32-bit x86, where filters can't be built. That target is only used by the
+//! emulated machines that run in the book's web pages.
 
 use std::convert::Infallible;
 

@@ -67,14 +67,14 @@ pub(crate) struct Plan {
     pub network_path: Option<PathBuf>,
     #[serde(rename = "powers")]
     pub privilege: Privilege,
-    /// The host to create the container on, or `None` to use the shim's own namespaces.
+    /// The namespaces of the node's host, in which the container is created. `None` means the shim's own namespaces.
     #[serde(default)]
     pub host: Option<Host>,
     pub log: LogLimits,
     pub shm_size: u64,
 }
 
-/// Written by the shim once the namespaces exist.
+/// The state of a running container. The shim writes it once the container's namespaces exist.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct RunState {
     pub shim: ProcessId,
@@ -82,7 +82,7 @@ pub(crate) struct RunState {
     pub started_at: Option<i64>,
 }
 
-/// Written by the shim when the container exits.
+/// The state of an exited container. The shim writes it when the container exits.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(crate) struct ExitState {
     pub code: i32,
@@ -95,7 +95,7 @@ pub(crate) struct ExitState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct ProcessId {
     pub pid: i32,
-    /// Field 22 of /proc/PID/stat.
+    /// The process's start time, from field 22 of `/proc/PID/stat`.
     pub start_time: u64,
 }
 

@@ -50,7 +50,7 @@ impl Privilege {
     }
 }
 
-/// Parses an ID map into the first inner ID and the length of each range.
+/// Parses a UID or GID map. For each range, returns its first ID inside the namespace and its length.
 fn mapped(map: &str) -> impl Iterator<Item = (u32, u32)> + '_ {
     map.lines().filter_map(|line| {
         let mut numbers = line.split_whitespace().filter_map(|number| number.parse().ok());

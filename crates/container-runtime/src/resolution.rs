@@ -43,7 +43,8 @@ pub enum NameService {
 pub struct Resolution {
     /// The contents of `/etc/resolv.conf`.
     pub resolv_conf: String,
-    /// For [`NameService::Embedded`], the servers that unknown names are forwarded to, from the node. Otherwise empty.
+    /// For [`NameService::Embedded`], the servers that resolve names which the embedded server doesn't know. These
+    /// queries are sent from the node, not from the container. Otherwise empty.
     pub upstream: Vec<SocketAddr>,
 }
 
@@ -68,7 +69,7 @@ impl Settings {
             match (keyword, values.first()) {
                 ("nameserver" | "domain" | "search" | "options", None) => {}
                 ("nameserver", Some(address)) => settings.add_server(address),
-                // If there are several, the last one wins. See resolv.conf(5).
+                // If there are several `domain` or `search` lines, the last one wins. See resolv.conf(5).
                 ("domain" | "search", Some(_)) => settings.search = values,
                 ("options", Some(_)) => settings.options.extend(values),
                 _ => settings.other.push(line.to_owned()),
@@ -132,8 +133,8 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
         NameService::Embedded => {
             kind = " (internal resolver)";
             let servers = std::mem::replace(&mut settings.servers, vec![EMBEDDED]);
-            // With `--dns`, 127.0.0.11 would be the embedded server itself. In the host's file it is an ordinary
-            // server.
+            // If 127.0.0.11 is given with `--dns`, it refers to the embedded server itself and can't be an upstream
+            // server. In the host's `resolv.conf`, the same address is an ordinary server.
             let usable = |address: &IpAddr| *address != EMBEDDED || given.servers.is_empty();
             upstream = servers.iter().copied().filter(usable).map(|address| SocketAddr::new(address, 53)).collect();
             if servers.is_empty() {
@@ -146,7 +147,8 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
                 let shown: Vec<String> = servers.iter().map(shown).collect();
                 _ = writeln!(notes, "# ExtServers: [{}]", shown.join(" "));
             }
-            // Container and service names have no dot and must be queried as they are, so default to `ndots:0`.
+            // Default to `ndots:0`, because container and service names have no dot and must be queried without a
+            // search domain.
             settings.options.retain(|option| match option.split_once(':') {
                 Some(("ndots", value)) => value.parse::<u32>().is_ok(),
                 _ => option != "ndots",
@@ -181,8 +183,8 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
     Resolution { resolv_conf: text, upstream }
 }
 
-/// Returns the `/etc/hosts` entries for a container's own addresses, with its full name and, if that has dots, its
-/// first label.
+/// Returns the `/etc/hosts` entries for a container's own addresses. Each entry has the container's full hostname and,
+/// if that contains dots, also the part before the first dot.
 ///
 /// To match Docker, the caller must omit addresses on the ingress network and `docker_gwbridge`.
 pub fn own_hosts(hostname: &str, domain: &str, addresses: &[IpAddr]) -> Vec<HostEntry> {

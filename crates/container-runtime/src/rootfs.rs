@@ -26,30 +26,31 @@ use crate::privilege::Privilege;
 /// Enters a new mount namespace and mounts the overlay at `dir/rootfs`. The mount goes away with the shim and the
 /// container, so it never has to be unmounted.
 pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
-    unshare(CloneFlags::CLONE_NEWNS).context(|| "creating a mount namespace".into())?;
+    unshare(CloneFlags::CLONE_NEWNS).context(|| "failed to create a mount namespace".into())?;
     // Use slave rather than private propagation, so that a secret's tmpfs is released here too when the node unmounts
     // it.
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_SLAVE, None::<&str>)
-        .context(|| "setting mount propagation".into())?;
+        .context(|| "failed to set mount propagation".into())?;
     let rootfs = dir.join(Paths::ROOTFS);
     for d in [Paths::ROOTFS, "upper", "work"] {
-        fs::create_dir_all(dir.join(d)).context(|| format!("creating {d} in {}", dir.display()))?;
+        fs::create_dir_all(dir.join(d)).context(|| format!("failed to create {d} in {}", dir.display()))?;
     }
     // The root directory of the overlay takes its mode from the upper directory.
     fs::set_permissions(dir.join("upper"), fs::Permissions::from_mode(0o755))
-        .context(|| "setting the permissions of the writable layer".into())?;
+        .context(|| "failed to set the permissions of the writable layer".into())?;
     // Use relative layer names and a descriptor for the container's directory. Mount options are limited to one page,
     // and commas or colons in the state directory's path would otherwise need escaping.
-    let dir_file = File::open(dir).context(|| format!("opening {}", dir.display()))?;
-    std::env::set_current_dir(&plan.layers_dir).context(|| format!("entering {}", plan.layers_dir.display()))?;
+    let dir_file = File::open(dir).context(|| format!("failed to open {}", dir.display()))?;
+    std::env::set_current_dir(&plan.layers_dir).context(|| format!("failed to enter {}", plan.layers_dir.display()))?;
     let fd = dir_file.as_raw_fd();
     let mut options =
         format!("lowerdir={},upperdir=/proc/self/fd/{fd}/upper,workdir=/proc/self/fd/{fd}/work", plan.layers.join(":"));
-    // Images are built from the upper layer alone, so a renamed directory must be copied up in full rather than
-    // redirected. Some kernels enable redirects by default, but never in a user namespace.
+    // Turn off overlayfs's directory redirects. Image layers are built from the upper layer alone, so a renamed
+    // directory must be copied into that layer in full. Some kernels enable redirects by default, but never in a user
+    // namespace.
     options.push_str(if plan.privilege.is_confined() { ",userxattr" } else { ",redirect_dir=off,metacopy=off" });
     let mounted = mount(Some("overlay"), &rootfs, Some("overlay"), MsFlags::empty(), Some(options.as_str()));
-    std::env::set_current_dir("/").context(|| "leaving the layer directory".into())?;
+    std::env::set_current_dir("/").context(|| "failed to leave the layer directory".into())?;
     mounted.map_err(|e| {
         let hint = match e {
             Errno::EPERM if plan.privilege.is_confined() => {
@@ -63,7 +64,7 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
             Errno::ENODEV => "; the kernel has no overlayfs: run `modprobe overlay` as root",
             _ => "",
         };
-        Error::new(Kind::Unsupported, format!("mounting the container's overlay filesystem: {e}{hint}"))
+        Error::new(Kind::Unsupported, format!("failed to mount the container's overlay filesystem: {e}{hint}"))
     })?;
     Ok(rootfs)
 }
@@ -74,8 +75,9 @@ pub(crate) fn no_such_source(path: &Path) -> Error {
     Error::invalid(format!("invalid mount config for type \"bind\": bind source path does not exist: {path}"))
 }
 
-/// Mounts the container's host paths under `dir/host` and rewrites the plan to use them. The original paths would
-/// resolve differently in the shim's namespace, where their symlinks could reach the daemon's files.
+/// Mounts the host paths that the container uses under `dir/host`, and rewrites `plan` to use these mounts. The
+/// original paths would resolve differently in the shim's namespace, where their symlinks could reach the daemon's
+/// files.
 pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let Some(host) = plan.host else { return Ok(()) };
     let paths = plan.mounts.iter_mut().filter_map(|mount| match &mut mount.source {
@@ -90,7 +92,7 @@ pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let shown = dir.join("host");
     let _ = fs::remove_dir_all(&shown);
     for (number, (path, tree)) in paths.iter_mut().zip(trees).enumerate() {
-        let what = || format!("mounting {} from the host", path.display());
+        let what = || format!("failed to mount {} from the host", path.display());
         let tree = match tree {
             Err(Errno::ENOENT) => return Err(no_such_source(path)),
             tree => tree.context(what)?,
@@ -107,7 +109,7 @@ pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     Ok(())
 }
 
-/// A directory that paths are resolved in as if it were `/`.
+/// A directory that is treated as `/` when paths inside it are resolved.
 pub(crate) struct Root(OwnedFd);
 
 impl AsFd for Root {
@@ -122,7 +124,7 @@ impl Root {
     }
 
     pub(crate) fn open(path: &Path) -> Result<Root> {
-        let file = File::open(path).context(|| format!("opening {}", path.display()))?;
+        let file = File::open(path).context(|| format!("failed to open {}", path.display()))?;
         Ok(Root(file.into()))
     }
 
@@ -145,8 +147,9 @@ impl Root {
     /// Creates a directory and its parents, resolving symlinks inside the root.
     pub(crate) fn mkdir_all(&self, path: &str, mode: u32) -> Result<OwnedFd> {
         let mut so_far = String::new();
-        let mut dir =
-            self.open_at(".", OFlag::O_PATH | OFlag::O_DIRECTORY).context(|| "opening the container's root".into())?;
+        let mut dir = self
+            .open_at(".", OFlag::O_PATH | OFlag::O_DIRECTORY)
+            .context(|| "failed to open the container's root".into())?;
         for part in path.split('/').filter(|p| !p.is_empty() && *p != ".") {
             so_far.push('/');
             so_far.push_str(part);
@@ -155,8 +158,8 @@ impl Root {
                 Ok(d) => d,
                 Err(Errno::ENOENT) => mkdirat(dir.as_fd(), part, Mode::from_bits_truncate(mode))
                     .and_then(|()| self.open_at(&so_far, flags))
-                    .context(|| format!("creating {so_far} in the container"))?,
-                Err(e) => return Err(e).context(|| format!("entering {so_far} in the container")),
+                    .context(|| format!("failed to create {so_far} in the container"))?,
+                Err(e) => return Err(e).context(|| format!("failed to enter {so_far} in the container")),
             };
         }
         Ok(dir)
@@ -167,7 +170,7 @@ impl Root {
         if folder {
             return self.mkdir_all(path, 0o755);
         }
-        let what = || format!("creating {path} in the container");
+        let what = || format!("failed to create {path} in the container");
         match self.open_at(path, OFlag::O_PATH) {
             Err(Errno::ENOENT) => {}
             result => return result.context(what),
@@ -271,7 +274,7 @@ fn lookup_user(passwd: &str, group: &str, spec: &str, extra: &[String]) -> Resul
 }
 
 fn check_mapped(what: &str, id: u32, map: &str) -> Result<()> {
-    let text = fs::read_to_string(map).context(|| format!("reading {map}"))?;
+    let text = fs::read_to_string(map).context(|| format!("failed to read {map}"))?;
     let inside = |l: &str| {
         let mut n = l.split_whitespace().filter_map(|f| f.parse::<u64>().ok());
         matches!((n.next(), n.next(), n.next()), (Some(start), Some(_), Some(len)) if (start..start + len).contains(&id.into()))
@@ -282,9 +285,9 @@ fn check_mapped(what: &str, id: u32, map: &str) -> Result<()> {
     Err(Error::new(
         Kind::Unsupported,
         format!(
-            "the container asks to run as {what} {id}, which is not mapped in this lab's user namespace: use an image \
-             or `--user` that runs as root inside, give this account a range in /etc/subuid and /etc/subgid and \
-             install newuidmap, or run the lab as root"
+            "the container asks to run as {what} {id}, which is not mapped in this lab's user namespace. Either run \
+             the container as root (`--user root`), or install newuidmap and give your account a range in /etc/subuid \
+             and /etc/subgid, or run the lab as root"
         ),
     ))
 }
@@ -295,7 +298,8 @@ pub(crate) fn fill_volumes(plan: &Plan, root: &Root) -> Result<()> {
         let MountSource::Volume { path, no_copy: false } = &m.source else {
             continue;
         };
-        let empty = fs::read_dir(path).context(|| format!("reading volume {}", path.display()))?.next().is_none();
+        let empty =
+            fs::read_dir(path).context(|| format!("failed to read volume {}", path.display()))?.next().is_none();
         if !empty {
             continue;
         }
@@ -305,7 +309,7 @@ pub(crate) fn fill_volumes(plan: &Plan, root: &Root) -> Result<()> {
             let from = PathBuf::from(format!("/proc/self/fd/{}", source.as_raw_fd()));
             File::open(path)
                 .and_then(|to| copy_tree(&from, &to, 0))
-                .context(|| format!("populating the volume for {}", m.target))?;
+                .context(|| format!("failed to copy the image's files into the volume at {}", m.target))?;
         }
     }
     Ok(())
@@ -315,7 +319,7 @@ pub(crate) fn fill_volumes(plan: &Plan, root: &Root) -> Result<()> {
 /// followed.
 fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
     if depth > 256 {
-        return Err(std::io::Error::other("directories nested deeper than 256"));
+        return Err(std::io::Error::other("directories are nested more than 256 levels deep"));
     }
     copy_owner(&fs::metadata(from)?, to)?;
     let target_dir = PathBuf::from(format!("/proc/self/fd/{}", to.as_raw_fd()));
@@ -339,7 +343,8 @@ fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
 }
 
 fn copy_owner(meta: &fs::Metadata, to: &File) -> std::io::Result<()> {
-    // Ignore errors: with only one mapped UID, root owns everything anyway.
+    // Ignore errors. If the user namespace maps only one UID, changing the owner fails, but root owns everything
+    // anyway.
     let _ = std::os::unix::fs::fchown(to, Some(meta.uid()), Some(meta.gid()));
     to.set_permissions(fs::Permissions::from_mode(meta.mode() & 0o7777))
 }

@@ -77,8 +77,8 @@ const NAMESPACES: [i32; 7] = [
     libc::CLONE_NEWUTS,
 ];
 
-/// Installs the filter for this process and its descendants. Call this last, because it also blocks calls needed for
-/// setup.
+/// Installs the filter for this process and its descendants. Call this last, because the filter also blocks system
+/// calls that are needed to set up the container.
 ///
 /// Without `CAP_SYS_ADMIN`, installing a filter requires `no_new_privs`. Privileged containers and those with
 /// `no-new-privileges=false` therefore run unfiltered.

@@ -1,7 +1,7 @@
 //! The versioned state that browser pages display for a lab or a swarm.
 //!
-//! The state consists of named JSON values. Each records the version at which it last changed, so a page receives only
-//! what it hasn't seen. This module does no I/O.
+//! The state consists of named JSON values. Each value records the version at which it last changed, so a page receives
+//! only the values that it hasn't seen. This module does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -43,7 +43,8 @@ impl Board {
         all.filter(|(_, (_, value))| !value.is_null()).map(|(name, _)| name)
     }
 
-    /// Discards the records of removals up to version `moment`, which all pages must have seen.
+    /// Forgets which values were removed up to version `moment`. Call this only once all browser pages have seen that
+    /// version.
     pub fn forget(&mut self, moment: u64) {
         self.parts.retain(|_, (at, value)| *at > moment || !value.is_null());
     }

@@ -120,7 +120,7 @@ pub(crate) fn lenient_parser() -> httparse::ParserConfig {
     parser
 }
 
-/// Returns room for every header that `head` can contain.
+/// Returns a buffer with a slot for every header that `head` could contain.
 pub(crate) fn header_slots(head: &[u8]) -> Vec<httparse::Header<'_>> {
     vec![httparse::EMPTY_HEADER; head.iter().filter(|byte| **byte == b'\n').count()]
 }

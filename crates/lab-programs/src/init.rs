@@ -11,7 +11,7 @@ use nix::unistd::Pid;
 pub(super) fn main(args: Vec<String>) -> ExitCode {
     let mut args = args.into_iter().skip_while(|a| a == "--");
     let Some(program) = args.next() else {
-        eprintln!("init: expected a program");
+        eprintln!("init: expected a program to run as the first argument");
         return ExitCode::from(2);
     };
     let all = SigSet::all();
@@ -32,7 +32,8 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             return ExitCode::from(if e.kind() == std::io::ErrorKind::NotFound { 127 } else { 126 });
         }
     };
-    // Give the terminal, if there is one, to the program. This requires SIGTTOU to be blocked, which it is.
+    // If there is a terminal, make the program its foreground process group. This requires SIGTTOU to be blocked, which
+    // was done above.
     // SAFETY: `tcsetpgrp` takes no pointers. It fails harmlessly if stdin is not a terminal.
     unsafe { nix::libc::tcsetpgrp(0, child.as_raw()) };
     loop {

@@ -38,7 +38,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let port = match std::env::var("PORT").map(|text| text.parse::<u16>()) {
         Ok(Ok(port)) => port,
         Ok(Err(_)) => {
-            eprintln!("proxy: PORT is not a valid port number");
+            eprintln!("proxy: the PORT variable is not a valid port number");
             return ExitCode::from(2);
         }
         Err(_) => 80,
@@ -127,7 +127,7 @@ fn copy_bidirectional(client: &TcpStream, server: &TcpStream) {
         let back = std::thread::Builder::new().stack_size(128 << 10).spawn_scoped(scope, || forward(server, client));
         match back {
             Ok(_) => forward(client, server),
-            // Responses can't be forwarded without a second thread, so close the connection.
+            // The second thread failed to start. Responses can't be forwarded without it, so close the connection.
             Err(_) => drop(client.shutdown(Shutdown::Both)),
         }
     });

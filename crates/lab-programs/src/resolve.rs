@@ -205,8 +205,8 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
     let any: IpAddr = if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(server)?;
-    // Without this option, only a closed port is reported and an unreachable host is not. If setting it fails, we
-    // merely wait for the timeout.
+    // Without this socket option, the kernel reports a closed port but not an unreachable host. If setting the option
+    // fails, we merely wait for the timeout.
     let _ = match server {
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
@@ -246,7 +246,8 @@ pub(super) fn is_name(name: &str) -> bool {
 }
 
 fn question(id: u16, name: &str, kind: Kind) -> Option<Vec<u8>> {
-    // Raw labels are sent as typed. A container's name doesn't have to be a valid host name.
+    // Send the name's labels exactly as the user typed them, because a container's name doesn't have to be a valid host
+    // name.
     let name = Name::from_labels(name.split('.').map(str::as_bytes)).ok()?;
     let mut message = Message::new(id, MessageType::Query, OpCode::Query);
     message.metadata.recursion_desired = true;
@@ -296,7 +297,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns a response with a CNAME and two A records, and the `alias. A` query that it answers.
+    /// Returns a DNS response with a CNAME and two A records, and the query that it answers: an A query for the name
+    /// `alias.`.
     fn answer() -> (Vec<u8>, Vec<u8>) {
         let query = question(7, "alias", Kind::A).unwrap();
         let mut bytes = query.clone();

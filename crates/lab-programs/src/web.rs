@@ -97,7 +97,8 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             return ExitCode::from(2);
         }
     }
-    // Variables override options, because a service's environment is easier to change than its command.
+    // Environment variables override command-line options, because a service's environment is easier to change than its
+    // command.
     let number = |name: &str| std::env::var(name).ok().and_then(|v| v.parse::<f64>().ok());
     delay = number("SWARMLAB_WEB_DELAY").unwrap_or(delay);
     crash = number("SWARMLAB_WEB_CRASH_AFTER").or(crash);
@@ -107,7 +108,8 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let finish = move |signal: Signal| {
         println!("stopping: {signal}");
         stop_flag.store(true, Ordering::SeqCst);
-        // Connect to wake the thread that is blocked in `accept`. If nothing is listening yet, exit immediately.
+        // Connect to our own port to wake the thread that is blocked in `accept`. If the server isn't listening yet,
+        // exit immediately.
         if TcpStream::connect(("127.0.0.1", port)).is_ok() {
             std::thread::sleep(SHUTDOWN_GRACE);
         }
@@ -264,14 +266,15 @@ impl Server {
     }
 }
 
-/// Replies to every datagram with the text of `/`, minus `local`, which is known only for TCP connections.
+/// Replies to every UDP datagram with the same text as for `GET /`. The `local` field is omitted, because it is known
+/// only for TCP connections.
 fn answer_datagrams(server: &Server, socket: &UdpSocket) {
     let mut bytes = [0; 2048];
     loop {
         let (length, peer) = match socket.recv_from(&mut bytes) {
             Ok(received) => received,
             Err(_) => {
-                // This can happen if an earlier reply was refused. Sleep to avoid a busy loop.
+                // Receiving can fail if the recipient of an earlier reply refused it. Sleep to avoid a busy loop.
                 std::thread::sleep(Duration::from_millis(20));
                 continue;
             }

@@ -89,7 +89,8 @@ pub(crate) async fn exchange(request: &Request, tls: Option<&Arc<ClientConfig>>)
     }
 }
 
-/// Describes a TLS error. The most common mistake, a private registry that only serves HTTP, gets its own message.
+/// Describes a TLS error. The most common cause, connecting to a private registry that only serves HTTP, gets its own
+/// message.
 fn describe_tls_error(error: &io::Error) -> String {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
     match cause {
@@ -144,7 +145,7 @@ where
         Body::Bytes(bytes) => full(bytes.clone()),
         Body::File(path, length, progress) => {
             let file = tokio::fs::File::open(path).await;
-            let file = file.map_err(|error| Error::Here(format!("opening the file to upload: {error}")))?;
+            let file = file.map_err(|error| Error::Here(format!("failed to open the file to upload: {error}")))?;
             StreamBody::new(file_chunks(file.take(*length), progress.clone()).map(|piece| piece.map(Frame::data)))
                 .boxed_unsync()
         }

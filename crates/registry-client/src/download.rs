@@ -54,7 +54,7 @@ impl Repository {
 }
 
 fn local_error(blob: &Descriptor, error: &std::io::Error) -> Error {
-    Error::Here(format!("storing {}: {error}", blob.digest))
+    Error::Here(format!("failed to store {}: {error}", blob.digest))
 }
 
 struct Part<'a> {

@@ -39,7 +39,7 @@ impl Repository {
         Self { server, name: name.to_owned(), login, authorization: Mutex::default() }
     }
 
-    /// Checks that the registry responds, regardless of authentication.
+    /// Checks that the registry responds. A response that asks for authentication counts as success.
     pub async fn reach(&self) -> Result<()> {
         let request = self.request(Method::GET, "/v2/")?;
         exchange(&request, self.server.tls.as_ref()).await.map(drop)
@@ -122,7 +122,7 @@ impl Repository {
         if response.status() == StatusCode::CREATED {
             return Ok(true);
         }
-        // The registry started an upload session instead, so cancel it.
+        // The registry declined the mount and started an upload session instead, so cancel that session.
         if let Ok(upload) = location(&request, &response) {
             let _ = self.send(Request::new(Method::DELETE, upload)).await;
         }
@@ -237,7 +237,7 @@ impl Repository {
         let challenge = Challenge::read(values.iter().filter_map(|value| value.to_str().ok()));
         let secret = |text: String| {
             let mut value = HeaderValue::try_from(text)
-                .map_err(|_| request.failed("the credentials are not valid in an HTTP header"))?;
+                .map_err(|_| request.failed("the credentials contain characters that an HTTP header can't hold"))?;
             value.set_sensitive(true);
             Ok(value)
         };

@@ -70,7 +70,9 @@ fn tls(roots: &[Vec<u8>]) -> std::result::Result<ClientConfig, String> {
         store.add_parsable_certificates(CertificateDer::pem_slice_iter(pem).flatten());
     }
     if store.is_empty() {
-        return Err("this machine has no trusted CA certificates (Debian: apt-get install ca-certificates)".into());
+        return Err(
+            "this machine has no trusted CA certificates (on Debian, run `apt-get install ca-certificates`)".into()
+        );
     }
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let config = ClientConfig::builder_with_provider(provider)

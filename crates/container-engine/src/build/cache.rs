@@ -1,8 +1,8 @@
 //! The build cache, which finds reusable steps in the histories of local images.
 //!
-//! An image from elsewhere could claim any step for its layers. Each history entry therefore carries a seal, a keyed
-//! hash of the step and its layer that only this node can compute. Docker likewise only uses locally built images as
-//! its cache.
+//! The history of a pulled or loaded image could falsely claim that any step produced its layers. Each history entry
+//! therefore carries a seal: a keyed hash of the step and its layer, which only this node can compute. Docker likewise
+//! only uses locally built images as its cache.
 
 use std::fs::{self, File};
 use std::io::{Read, Write};
@@ -16,10 +16,10 @@ use sha2::{Digest, Sha256};
 
 use crate::draft::Draft;
 
-/// The field of a history entry that holds the seal.
+/// The name of the history entry field that holds the seal, a keyed hash which proves that this node built the step.
 pub(super) const SEAL: &str = "cache";
 
-/// The key for the cache's seals, which is private to this node.
+/// The secret key with which this node authenticates its build cache entries. It is private to the node.
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct Secret(String);
 
@@ -36,7 +36,7 @@ impl Secret {
         let _ = fs::remove_file(file);
         let written = File::options().write(true).create_new(true).mode(0o600).open(file);
         let written = written.and_then(|mut file| file.write_all(text.as_bytes()));
-        written.map_err(|error| Error::new(Kind::Internal, format!("writing {}: {error}", file.display())))?;
+        written.map_err(|error| Error::new(Kind::Internal, format!("failed to write {}: {error}", file.display())))?;
         Ok(Self(text))
     }
 }
@@ -63,13 +63,14 @@ impl Cache {
         Self { images: all.iter().map(|one| Draft::based_on(&one.image)).collect(), secret }
     }
 
-    /// Computes the seal which proves that the step `key` produced `layer`, or produced no layer.
+    /// Computes the seal: a keyed hash which proves that the step `key` produced `layer` (or no layer) on this node.
     pub fn seal(&self, key: &str, layer: Option<&str>) -> String {
         let inner = key_of(&[&self.secret.0, key, layer.unwrap_or_default()]);
         key_of(&[&self.secret.0, &inner])
     }
 
-    /// Finds the step `key` on top of the same history and layers. Returns its creation time and its layer, if any.
+    /// Finds a local image in which the step `key` follows the same history and layers as in `draft`. Returns the
+    /// step's creation time and its layer, if any.
     pub fn find(&self, draft: &Draft, key: &str) -> Option<(String, Option<String>)> {
         let (steps, layers) = (draft.history.len(), draft.layers.len());
         self.images.iter().find_map(|image| {
@@ -115,7 +116,8 @@ mod tests {
         assert_eq!(cache.find(&Draft { layers: vec!["other".into()], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&Draft { history: vec![json!({})], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&image, "d"), None);
-        // A valid seal must not vouch for a different layer.
+        // A cache entry must stop matching if its layer is swapped for another, even though its keyed hash is
+        // unchanged.
         cache.images[0].layers[1] = "forged".into();
         assert_eq!(cache.find(&base, "b"), None);
     }

@@ -29,7 +29,8 @@ use super::{Engine, lock};
 use cache::Cache;
 pub(super) use cache::Secret;
 
-/// The label on a build's temporary containers. It identifies those left behind if the daemon stops during a build.
+/// The label on a build's temporary containers. It is used to find the containers that are left behind if the daemon
+/// stops during a build.
 const LABEL: &str = "org.swarmlab.build";
 
 /// The parameters of a build.
@@ -76,7 +77,8 @@ impl From<String> for BuildError {
     }
 }
 
-/// The channel for a build's output, in the classic builder's format. Dropping the receiver cancels the build.
+/// The channel for a build's output, in the format of Docker's classic (pre-BuildKit) builder. Dropping the receiver
+/// cancels the build.
 pub type BuildOutput = mpsc::Sender<Value>;
 
 /// A build that is ready to run, with its Dockerfile parsed.
@@ -158,8 +160,8 @@ fn truncate_to_target(file: &mut Dockerfile, target: &str) -> std::result::Resul
 }
 
 impl Build {
-    /// Runs the build and returns the image ID. Intermediate images are removed, except the last of each stage if the
-    /// build succeeds or a command fails.
+    /// Runs the build and returns the image ID. Intermediate images are removed afterwards. If the build succeeds or a
+    /// `RUN` command fails, the last image of each stage is kept.
     pub async fn run(mut self) -> std::result::Result<String, BuildError> {
         let done = self.stages().await;
         let kept = match &done {
@@ -294,7 +296,7 @@ impl Build {
         Ok(())
     }
 
-    /// Returns a draft based on the named image, pulling it first if necessary.
+    /// Starts a draft image on top of the named image, which is pulled first if necessary.
     async fn image(&self, name: &str) -> Result<Draft> {
         let images = self.engine.runtime().images();
         let remote = ImageReference::tagged(name).ok().filter(|image| image.domain != DOCKER_HUB);
@@ -364,7 +366,7 @@ impl Engine {
         self.is_used_by_build(image)
     }
 
-    /// Removes the images kept from failed builds that are superseded by `images`, which have the same steps and more.
+    /// Removes each image kept from a failed build if one of `images` supersedes it, by starting with the same steps.
     fn remove_superseded_images(&self, images: &[String]) {
         let store = self.inner.runtime.images();
         let newer = images.iter().filter_map(|id| store.resolve(id).ok());
@@ -375,7 +377,7 @@ impl Engine {
             let is_part =
                 |image: &Draft| image.history.starts_with(&draft.history) && image.layers.starts_with(&draft.layers);
             let superseded = old.tags.is_empty() && !images.contains(id) && newer.iter().any(is_part);
-            // Removal fails if a container now uses the image, so it stays in the list.
+            // Removal fails if a container now uses the image. In that case, the image stays in the list.
             !(superseded && self.inner.runtime.remove_image(id, false).is_ok())
         });
     }

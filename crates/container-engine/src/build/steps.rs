@@ -64,7 +64,8 @@ impl Build {
         Ok(())
     }
 
-    /// Appends a step to the draft, with a seal that lets later builds reuse it.
+    /// Appends a step to the draft image, with a keyed hash (the seal) that lets later builds on this node reuse the
+    /// step.
     fn record_step(&self, draft: &mut Draft, created: String, by: &str, key: &str, layer: Option<String>) {
         let seal = json!(self.cache.seal(key, layer.as_deref()));
         draft.step(created, by, "", layer, Some((SEAL, seal)));
@@ -131,7 +132,7 @@ impl Build {
         let sources: Vec<String> = step.sources.iter().map(fill).collect::<Result<_, _>>()?;
         if let Some(remote) = sources.iter().find(|source| source.contains("://") || source.starts_with("git@")) {
             return Err(format!(
-                "{word} failed: this engine can't download {remote}: put the file in the build context"
+                "{word} failed: this engine can't download {remote}; put the file in the build context instead"
             )
             .into());
         }
@@ -267,7 +268,8 @@ impl Build {
     }
 }
 
-/// Returns the absolute destination of a copy. It ends with a slash if `to` does or can only be a directory.
+/// Returns the absolute destination path of a copy. The result ends with a slash if `to` ends with one, or if `to` can
+/// only refer to a directory.
 fn absolute(folder: &str, to: &str) -> String {
     let path = dockerfile::joined(folder, to);
     let is_folder = to.is_empty() || to.ends_with('/') || matches!(to.rsplit('/').next(), Some("." | ".."));

@@ -43,7 +43,8 @@ impl Engine {
             let endpoints = entry.record().endpoints.clone();
             for endpoint in endpoints.iter().filter(|endpoint| endpoint.driver == "bridge") {
                 let Some(info) = &endpoint.info else { continue };
-                // This has no effect unless the leases were lost.
+                // Reserve the endpoint's addresses again. This only has an effect if the driver has lost its record of
+                // them.
                 if let Err(error) = driver.reserve(&endpoint.network_id, id.as_str(), &request_for(info)) {
                     tracing::warn!(container = %id, "failed to reserve the container's address on {}: {error}", endpoint.network);
                 }
@@ -73,7 +74,7 @@ impl Engine {
     }
 }
 
-/// Returns the endpoint request that reproduces these addresses.
+/// Returns an endpoint request that asks for the same addresses as in `info`.
 fn request_for(info: &EndpointInfo) -> EndpointRequest {
     let derived = info.addresses.first().map(|cidr| Mac::of_ip(cidr.address));
     EndpointRequest {

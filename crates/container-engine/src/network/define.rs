@@ -304,7 +304,8 @@ impl Options<'_> {
             let number: i64 = mtu.parse().map_err(|_| {
                 Self::invalid_option("driver.mtu", mtu, &format!("strconv.Atoi: parsing {mtu:?}: invalid syntax"))
             })?;
-            // Docker treats 0 as the default. The range is the kernel's limit for IPv4 links.
+            // Docker treats an MTU of 0 as the default MTU. The accepted range is the one that the kernel allows for
+            // IPv4 links.
             match u32::try_from(number) {
                 Ok(0) => {}
                 Ok(number) if (68..=65535).contains(&number) => bridge.mtu = number,

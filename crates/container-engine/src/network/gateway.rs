@@ -15,7 +15,7 @@ use super::manage::no_bridge;
 use super::{NetworkMember, Networks, internal, of_net};
 use crate::attachment::endpoint_id;
 
-/// The owner name under which ingress ports are reserved.
+/// The owner name under which the routing mesh reserves its ports in the node's port allocator.
 const INGRESS: &str = "ingress";
 
 impl Networks {
@@ -25,7 +25,7 @@ impl Networks {
         let network = self.ensure_gateway().await?;
         let mut driver = self.driver.lock().await;
         let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
-        // Reserve the ingress address first, so that no container can take it.
+        // Reserve the ingress namespace's address on the bridge first, so that no container can take that address.
         driver.reserve_ingress(&network.id).map_err(of_net)?;
         let desired = EndpointRequest::default();
         driver.attach(&network.id, container, &desired, pid, interface).await.map_err(of_net)
@@ -55,7 +55,7 @@ impl Networks {
             (Some(address), Some(gateway)) => {
                 Ok(IngressLink { bridge: GATEWAY_BRIDGE.into(), address: *address, gateway: *gateway })
             }
-            _ => Err(internal(format!("{GATEWAY_BRIDGE} has no addresses"))),
+            _ => Err(internal(format!("the {GATEWAY_BRIDGE} network has no IP addresses"))),
         }
     }
 
@@ -127,7 +127,7 @@ mod tests {
         if !test_skip::require_root() {
             return;
         }
-        // Leave the machine's network untouched.
+        // Use a new network namespace, so that the test doesn't change the machine's network.
         nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET).unwrap();
         let dir = tempfile::tempdir().unwrap();
         let networks = Networks::open(dir.path(), Arc::default()).await.unwrap();

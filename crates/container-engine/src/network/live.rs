@@ -1,5 +1,5 @@
-//! `docker network connect` and `disconnect`, for running and stopped containers, and the validation that they share
-//! with container creation. The messages and the order of the checks match Docker 28.5.
+//! `docker network connect` and `disconnect`, for running and stopped containers. Container creation uses this module's
+//! validation too. The messages and the order of the checks match Docker 28.5.
 
 use container_runtime::{ContainerId, Error, Kind, Result, Status};
 
@@ -50,12 +50,13 @@ impl Engine {
             )));
         }
         let pid = inspect.state.pid.and_then(|pid| u32::try_from(pid).ok());
-        let pid = pid.ok_or_else(|| internal("the container has no process"))?;
+        let pid = pid.ok_or_else(|| internal("cannot connect the container to the network: its PID is unknown"))?;
         let found = self.find_for(&id, &entry, &wanted).await?;
         self.join_one(&id, &entry, pid, (found.named(&wanted), found, String::new())).await
     }
 
-    /// Records an attachment for the next start. An existing attachment to the same network is left unchanged.
+    /// Records an attachment, which takes effect when the container next starts. An existing attachment to the same
+    /// network is left unchanged.
     fn record_attachment(&self, id: &ContainerId, entry: &Entry, wanted: Attachment) -> Result<()> {
         {
             let mut record = entry.record();

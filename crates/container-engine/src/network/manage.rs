@@ -133,7 +133,7 @@ impl Networks {
         };
         let definition = Definition::read(spec, random_id()?)?;
         match self.make(definition, GATEWAY_BRIDGE, &[]).await {
-            // Another task created it first.
+            // A concurrent call has just created the network.
             Err(error) if error.kind == Kind::Conflict => {
                 lock(&self.registry).by_name(GATEWAY_BRIDGE).cloned().ok_or(error)
             }
@@ -143,5 +143,5 @@ impl Networks {
 }
 
 pub(super) fn no_bridge(reason: &str) -> String {
-    format!("no bridge network on this node: {reason}: use --network none or host")
+    format!("bridge networks are unavailable on this node: {reason}; use --network none or host")
 }

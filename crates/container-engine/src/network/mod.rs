@@ -48,10 +48,10 @@ pub use swarm::{SwarmFuture, SwarmNetworks};
 use filter::Filter;
 use registry::Registry;
 
-/// The node's local networks. They are shared by the engine and the swarm's networks, which need `docker_gwbridge`.
+/// The node's local networks. The engine shares them with the swarm networking code, which needs `docker_gwbridge`.
 pub struct Networks {
-    /// The bridge driver, or the reason why this machine can't create bridges, which is reported to containers that
-    /// need one. This lock guards all changes to networks and endpoints, and must be taken before any other.
+    /// The bridge driver, or the reason why this machine can't create bridges. That reason is reported when a container
+    /// needs a bridge. This lock guards all changes to networks and endpoints, and must be taken before any other lock.
     driver: tokio::sync::Mutex<std::result::Result<BridgeDriver, String>>,
     registry: Mutex<Registry>,
     ports: PortAllocator,
@@ -83,7 +83,7 @@ impl Networks {
         };
         let driver = driver.await;
         if let Err(error) = &driver {
-            tracing::warn!("no bridge network on this machine: {error}");
+            tracing::warn!("bridge networks are unavailable on this machine: {error}");
         }
         Ok(Arc::new(Self {
             driver: tokio::sync::Mutex::new(driver.map_err(|error| error.to_string())),
@@ -133,7 +133,8 @@ fn setup_failed(error: Error) -> Error {
     }
 }
 
-/// Converts a network error. An address that is in use or outside the subnet is a client error.
+/// Converts a network error into an engine error. An address that is in use or outside the subnet counts as the
+/// client's mistake.
 fn of_net(error: overlay_network::NetError) -> Error {
     use overlay_network::NetError;
     use overlay_network::plan::IpamError;

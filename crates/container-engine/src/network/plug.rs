@@ -25,7 +25,8 @@ pub struct NetworkMember {
     pub info: Option<EndpointInfo>,
 }
 
-/// The network that an attachment resolves to. A swarm network includes the container's addresses on it.
+/// The network that an attachment resolves to. For a swarm network, this includes the container's addresses on that
+/// network.
 #[derive(Debug, Clone)]
 pub(in super::super) enum ResolvedNetwork {
     Local(LocalNetwork),
@@ -57,8 +58,8 @@ impl ResolvedNetwork {
         }
     }
 
-    /// Returns whether this is a predefined network. Those never change, so containers refer to them by name instead of
-    /// ID.
+    /// Returns whether this is a predefined network. Predefined networks never change, so containers refer to them by
+    /// name instead of ID.
     fn is_predefined(&self) -> bool {
         matches!(self, Self::Local(network) if network.is_predefined())
     }
@@ -94,8 +95,8 @@ impl Engine {
         Ok(ResolvedNetwork::Swarm(found))
     }
 
-    /// Resolves all of a container's attachments. This is the first step of a start, so that a missing network needs no
-    /// cleanup.
+    /// Finds the network for each of a container's attachments. This is the first step in starting a container, so that
+    /// there is nothing to clean up if a network is missing.
     pub(in super::super) async fn find_networks(
         &self,
         id: &ContainerId,
@@ -114,8 +115,8 @@ impl Engine {
         Ok(wanted)
     }
 
-    /// Connects a container that has been set up to its networks. On failure, call [`release`](Self::release) to roll
-    /// back.
+    /// Connects a container to its networks, once its namespaces have been set up. On failure, call
+    /// [`release`](Self::release) to roll back.
     pub(in super::super) async fn plug(
         &self,
         id: &ContainerId,
@@ -129,7 +130,8 @@ impl Engine {
             if wanted.iter().any(|(_, found, _)| found.driver() == "null") {
                 loopback(pid).await?;
             }
-            // A task reports its own readiness later. A standalone container serves traffic from the start.
+            // A standalone container receives traffic as soon as it starts. A swarm task receives traffic later, once
+            // it is reported as ready.
             let serving = entry.record().task.is_none();
             let endpoints = self.join_all(id, entry, pid, &wanted, serving).await?;
             entry.record().endpoints = endpoints;
@@ -206,8 +208,8 @@ impl Engine {
         Ok(endpoints)
     }
 
-    /// Sets the default route and publishes the ports through the same endpoint. Call this whenever the endpoints
-    /// change.
+    /// Sets the container's default route, and forwards its published ports to the endpoint that has that route. Call
+    /// this whenever the endpoints change.
     pub(super) async fn update_default_route(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
         let gateway_endpoint = gateway_endpoint(&endpoints);
@@ -280,15 +282,15 @@ impl Engine {
     }
 }
 
-/// Returns the endpoint for the default route: the highest-priority one that has a gateway, or the first of those in a
-/// tie.
+/// Returns the endpoint for the default route: the highest-priority endpoint that has a gateway. In a tie, the first
+/// endpoint wins.
 pub(super) fn gateway_endpoint(endpoints: &[Endpoint]) -> Option<&Endpoint> {
     let has_gateway = |endpoint: &&Endpoint| endpoint.info.as_ref().is_some_and(|info| !info.gateways.is_empty());
     // `max_by_key` returns the last maximum, so iterate in reverse.
     endpoints.iter().rev().filter(has_gateway).max_by_key(|endpoint| endpoint.gateway_priority)
 }
 
-/// Returns the first unused name of `eth0`, `eth1` and so on.
+/// Returns the first interface name in the sequence `eth0`, `eth1`, ... that isn't in `used`.
 pub(super) fn free_interface(used: &[String]) -> String {
     let mut names = (0..).map(|number: u32| format!("eth{number}"));
     names.find(|name| !used.contains(name)).unwrap_or_default()

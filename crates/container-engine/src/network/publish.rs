@@ -1,5 +1,5 @@
-//! Publishes container ports on the node. Ports are reserved at start, released at exit, and forwarded by firewall
-//! rules.
+//! Publishes container ports on the node. Ports are reserved when the container starts, released when it exits, and
+//! forwarded by firewall rules.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -18,8 +18,8 @@ impl Engine {
         &self.inner.networks.ports
     }
 
-    /// Reserves the container's requested ports, keeping any that it already has, and forwards them to its
-    /// default-route endpoint.
+    /// Reserves the node ports that the container requests, keeping any that it already has. The ports are forwarded to
+    /// the endpoint that provides the container's default route.
     pub(super) async fn publish(
         &self,
         id: &ContainerId,
@@ -141,8 +141,8 @@ impl Networks {
         filter.apply().await
     }
 
-    /// Applies the firewall rules and only logs errors. Without nftables, the userspace proxy still forwards what it
-    /// can.
+    /// Applies the firewall rules, logging errors instead of returning them. Without nftables, the userspace proxy
+    /// still forwards as much of the traffic as it can.
     pub(super) async fn apply_rules(&self, driver: &BridgeDriver) {
         if let Err(error) = self.sync_rules(driver).await {
             tracing::warn!("failed to update the node's firewall rules: {error}");

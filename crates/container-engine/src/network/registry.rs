@@ -1,5 +1,5 @@
-//! Stores the node's local networks: the three predefined ones, `docker_gwbridge` and user-defined bridges. Each is a
-//! checksummed file. Their kernel state is managed by the bridge driver.
+//! Stores the node's local networks: the three predefined networks, `docker_gwbridge` and user-defined bridges. Each
+//! network is stored in a checksummed file. The bridge driver manages the networks' state in the kernel.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -107,7 +107,8 @@ pub(super) struct Registry {
 impl Registry {
     /// Loads the stored networks and adds the three predefined ones. Corrupt files are renamed to `*.damaged`.
     pub(super) fn open(dir: &Path) -> Result<Self> {
-        let failed = |error: std::io::Error| Error::new(Kind::Internal, format!("reading {}: {error}", dir.display()));
+        let failed =
+            |error: std::io::Error| Error::new(Kind::Internal, format!("failed to read {}: {error}", dir.display()));
         std::fs::create_dir_all(dir).map_err(failed)?;
         let mut registry = Self { dir: dir.to_owned(), networks: BTreeMap::new() };
         for file in std::fs::read_dir(dir).map_err(failed)? {

@@ -1,8 +1,8 @@
 //! Connects containers to swarm networks. The engine has no swarm logic itself, so the node supplies a
 //! [`SwarmNetworks`].
 //!
-//! A task's container is created with its addresses. For a standalone container (`docker run --network`), they are
-//! requested when it starts and released when it exits.
+//! A task's container already has its addresses when it is created. For a standalone container (`docker run
+//! --network`), addresses are requested when the container starts and released when it exits.
 
 use std::future::Future;
 use std::pin::Pin;
@@ -26,7 +26,8 @@ pub trait SwarmNetworks: Send + Sync + 'static {
         addresses: Vec<String>,
     ) -> SwarmFuture<'a, Result<(SwarmAttachment, String)>>;
 
-    /// Releases reserved addresses. This doesn't wait, because the managers may be unreachable for a long time.
+    /// Releases reserved addresses. This doesn't wait for the managers to confirm, because they may be unreachable for
+    /// a long time.
     fn release(&self, container: &str, reservations: Vec<String>);
 
     /// Connects a container to its networks. This call is idempotent, so it also works for a running container after a
@@ -113,7 +114,8 @@ impl Engine {
             let at = record.swarm.iter().position(|one| one.network.to_string() == network);
             at.map(|at| {
                 let attachment = record.swarm.remove(at);
-                // For a standalone container, attachments and reservations are parallel lists.
+                // For a standalone container, each attachment's reservation is at the same index in the list of
+                // reservations.
                 let reservation = (at < record.swarm_attachments.len()).then(|| record.swarm_attachments.remove(at));
                 (attachment, reservation)
             })
@@ -137,7 +139,7 @@ impl Engine {
     }
 }
 
-/// Returns the endpoint information for an overlay attachment. It has no gateway.
+/// Returns the endpoint information for an overlay attachment. An overlay endpoint has no gateway.
 pub(super) fn info_of(attachment: &SwarmAttachment) -> Option<EndpointInfo> {
     let first = attachment.addresses.first()?;
     let mac = overlay_network::Mac::of_ip(first.address);

@@ -28,7 +28,8 @@ pub const DOCKER_HUB: &str = "docker.io";
 pub struct Registries {
     /// The registries that may be accessed without TLS, by name or CIDR range.
     insecure: Vec<String>,
-    /// A lock per image. Concurrent pulls are serialized, so that the later one can reuse the layers.
+    /// A lock per image. Concurrent pulls of the same image run one after another, so that the later pull can reuse the
+    /// downloaded layers.
     pulls: Mutex<BTreeMap<String, Weak<tokio::sync::Mutex<()>>>>,
 }
 
@@ -62,7 +63,8 @@ impl Engine {
         let (name, host) = (domain.to_owned(), self.runtime().host());
         let insecure = self.registries().insecure.clone();
         let trust = tokio::task::spawn_blocking(move || trust::of(&name, &insecure, host)).await;
-        let trust = trust.map_err(|error| Error::new(Kind::Internal, format!("reading certificates: {error}")))??;
+        let trust =
+            trust.map_err(|error| Error::new(Kind::Internal, format!("failed to read certificates: {error}")))??;
         Server::new(domain, &trust).map_err(failed)
     }
 
@@ -112,5 +114,5 @@ fn short(digest: &str) -> String {
 /// Runs slow file operations on a blocking thread.
 pub async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| Error::new(Kind::Internal, format!("running a blocking task: {error}")))?
+    done.map_err(|error| Error::new(Kind::Internal, format!("a background file operation failed: {error}")))?
 }

@@ -22,7 +22,7 @@ impl Progress {
 
     pub(super) async fn line(&self, line: Value) {
         if let Some(lines) = &self.0 {
-            // Ignore a disconnected client. The transfer ends on its own.
+            // Ignore the error if the client has disconnected. The transfer doesn't need to be stopped here.
             let _ = lines.send(line).await;
         }
     }

@@ -43,8 +43,8 @@ impl Engine {
 
     /// Pulls a task's image if that is necessary and possible.
     ///
-    /// A failure is only logged, because the image may already be present. If it isn't, creating the container reports
-    /// the error.
+    /// A failed pull is only logged, because the node may already have the image. If it doesn't, creating the container
+    /// fails with an error.
     pub async fn pull_for_task(&self, image: &str, login: Option<Login>) {
         let Ok(image) = ImageReference::tagged(image) else { return };
         let is_local = || image.digest.is_some() && self.runtime().images().resolve(&image.to_string()).is_ok();
@@ -74,7 +74,10 @@ impl Engine {
         let Document::Image { config, layers } = document else {
             return Err(Error::new(
                 Kind::Internal,
-                format!("invalid manifest {}: nested indexes are not supported", manifest.digest),
+                format!(
+                    "invalid manifest {}: an image index that points to another index is not supported",
+                    manifest.digest
+                ),
             ));
         };
         let config_json = repository.document(&config).await.map_err(failed)?;
@@ -131,7 +134,7 @@ impl Engine {
             let unpacked;
             (import, unpacked) = blocking(move || {
                 let packed = File::open(&file)
-                    .map_err(|error| Error::new(Kind::Internal, format!("reading a layer: {error}")))?;
+                    .map_err(|error| Error::new(Kind::Internal, format!("failed to read a layer: {error}")))?;
                 let unpacked = import.layer(packed)?;
                 let _ = std::fs::remove_file(file);
                 Ok((import, unpacked))
@@ -162,7 +165,8 @@ impl Engine {
     }
 }
 
-/// Returns the pulled gzip blobs, which the registry is known to have and a later push can refer to.
+/// Returns the gzip blobs of the pulled layers. The registry is now known to have these blobs, so a later push can
+/// refer to them instead of uploading them.
 fn seen(image: &ImageReference, layers: &[Descriptor], diff_ids: &[String]) -> Vec<(String, Blob)> {
     let repository = image.repository();
     let packed = layers.iter().zip(diff_ids).filter(|(layer, _)| layer.media_type.ends_with("gzip"));

@@ -60,7 +60,8 @@ struct Push<'a> {
     progress: &'a Progress,
 }
 
-/// A Docker image manifest. The field order matches Docker's, so that both produce the same digest for the same image.
+/// A Docker image manifest. The field order matches Docker's, so that this engine and Docker produce the same digest
+/// for the same image.
 #[derive(Serialize)]
 #[serde(rename_all = "camelCase")]
 struct Manifest {
@@ -151,7 +152,8 @@ impl Push<'_> {
     }
 }
 
-/// Converts a registry error. Unlike for a pull, Docker omits the URL from the missing-credentials error.
+/// Converts a registry error into an engine error. For a push, unlike a pull, Docker's error about missing credentials
+/// doesn't include the URL.
 fn refused(error: registry_client::Error) -> Error {
     match error {
         registry_client::Error::NoLogin { .. } => Error::new(Kind::Internal, "no basic auth credentials"),
@@ -167,6 +169,6 @@ fn written(manifest: &Manifest) -> Result<Vec<u8>> {
     let mut text = Vec::new();
     let indented = serde_json::ser::PrettyFormatter::with_indent(b"   ");
     let written = manifest.serialize(&mut serde_json::Serializer::with_formatter(&mut text, indented));
-    written.map_err(|error| Error::new(Kind::Internal, format!("writing a manifest: {error}")))?;
+    written.map_err(|error| Error::new(Kind::Internal, format!("failed to write a manifest: {error}")))?;
     Ok(text)
 }

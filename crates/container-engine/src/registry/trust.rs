@@ -44,7 +44,7 @@ pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Res
     })?;
     let settings: Settings = settings.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
     let insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
-    // A registry that has its own certificates always uses TLS.
+    // If `certs.d` has certificates for this registry, always use TLS.
     let plain = registry_roots.is_none() && (Trust::by_name(registry).plain || insecure);
     Ok(Trust { roots: registry_roots.into_iter().flatten().chain(machine).collect(), plain })
 }

@@ -1,4 +1,5 @@
-//! A model of the expected state, built from what the killed daemons acknowledged.
+//! A model of the containers' expected state, built from the actions that each daemon acknowledged before it was
+//! killed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,7 +12,7 @@ enum Known {
     Created,
     Running,
     Stopped,
-    /// The start was interrupted, and the restart policy may start the container at any time.
+    /// Starting the container was interrupted, so its restart policy may start it at any time.
     Coming,
 }
 
@@ -46,8 +47,8 @@ impl Model {
         self.containers.insert(name.to_owned(), known);
     }
 
-    /// Checks the containers that the next daemon found (one per line) against the model, then adopts them as the new
-    /// state.
+    /// Checks the containers that the restarted daemon found (one per line) against the model, then updates the model
+    /// to match them.
     pub fn found(&mut self, lines: impl Iterator<Item = String>) {
         let (mut found, mut addresses) = (BTreeMap::new(), BTreeSet::new());
         for line in lines {
@@ -59,7 +60,7 @@ impl Model {
                 known.is_some() || action == Some("create"),
                 "found a container that was never created or was removed: {one}"
             );
-            // The engine's record must exist whenever the runtime's does.
+            // The engine must have a record of every container that the runtime has a record of.
             assert!(
                 one["task"] == *name && one["volumes"] == 1 && one["waits"] == true,
                 "incomplete container record: {one}"

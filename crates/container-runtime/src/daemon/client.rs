@@ -12,10 +12,10 @@ use crate::shim::wire::{self, Kind, Reply, Request};
 
 /// Connects and sends the first frame.
 pub(crate) async fn open(dir: &Path, request: &Request) -> Result<UnixStream> {
-    let handle = File::open(dir).context(|| format!("opening {}", dir.display()))?;
+    let handle = File::open(dir).context(|| format!("failed to open {}", dir.display()))?;
     let mut stream = UnixStream::connect(Paths::short_socket(&handle, Paths::SOCKET))
         .await
-        .context(|| "connecting to the container's shim".into())?;
+        .context(|| "failed to connect to the container's shim".into())?;
     send(&mut stream, request).await?;
     Ok(stream)
 }
@@ -44,7 +44,7 @@ pub(crate) async fn stream(dir: &Path, request: &Request) -> Result<(UnixStream,
 pub(crate) async fn send(stream: &mut (impl AsyncWriteExt + Unpin), request: &Request) -> Result<()> {
     let mut bytes = Vec::new();
     wire::json(request, &mut bytes);
-    stream.write_all(&bytes).await.context(|| "writing to the container's shim".into())
+    stream.write_all(&bytes).await.context(|| "failed to write to the container's shim".into())
 }
 
 /// Decodes a reply, converting `Reply::Error` into `Err`.
@@ -52,7 +52,7 @@ pub(crate) fn reply(bytes: &[u8]) -> Result<Reply> {
     match serde_json::from_slice(bytes) {
         Ok(Reply::Error(e)) => Err(e),
         Ok(r) => Ok(r),
-        Err(e) => Err(Error::internal(format!("decoding the shim's reply: {e}"))),
+        Err(e) => Err(Error::internal(format!("failed to decode the shim's reply: {e}"))),
     }
 }
 
@@ -64,7 +64,7 @@ pub(crate) async fn next<R: AsyncReadExt + Unpin>(stream: &mut R) -> Result<Opti
         Err(e) if matches!(e.kind(), std::io::ErrorKind::UnexpectedEof | std::io::ErrorKind::ConnectionReset) => {
             return Ok(None);
         }
-        Err(e) => return Err(e).context(|| "reading from the container's shim".into()),
+        Err(e) => return Err(e).context(|| "failed to read from the container's shim".into()),
     }
     let (kind, len) = wire::header(&head)?;
     let mut payload = vec![0; len];

@@ -14,7 +14,8 @@ pub struct Event {
     pub container: ContainerId,
     /// The container's name.
     pub name: String,
-    /// The image as named in the container's configuration, or the subject of an image event.
+    /// For a container event, the image as named in the container's configuration. For an image event, the affected
+    /// image.
     pub image: String,
     /// The container's labels.
     pub labels: BTreeMap<String, String>,
@@ -29,7 +30,7 @@ pub enum EventKind {
     Created,
     /// The container's process started.
     Started,
-    /// A signal was sent on request.
+    /// A signal was sent to the container at a client's request.
     Killed {
         /// The signal number.
         signal: i32,

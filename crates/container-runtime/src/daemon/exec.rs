@@ -42,7 +42,7 @@ pub struct ExecConfig {
 pub struct ExecState {
     /// The exec ID.
     pub id: String,
-    /// The container that it runs in.
+    /// The container that the exec instance runs in.
     pub container: ContainerId,
     /// The requested configuration.
     pub config: ExecConfig,
@@ -143,7 +143,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         }
     }
 
-    /// Sets the initial terminal size of an exec instance that hasn't started. Resize a running one through its stream.
+    /// Sets the initial terminal size of an exec instance that hasn't started. To resize a running instance, use its
+    /// stream instead.
     pub fn exec_resize(&self, id: &str, height: u16, width: u16) -> Result<()> {
         self.exec(id)?.state.send_modify(|p| p.size = Some((height, width)));
         Ok(())

@@ -17,7 +17,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         let this = self.clone();
         let loaded = tokio::task::spawn_blocking(move || this.inner.images.load(archive))
             .await
-            .map_err(|e| Error::internal(format!("loading an image: {e}")))??;
+            .map_err(|e| Error::internal(format!("failed to load an image: {e}")))??;
         for l in &loaded {
             self.emit_image(&l.id, EventKind::ImageLoaded);
         }
@@ -38,7 +38,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             let out = BufWriter::with_capacity(256 << 10, ChannelWriter(send.clone()));
             let saved = this.inner.images.saving(&names).and_then(|saving| saving.write(out));
             if let Err(error) = saved {
-                tracing::debug!("saving images: {error}");
+                tracing::debug!("failed to save images: {error}");
                 let _ = send.blocking_send(Err(io::Error::other(error)));
             }
         });

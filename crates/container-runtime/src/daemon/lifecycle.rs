@@ -67,7 +67,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             }
             let record = Record::new(config, name, id.clone(), &image)?;
             let dir = self.inner.setup.containers_dir.join(&id);
-            std::fs::create_dir(&dir).context(|| format!("creating {}", dir.display()))?;
+            std::fs::create_dir(&dir).context(|| format!("failed to create {}", dir.display()))?;
             let entry = Entry::new(dir, record, metadata);
             if let Err(e) = entry.save() {
                 let _ = std::fs::remove_dir_all(&entry.dir);
@@ -98,7 +98,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             }
             _ => {}
         }
-        // The previous run's shim may still be flushing its output.
+        // The shim from the container's previous run may still be flushing its output.
         let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
         let mut plan = entry.record().plan(&self.inner.setup)?;
         let donor = match &plan.network {
@@ -117,8 +117,10 @@ impl<K: ContainerMetadata> Runtime<K> {
             let _ = std::fs::remove_file(entry.dir.join(old));
         }
         write_etc(entry, donor.as_ref().map(|(donor, _)| &**donor))?;
-        let text = serde_json::to_vec(&plan).map_err(|e| Error::internal(format!("encoding the plan: {e}")))?;
-        std::fs::write(entry.dir.join(Paths::PLAN), text).context(|| "writing the plan".into())?;
+        let text = serde_json::to_vec(&plan)
+            .map_err(|e| Error::internal(format!("failed to encode the container's plan.json: {e}")))?;
+        std::fs::write(entry.dir.join(Paths::PLAN), text)
+            .context(|| "failed to write the container's plan.json".into())?;
         let result = match spawn_shim(&self.inner.setup.exe, &entry.dir).await {
             Ok((mut child, pid)) => match client::stream(&entry.dir, &Request::Watch).await {
                 Ok((stream, _)) => {
@@ -146,7 +148,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         result
     }
 
-    /// Returns the container whose network namespace `entry` joins, and its init PID. The errors match Docker's.
+    /// Returns the container whose network namespace `entry` joins, together with the PID of that container's init
+    /// process. The errors match Docker's.
     fn donor(&self, entry: &Arc<Entry<K>>, name: &str) -> Result<(Arc<Entry<K>>, i32)> {
         let donor = self
             .resolve(name)
@@ -190,8 +193,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         let mut state = entry.state.subscribe();
         match client::call(&entry.dir, &Request::Start).await {
             Ok(_) => {
-                // The monitor learns of the start on its own connection. Wait for it, so that callers see a consistent
-                // order.
+                // The shim notifies the `monitor` task of the start over a separate connection. Wait until that task
+                // has updated the state, so that callers see changes in a consistent order.
                 let _ = state.wait_for(|s| s.status != Status::SetUp).await;
                 Ok(())
             }
@@ -258,10 +261,11 @@ impl<K: ContainerMetadata> Runtime<K> {
         Ok(())
     }
 
-    /// Waits for the current run to exit, or for the next run if the container isn't running, and returns the final
-    /// state.
+    /// Waits for the container to exit and returns its final state. If the container hasn't started yet, this waits for
+    /// it to start and then exit.
     ///
-    /// If the container has already exited, this returns immediately unless `next` is set.
+    /// If the container has already exited, this returns immediately. With `next` set, it waits for the next exit
+    /// instead.
     pub async fn wait(&self, id: &ContainerId, next: bool) -> Result<State> {
         let entry = self.entry(id)?;
         let mut state = entry.state.subscribe();
@@ -272,7 +276,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         state.wait_for(ended).await.map(|s| s.clone()).map_err(|_| not_found())
     }
 
-    /// Removes a container and its writable layer. If it is running, this fails unless `force` is set, which kills it.
+    /// Removes a container and its writable layer. If the container is running, this fails, unless `force` is set. In
+    /// that case, the container is killed first.
     pub async fn remove(&self, id: &ContainerId, force: bool) -> Result<()> {
         let entry = self.entry(id)?;
         if entry.status() == Status::Running && !force {
@@ -286,10 +291,10 @@ impl<K: ContainerMetadata> Runtime<K> {
             let _ = client::call(&entry.dir, &Request::Signal { signal: 9 }).await;
         }
         let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
-        // Rename the directory first. If the daemon crashes halfway, the next start finds leftovers to delete rather
-        // than a partial container.
+        // Rename the directory before deleting it. If the daemon crashes halfway, it finds leftovers to delete when it
+        // restarts, rather than a partial container.
         let trash = self.inner.setup.containers_dir.join(format!(".removed-{id}"));
-        std::fs::rename(&entry.dir, &trash).context(|| format!("removing container {id}"))?;
+        std::fs::rename(&entry.dir, &trash).context(|| format!("failed to remove container {id}"))?;
         if self.entries().remove(id).is_none() {
             return Err(Error::not_found(format!("No such container: {id}")));
         }
@@ -297,8 +302,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         let swept = tokio::task::spawn_blocking(move || std::fs::remove_dir_all(&trash)).await;
         self.emit(&entry, durable::now_nanos(), EventKind::Removed);
         match swept {
-            Ok(r) => r.context(|| format!("deleting the files of container {id}")),
-            Err(e) => Err(Error::internal(format!("deleting the files of container {id}: {e}"))),
+            Ok(r) => r.context(|| format!("failed to delete the files of container {id}")),
+            Err(e) => Err(Error::internal(format!("failed to delete the files of container {id}: {e}"))),
         }
     }
 
@@ -383,7 +388,7 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
-/// Adds Docker 28's chain of context to the error for a command that can't be executed.
+/// If the container's command can't be executed, adds the prefixes that Docker 28 puts in front of that error.
 fn with_docker_context(error: Error) -> Error {
     match error.kind {
         Kind::CommandNotFound | Kind::CommandNotExecutable => Error::new(
@@ -399,19 +404,19 @@ fn with_docker_context(error: Error) -> Error {
 
 // Write in place instead of renaming, because this inode is bind-mounted into the container.
 fn overwrite(path: &Path, text: &str) -> Result<()> {
-    std::fs::write(path, text).context(|| format!("writing {}", path.display()))
+    std::fs::write(path, text).context(|| format!("failed to write {}", path.display()))
 }
 
-/// Writes the container's `hostname`, `hosts` and `resolv.conf`. If it shares the network namespace of `donor`, it also
-/// shares the last two files.
+/// Writes the container's `hostname`, `hosts` and `resolv.conf`. If the container joins the network namespace of
+/// another container (`donor`), it shares that container's `hosts` and `resolv.conf`.
 fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -> Result<()> {
     let etc = entry.dir.join("etc");
-    std::fs::create_dir_all(&etc).context(|| format!("creating {}", etc.display()))?;
+    std::fs::create_dir_all(&etc).context(|| format!("failed to create {}", etc.display()))?;
     if let Some(donor) = donor {
         for name in ["hosts", "resolv.conf"] {
             let (donor_file, link) = (donor.dir.join("etc").join(name), etc.join(name));
             let _ = std::fs::remove_file(&link);
-            std::fs::hard_link(&donor_file, &link).context(|| format!("sharing {}", donor_file.display()))?;
+            std::fs::hard_link(&donor_file, &link).context(|| format!("failed to share {}", donor_file.display()))?;
         }
         return overwrite(&etc.join("hostname"), &format!("{}\n", donor.record().hostname()));
     }
@@ -426,7 +431,8 @@ fn write_etc<K: ContainerMetadata>(entry: &Entry<K>, donor: Option<&Entry<K>>) -
     overwrite(&etc.join("resolv.conf"), &resolved.resolv_conf)
 }
 
-/// Builds the contents of `/etc/hosts`. As in Docker, host networking starts from the node's own file.
+/// Builds the contents of `/etc/hosts`. As in Docker, a container with host networking gets the node's own `/etc/hosts`
+/// as the base.
 fn hosts(record: &Record, entries: &[HostEntry]) -> String {
     const MAX_BYTES: u64 = 256 * 1024;
     let nodes = || {
@@ -444,10 +450,10 @@ fn hosts(record: &Record, entries: &[HostEntry]) -> String {
     text
 }
 
-/// Returns the host's `resolv.conf`, or an empty string if there is none.
+/// Returns the contents of the host's `resolv.conf`, or an empty string if there is no such file.
 ///
-/// If the file lists only the systemd-resolved stub, which a container can't reach, this returns the file with the
-/// upstream servers instead, as Docker does.
+/// A container can't reach systemd-resolved's local stub server. If that is the only server listed, this returns
+/// systemd-resolved's other `resolv.conf`, which lists the upstream servers. Docker does the same.
 fn host_resolv_conf(service: NameService) -> String {
     const MAX_BYTES: u64 = 64 * 1024;
     let read = |path: &str| {
@@ -470,7 +476,7 @@ async fn spawn_shim(exe: &Path, dir: &Path) -> Result<(Child, i32)> {
         .create(true)
         .append(true)
         .open(dir.join("shim.log"))
-        .context(|| "opening shim.log".into())?;
+        .context(|| "failed to open shim.log".into())?;
     let mut child = Command::new(exe)
         .arg("shim")
         .arg(dir)
@@ -480,7 +486,7 @@ async fn spawn_shim(exe: &Path, dir: &Path) -> Result<(Child, i32)> {
         .stdout(Stdio::piped())
         .stderr(log)
         .spawn()
-        .context(|| format!("starting the shim {}", exe.display()))?;
+        .context(|| format!("failed to start the shim {}", exe.display()))?;
     let mut line = Vec::new();
     if let Some(out) = child.stdout.take() {
         let _ = BufReader::new(out.take(1 << 20)).read_until(b'\n', &mut line).await;

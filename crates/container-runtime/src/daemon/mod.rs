@@ -44,7 +44,7 @@ pub struct Options {
     pub shim_exe: PathBuf,
     /// Whether to enforce resource limits.
     pub cgroups: CgroupMode,
-    /// The host to create containers on, or `None` to use the daemon's own namespaces.
+    /// The namespaces of the node's host, in which containers are created. `None` means the daemon's own namespaces.
     pub host: Option<Host>,
 }
 
@@ -82,7 +82,8 @@ impl Setup {
 
 /// Metadata that the runtime's caller stores with each container.
 ///
-/// It is stored in the same table entry and the same file as the container, so neither can exist without the other.
+/// The metadata is stored in the same table entry and the same file as the container's record, so neither can exist
+/// without the other.
 pub trait ContainerMetadata: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {}
 
 impl<K: Clone + Serialize + DeserializeOwned + Send + Sync + 'static> ContainerMetadata for K {}
@@ -155,12 +156,12 @@ impl<K: ContainerMetadata> Runtime<K> {
     ) -> Result<Self> {
         let privilege = Privilege::current();
         let exe = std::fs::canonicalize(&options.shim_exe)
-            .context(|| format!("finding the shim executable {}", options.shim_exe.display()))?;
+            .context(|| format!("failed to find the shim executable {}", options.shim_exe.display()))?;
         let cgroup_parent = match options.cgroups {
             CgroupMode::Enforce { parent } => Some(format!("/{}", parent.trim_matches('/'))),
             CgroupMode::Ignore => None,
         };
-        let state_dir = std::path::absolute(state_dir).context(|| "finding the state directory".into())?;
+        let state_dir = std::path::absolute(state_dir).context(|| "failed to find the state directory".into())?;
         let setup = Setup {
             exe,
             privilege,
@@ -170,7 +171,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             containers_dir: state_dir.join("containers"),
         };
         std::fs::create_dir_all(&setup.containers_dir)
-            .context(|| format!("creating {}", setup.containers_dir.display()))?;
+            .context(|| format!("failed to create {}", setup.containers_dir.display()))?;
         let images = image::Store::open(&setup.images_dir, privilege)?;
         let inner = Inner {
             setup,
@@ -254,7 +255,8 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Returns the first container whose metadata satisfies `test`.
     pub fn find_by_metadata(&self, test: impl Fn(&K) -> bool) -> Option<ContainerId> {
-        // Release the table lock first, because `test` may block on a thread that is waiting for it.
+        // Release the table lock before calling `test`, because `test` may wait for another thread that needs that
+        // lock.
         let entries: Vec<Arc<Entry<K>>> = self.entries().values().cloned().collect();
         entries.iter().find(|entry| entry.metadata.get().is_some_and(&test)).map(|entry| entry.record().id.clone())
     }
@@ -305,12 +307,13 @@ impl<K: ContainerMetadata> Runtime<K> {
         }
     }
 
-    /// Returns the init PID in the daemon's PID namespace. It is set from `set_up` until the container exits.
+    /// Returns the PID of the container's init process, in the daemon's PID namespace. The PID is available from the
+    /// call to `set_up` until the container exits.
     pub fn pid(&self, id: &ContainerId) -> Result<Option<i32>> {
         Ok(self.entry(id)?.state.borrow().pid)
     }
 
-    /// Subscribes to a container's state, starting with the current one.
+    /// Subscribes to changes of a container's state. The receiver starts out with the current state.
     pub fn watch(&self, id: &ContainerId) -> Result<watch::Receiver<State>> {
         Ok(self.entry(id)?.state.subscribe())
     }

@@ -42,7 +42,8 @@ impl<K: ContainerMetadata> Runtime<K> {
                         probing = prober::spawn(&this, &entry);
                     }
                     Notice::ExecDied { id, code } => {
-                        // Health probes are execs too, but they aren't in this table and produce no events.
+                        // Health probes also run as exec processes, but they aren't in the `execs` table and produce no
+                        // events.
                         if let Some(exec) = crate::lock(&this.inner.execs).get(&id) {
                             exec.died(code);
                             this.emit(&entry, durable::now_nanos(), EventKind::ExecDied { exec: id, code });
@@ -88,7 +89,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         }
     }
 
-    /// Removes a container's cgroup when its shim was unable to.
+    /// Removes a container's cgroup if the container's shim couldn't remove it.
     async fn remove_cgroup(&self, entry: &Entry<K>) {
         let Some(path) = self.inner.setup.cgroup(&entry.record().id) else { return };
         let _ = tokio::task::spawn_blocking(move || crate::shim::cgroup::remove(&path)).await;
@@ -97,7 +98,7 @@ impl<K: ContainerMetadata> Runtime<K> {
     /// Loads the container table from disk.
     pub(super) async fn rediscover(&self) -> Result<()> {
         let dir = &self.inner.setup.containers_dir;
-        for item in std::fs::read_dir(dir).context(|| format!("reading {}", dir.display()))?.flatten() {
+        for item in std::fs::read_dir(dir).context(|| format!("failed to read {}", dir.display()))?.flatten() {
             let path = item.path();
             let name = item.file_name().to_string_lossy().into_owned();
             if name.starts_with(".removed-") {
@@ -112,7 +113,7 @@ impl<K: ContainerMetadata> Runtime<K> {
                     continue;
                 }
                 Ok(Some(_)) => {
-                    tracing::error!(path = %path.display(), "skipping container: its record doesn't match the directory name");
+                    tracing::error!(path = %path.display(), "skipping a container: the ID in its state file doesn't match its directory name");
                     continue;
                 }
                 Err(e) => {
@@ -160,7 +161,7 @@ impl<K: ContainerMetadata> Runtime<K> {
                 self.monitor(entry, stream, None, started);
                 return;
             }
-            // The shim is shutting down. Wait for it, so that the exit status it records is the one that is used.
+            // The shim is shutting down. Wait for it to finish, so that we use the exit status that it records.
             for _ in 0..100 {
                 if !run.shim.alive() {
                     break;
@@ -180,8 +181,8 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
-/// Returns the exit state of a run whose shim is gone. If the shim recorded none, it was killed along with the
-/// container.
+/// Returns the exit state of a container whose shim is gone. If the shim recorded no exit state, the shim was killed,
+/// and the container died with it.
 fn recover_exit_state(dir: &Path) -> ExitState {
     if let Ok(Some(exit)) = durable::read::<ExitState>(&dir.join(Paths::EXIT)) {
         return exit;

@@ -73,7 +73,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         true
     }
 
-    /// Returns whether a rediscovered container is paused.
+    /// Returns whether a container that was found running after a daemon restart is paused.
     pub(super) fn is_paused(&self, entry: &Entry<K>, init: i32) -> bool {
         let group = self.inner.setup.cgroup(&entry.record().id);
         group.is_some_and(|group| cgroup::is_frozen(&group)) || state_of(init) == Some('T')
@@ -111,8 +111,8 @@ fn state_of(pid: i32) -> Option<char> {
     stat.get(stat.rfind(')')? + 2..)?.chars().next()
 }
 
-/// Stops all processes in a container. Parents are stopped first so that they don't see their children stop. A stopped
-/// process can't fork, so the loop converges.
+/// Suspends all processes in a container with SIGSTOP. Parents are stopped first so that they don't see their children
+/// stop. A stopped process can't fork, so the loop eventually finds no more processes to stop.
 async fn stop_all(init: i32) -> Result<()> {
     let deadline = Instant::now() + PAUSE_TIMEOUT;
     loop {

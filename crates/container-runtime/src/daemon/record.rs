@@ -80,7 +80,8 @@ pub(crate) struct Record {
     pub created_at: i64,
     pub config: ContainerConfig,
     pub image_id: String,
-    /// The layer directories, topmost first. They are recorded here so that they survive a forced removal of the image.
+    /// The layer directories, topmost first. They are recorded here so that the container keeps its layers even if its
+    /// image is removed by force.
     pub layers: Vec<String>,
     pub machine_userland: bool,
     /// This and the following fields hold the result of merging the container's configuration with the image's.
@@ -257,7 +258,7 @@ fn sysctls(config: &ContainerConfig, privilege: Privilege) -> BTreeMap<String, S
     let mut all = config.sysctls.clone();
     if config.network == Network::New {
         all.entry("net.ipv4.ip_unprivileged_port_start".into()).or_insert("0".into());
-        // The range may only contain group IDs that are mapped in the user namespace.
+        // `ping_group_range` may only contain group IDs that are mapped in the user namespace.
         if privilege.has_users() {
             let last = if privilege.is_confined() { "65535" } else { "2147483647" };
             all.entry("net.ipv4.ping_group_range".into()).or_insert(format!("0 {last}"));
@@ -266,7 +267,8 @@ fn sysctls(config: &ContainerConfig, privilege: Privilege) -> BTreeMap<String, S
     all
 }
 
-// The container's health check overrides the image's field by field. Unset fields are inherited.
+// Merges the container's health check with the image's, field by field. Fields that the container doesn't set come from
+// the image.
 fn merge_health(container: Option<&Healthcheck>, image: Option<&Healthcheck>) -> Option<Healthcheck> {
     let mut merged = match (container, image) {
         (Some(o), Some(i)) => Healthcheck {

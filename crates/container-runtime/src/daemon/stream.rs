@@ -45,8 +45,8 @@ pub enum Output {
 pub struct Attached {
     /// Sends input to the process.
     pub input: mpsc::Sender<Input>,
-    /// Receives the process's output. Closes after [`Output::Exit`], or without it if the connection to the shim is
-    /// lost.
+    /// Receives the process's output. The channel closes after [`Output::Exit`], or earlier if the connection to the
+    /// shim is lost.
     pub output: mpsc::Receiver<Output>,
 }
 
@@ -93,7 +93,8 @@ pub(crate) fn attach(stream: UnixStream) -> Attached {
             }
         }
     };
-    // One task handles both directions. It closes the connection when the output ends or the receiver is dropped.
+    // One Tokio task handles both input and output. It closes the connection when the output ends or the receiver is
+    // dropped.
     tokio::spawn(async move {
         tokio::select! {
             () = send => {}

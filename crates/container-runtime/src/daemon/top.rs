@@ -32,7 +32,8 @@ pub struct Process {
 /// A container's resource usage.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Stats {
-    /// Memory usage in bytes, from the cgroup or, without one, the sum of the resident set sizes.
+    /// Memory usage in bytes, as reported by the cgroup. Without a cgroup, this is the sum of the processes' resident
+    /// set sizes.
     pub memory: u64,
     /// The memory limit, if enforced.
     pub memory_limit: Option<u64>,

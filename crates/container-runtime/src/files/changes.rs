@@ -89,7 +89,7 @@ struct Comparison<'a> {
 struct Content {
     /// Whether anything inside changed.
     changed: bool,
-    /// Whether the engine created a mount point inside. These are not reported as changes.
+    /// Whether the engine created a mount point inside the directory. Such mount points are not reported as changes.
     has_mount_point: bool,
 }
 
@@ -117,7 +117,8 @@ impl Comparison<'_> {
                 content.has_mount_point = true;
                 continue;
             }
-            // A directory is listed before its contents. It is removed again below if it turns out to be unchanged.
+            // List a directory before its contents. If the directory turns out to be unchanged, it is taken off the
+            // list again below.
             let at = self.changes.len();
             let changed_as = if before.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
             self.changes.push(Change { path: path.clone(), kind: changed_as });
@@ -167,5 +168,5 @@ fn is_opaque(folder: &OwnedFd) -> bool {
 }
 
 fn reading(path: &Path) -> String {
-    format!("reading {} in the container's writable layer", path.display())
+    format!("failed to read {} in the container's writable layer", path.display())
 }

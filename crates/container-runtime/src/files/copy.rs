@@ -45,7 +45,8 @@ pub struct Copying {
     pub unpacks: bool,
 }
 
-/// A file or directory to copy. A directory contributes its contents, and a file may be renamed.
+/// A file or directory to copy. For a directory, only its contents are copied. A file may get a new name at the
+/// destination.
 struct Item {
     /// The parent directory. `name` is relative to it.
     parent: String,
@@ -85,7 +86,7 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Copies files into a container that isn't running. Returns their newest mtime, in seconds since the Unix epoch.
     pub async fn copy_files(&self, from: &Source, copying: &Copying, to: &ContainerId) -> Result<i64> {
-        // The target names depend on whether the destination is an existing directory.
+        // The names of the copied files depend on whether the destination is an existing directory.
         let wanted = copying.to.clone();
         let dir_exists = move |_: &_, root: &Root| {
             let folder = root.open_at(&paths::follow(root, &wanted)?, OFlag::O_PATH | OFlag::O_DIRECTORY);
@@ -112,14 +113,14 @@ impl<K: ContainerMetadata> Runtime<K> {
             let newest = packer.newest;
             let packed = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
             let one_file = matches!(items.as_slice(), [item] if !item.is_dir) && archives.is_empty();
-            archives.push(packed.context(|| "writing the files".into())?);
+            archives.push(packed.context(|| "failed to write the files to a temporary archive".into())?);
             Ok((archives, newest, one_file && !is_dir))
         };
         let (archives, newest, is_file) = self.with_source(from, gather).await?;
         let (copying, privilege) = (copying.clone(), self.inner.setup.privilege);
         let put = move |_: &_, root: &Root| {
             let owner = match copying.owner.as_str() {
-                // If only one user is mapped, root owns everything regardless of the requested owner.
+                // If the user namespace maps only one user, root owns everything regardless of the requested owner.
                 owner if owner.is_empty() || !privilege.has_users() => (0, 0),
                 owner => {
                     let user = rootfs::resolve_user(root, owner, &[], privilege)?;
@@ -132,10 +133,10 @@ impl<K: ContainerMetadata> Runtime<K> {
             let below = paths::follow(root, to)?;
             root.mkdir_all(&below, 0o755)?;
             for mut archive in archives {
-                archive.rewind().context(|| "rewinding the temporary archive".into())?;
+                archive.rewind().context(|| "failed to rewind the temporary archive".into())?;
                 let top = root
                     .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
-                    .context(|| "opening the container's root".into())?;
+                    .context(|| "failed to open the container's root".into())?;
                 let options = ExtractOptions {
                     below: below.clone(),
                     owner: Some(owner),
@@ -153,7 +154,7 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Extracts a build context into a new directory. This function blocks.
     pub fn unpack_context(&self, archive: impl Read, folder: &Path) -> Result<()> {
-        let what = || format!("creating {}", folder.display());
+        let what = || format!("failed to create {}", folder.display());
         std::fs::create_dir(folder).context(what)?;
         let top = File::open(folder).context(what)?;
         let limits = Limits::default();
@@ -181,7 +182,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             return Err(missing());
         }
         let mut text = Vec::new();
-        file.take(max_bytes as u64 + 1).read_to_end(&mut text).context(|| format!("reading {path}"))?;
+        file.take(max_bytes as u64 + 1).read_to_end(&mut text).context(|| format!("failed to read {path}"))?;
         if text.len() > max_bytes {
             return Err(Error::invalid(format!("{path} is longer than {max_bytes} bytes")));
         }
@@ -218,7 +219,7 @@ fn last(path: &str) -> &str {
 }
 
 fn pack<W: Write>(root: &Root, item: &Item, name: &str, packer: &mut Packer<W>) -> Result<()> {
-    let what = || format!("reading {}", item.name);
+    let what = || format!("failed to read {}", item.name);
     let parent = root.open_at(&item.parent, OFlag::O_PATH | OFlag::O_DIRECTORY).context(what)?;
     match item.is_dir {
         true => packer.below(&enter(&parent, item.name.as_ref()).context(what)?, b"", 0),
@@ -237,7 +238,8 @@ fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
         let mut block = [0; 512];
         decompress(file).ok()?.read_exact(&mut block).ok()?;
         let header = tar::Header::from_byte_slice(&block);
-        // An all-zero block ends an archive, but it also appears in many other files, so it doesn't count as a header.
+        // An all-zero block marks the end of a tar archive, but many other kinds of file contain such blocks too. It
+        // therefore doesn't count as a tar header.
         let sum: u32 = block
             .iter()
             .enumerate()
@@ -246,7 +248,7 @@ fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
         Some(block.iter().any(|byte| *byte != 0) && header.cksum().is_ok_and(|stored| stored == sum))
     };
     let is_archive = begins(&file) == Some(true);
-    file.rewind().context(|| format!("reading {path}"))?;
+    file.rewind().context(|| format!("failed to read {path}"))?;
     Ok(is_archive.then_some(file))
 }
 

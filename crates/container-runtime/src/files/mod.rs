@@ -36,7 +36,8 @@ use pack::Packer;
 pub use paths::PathStat;
 use tree::Scope;
 
-/// The timeout for a stalled reader, which would otherwise block the container from starting indefinitely.
+/// How long to wait for a client that has stopped reading an archive. Without this limit, the client could keep the
+/// container from starting forever.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long to wait for an exiting container to release its filesystem.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -82,8 +83,8 @@ impl<K: ContainerMetadata> Runtime<K> {
                 packer.finish().map(drop)
             });
             if let Err(error) = done.await {
-                // If the failure came before the stat, `found` has been dropped and the caller reports this error
-                // instead.
+                // If the failure came before the path's metadata was sent, `found` has been dropped. The code below
+                // then returns this error instead of the metadata.
                 let _ = sender.send(Err(error)).await;
             }
         });
@@ -92,7 +93,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             Ok(stat) => Ok((stat?, pieces)),
             Err(_) => Err(match pieces.recv().await {
                 Some(Err(error)) => error,
-                _ => Error::internal("the task reading the container's files stopped unexpectedly"),
+                _ => Error::internal("the background job that reads the container's files stopped unexpectedly"),
             }),
         }
     }
@@ -132,7 +133,7 @@ impl<K: ContainerMetadata> Runtime<K> {
                 ExtractOptions { below, owner, mode: None, same_kind: unpacking.same_kind, no_devices: false };
             let top = root
                 .open_at(".", OFlag::O_RDONLY | OFlag::O_DIRECTORY)
-                .context(|| "opening the container's root".into())?;
+                .context(|| "failed to open the container's root".into())?;
             let archive = crate::image::decompress(archive)?;
             unpack_files(archive, top, options, privilege, &Limits::default())
                 .map(drop)
@@ -176,8 +177,8 @@ impl<K: ContainerMetadata> Runtime<K> {
             let _busy = entry.busy.blocking_lock();
             let plan = entry.record().plan(&this.inner.setup)?;
             let upper = entry.dir.join("upper");
-            // The layer doesn't exist until the first start.
-            std::fs::create_dir_all(&upper).context(|| format!("creating {}", upper.display()))?;
+            // The writable layer doesn't exist until the container is first started.
+            std::fs::create_dir_all(&upper).context(|| format!("failed to create {}", upper.display()))?;
             let upper = Root::open(&upper)?;
             let changes = changes::compare(&upper, &tree::below(&plan)?)?;
             work(&upper, changes)
@@ -224,7 +225,7 @@ impl<K: ContainerMetadata> Runtime<K> {
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> Result<T> + Send + 'static) -> Result<T> {
     let done = tokio::task::spawn_blocking(work).await;
-    done.map_err(|error| Error::internal(format!("accessing a container's files: {error}")))?
+    done.map_err(|error| Error::internal(format!("failed to access a container's files: {error}")))?
 }
 
 /// A writer that sends its data to a channel in chunks. Writes fail if the receiver stalls or is dropped.
@@ -245,7 +246,7 @@ impl Pipe {
         let piece = Bytes::from(std::mem::take(&mut self.piece));
         // This always runs on a blocking thread, so `block_on` is allowed.
         let sent = Handle::current().block_on(self.sender.send_timeout(Ok(piece), STALL_TIMEOUT));
-        sent.map_err(|_| std::io::Error::new(std::io::ErrorKind::BrokenPipe, "the client stopped reading"))
+        sent.map_err(|_| std::io::Error::new(std::io::ErrorKind::BrokenPipe, "the client stopped reading the archive"))
     }
 }
 

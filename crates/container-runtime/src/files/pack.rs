@@ -1,7 +1,7 @@
 //! Writes container files to a tar archive. Identical files produce identical archives.
 //!
-//! Directories are traversed by file descriptor, so that concurrent changes can't redirect the walk outside the tree.
-//! The caller chooses what to archive.
+//! Directories are traversed by file descriptor, so that concurrent changes can't lead the traversal out of the
+//! directory tree. The caller chooses what to archive.
 
 use std::collections::BTreeMap;
 use std::ffi::{OsStr, OsString};
@@ -38,7 +38,7 @@ pub(super) fn modified(stat: &FileStat) -> (i64, i64) {
 
 /// Returns the sorted entry names of a directory.
 pub(super) fn names(folder: impl AsFd) -> Result<Vec<OsString>> {
-    let what = || "reading a directory in the container".to_owned();
+    let what = || "failed to read a directory in the container".to_owned();
     if !confined::has_data(&folder) {
         return Ok(Vec::new());
     }
@@ -146,8 +146,8 @@ impl<W: Write> Packer<W> {
                 self.write(header, archive_path, &target, None)
             }
             SFlag::S_IFREG => {
-                // The file's type may have changed since the stat. `O_NONBLOCK` keeps a FIFO from blocking, and the
-                // tree is mounted `nodev`.
+                // The file's type may have changed since the `stat` call. Opening it is still safe: `O_NONBLOCK` keeps
+                // a FIFO from blocking, and devices can't be opened because the tree is mounted `nodev`.
                 let flags = OFlag::O_RDONLY | OFlag::O_NOFOLLOW | OFlag::O_NONBLOCK;
                 let file = confined::open(&folder, name, flags, Mode::empty()).context(|| reading(archive_path))?;
                 let size = u64::try_from(stat.st_size).unwrap_or(0);
@@ -182,7 +182,7 @@ impl<W: Write> Packer<W> {
     /// Writes the end-of-archive marker and returns the underlying writer.
     pub(super) fn finish(mut self) -> Result<W> {
         self.put(&[0; 1024])?;
-        self.out.flush().context(|| "writing the archive".into())?;
+        self.out.flush().context(|| "failed to write the archive".into())?;
         Ok(self.out)
     }
 
@@ -212,7 +212,7 @@ impl<W: Write> Packer<W> {
         // The file may change while it is read. The header already has its size, so truncate or zero-pad the content to
         // match.
         let mut content = file.take(size).chain(std::io::repeat(0)).take(size.next_multiple_of(512));
-        std::io::copy(&mut content, &mut self.out).map(drop).context(|| "writing the archive".into())
+        std::io::copy(&mut content, &mut self.out).map(drop).context(|| "failed to write the archive".into())
     }
 
     /// Writes a GNU long-name entry, which precedes a header whose path or link target doesn't fit.
@@ -234,10 +234,10 @@ impl<W: Write> Packer<W> {
     }
 
     fn put(&mut self, bytes: &[u8]) -> Result<()> {
-        self.out.write_all(bytes).context(|| "writing the archive".into())
+        self.out.write_all(bytes).context(|| "failed to write the archive".into())
     }
 }
 
 fn reading(path: &[u8]) -> String {
-    format!("reading {} in the container", String::from_utf8_lossy(path))
+    format!("failed to read {} in the container", String::from_utf8_lossy(path))
 }

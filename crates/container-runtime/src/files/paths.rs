@@ -20,7 +20,7 @@ const MAX_SYMLINKS: usize = 40;
 /// The metadata of a path in a container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PathStat {
-    /// The last path component, `.` or `/`.
+    /// The last component of the path. It may also be `.` or `/`.
     pub name: String,
     /// The size in bytes.
     pub size: i64,
@@ -139,7 +139,7 @@ pub(super) fn pack<W: Write>(root: &Root, path: &str, packer: &mut Packer<W>) ->
 
 /// Archives the entire filesystem, without an entry for the root itself.
 pub(super) fn pack_root<W: Write>(root: &Root, packer: &mut Packer<W>) -> Result<()> {
-    let top = enter(root, OsStr::new(".")).context(|| "opening the container's root".into())?;
+    let top = enter(root, OsStr::new(".")).context(|| "failed to open the container's root".into())?;
     packer.below(&top, b"", 0)
 }
 
@@ -149,7 +149,7 @@ pub(super) fn missing(path: &str, error: Errno) -> Error {
         Errno::ENOENT | Errno::ENOTDIR => Error::not_found(format!("Could not find the file {path}")),
         Errno::ELOOP => Error::invalid(format!("too many links in {path}")),
         Errno::ENAMETOOLONG => Error::invalid("the path is too long"),
-        error => Error::internal(format!("looking up {path} in the container: {error}")),
+        error => Error::internal(format!("failed to look up {path} in the container: {error}")),
     }
 }
 

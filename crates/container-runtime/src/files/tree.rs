@@ -28,15 +28,16 @@ pub(crate) enum Scope {
     Layers,
 }
 
-/// Builds the mount tree. `shim` is the process that has the container's overlay mounted, if any. Its mount must be
-/// reused, because overlayfs forbids a second mount of the same upper layer and would show inconsistent contents.
+/// Builds the mount tree. `shim` is the process that has the container's overlay mounted, if any. The shim's mount must
+/// be reused, because overlayfs doesn't support mounting the same upper layer twice: the two mounts would show
+/// inconsistent contents.
 pub(crate) fn open(plan: &Plan, dir: &Path, shim: Option<i32>, scope: Scope) -> Result<Root> {
     let submounts = match scope {
         Scope::Mounted => mounts(plan, dir)?,
         Scope::Layers => Vec::new(),
     };
     let result = std::thread::scope(|threads| {
-        // Use a separate thread, so that the temporary mount namespace goes away when it exits.
+        // Use a separate thread, so that the temporary mount namespace goes away when the thread exits.
         threads.spawn(|| assemble(plan, dir, shim, submounts)).join()
     });
     result.map_err(|_| Error::internal("the thread mounting the container's files panicked"))?
@@ -48,7 +49,7 @@ pub(crate) fn below(plan: &Plan) -> Result<Root> {
         // Without an upper layer, overlayfs needs at least two lower layers.
         return Root::open(&plan.layers_dir.join(only));
     }
-    let what = || "mounting the image's files".to_owned();
+    let what = || "failed to mount the image's files".to_owned();
     let stack = || -> Result<Tree> {
         unshare(CloneFlags::CLONE_NEWNS).context(what)?;
         let private = MsFlags::MS_REC | MsFlags::MS_PRIVATE;
@@ -70,7 +71,7 @@ pub(crate) fn below(plan: &Plan) -> Result<Root> {
 }
 
 fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, Tree)>) -> Result<Root> {
-    let what = || "mounting the container's files".to_owned();
+    let what = || "failed to mount the container's files".to_owned();
     let mount_point = match shim {
         None => mount_overlay(plan, dir)?,
         Some(shim) => {
@@ -94,15 +95,15 @@ fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, 
 fn attach_submounts(mount_point: &Path, submounts: &[(String, Tree)], read_only: bool) -> Result<Tree> {
     let root = Root::open(mount_point)?;
     for (target, tree) in submounts {
-        let what = || format!("mounting {target} in the container");
+        let what = || format!("failed to mount {target} in the container");
         tree.attach(root.mount_point(target, tree.is_dir().context(what)?)?).context(what)?;
     }
-    let tree = Tree::copy(mount_point).context(|| "mounting the container's files".into())?;
+    let tree = Tree::copy(mount_point).context(|| "failed to mount the container's files".into())?;
     if read_only {
-        restrict(&tree, MOUNT_ATTR_RDONLY, Reach::Here).context(|| "mounting the container's files".into())?;
+        restrict(&tree, MOUNT_ATTR_RDONLY, Reach::Here).context(|| "failed to mount the container's files".into())?;
     }
     // The daemon must never open a device node that the container supplied.
-    restrict(&tree, MOUNT_ATTR_NODEV, Reach::Below).context(|| "mounting the container's files".into())?;
+    restrict(&tree, MOUNT_ATTR_NODEV, Reach::Below).context(|| "failed to mount the container's files".into())?;
     Ok(tree)
 }
 
@@ -143,7 +144,7 @@ fn mounts(plan: &Plan, dir: &Path) -> Result<Vec<(String, Tree)>> {
     }
     for name in ["hosts", "hostname", "resolv.conf"] {
         let (target, file) = (format!("/etc/{name}"), dir.join("etc").join(name));
-        // These files don't exist until the first start.
+        // The generated `/etc` files don't exist until the container is first started.
         if file.exists() && plan.mounts.iter().all(|mount| mount.target != target) {
             all.push((target, bind_tree(&file, plan.read_only)?));
         }

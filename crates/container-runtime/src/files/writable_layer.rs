@@ -37,9 +37,9 @@ impl<K: ContainerMetadata> Runtime<K> {
             changes::pack(upper, &changes, &mut packer)?;
             let mut file = packer.finish()?.into_inner().map_err(std::io::IntoInnerError::into_error);
             if let Ok(file) = &mut file {
-                file.rewind().context(|| "rewinding the layer archive".into())?;
+                file.rewind().context(|| "failed to rewind the layer archive".into())?;
             }
-            let layer = import.layer(file.context(|| "writing the layer".into())?)?;
+            let layer = import.layer(file.context(|| "failed to write the layer".into())?)?;
             Ok((import, Some(layer)))
         })
         .await
@@ -50,5 +50,5 @@ impl<K: ContainerMetadata> Runtime<K> {
 pub(super) fn scratch(folder: &Path) -> Result<File> {
     let mut options = File::options();
     options.read(true).write(true).custom_flags(libc::O_TMPFILE).mode(0o600);
-    options.open(folder).context(|| format!("writing to {}", folder.display()))
+    options.open(folder).context(|| format!("failed to write to {}", folder.display()))
 }

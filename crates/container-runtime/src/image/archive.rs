@@ -1,5 +1,5 @@
-//! Extracts the outer, optionally compressed, tar archive of `docker load` into a scratch directory. Entry names are
-//! only used as lookup keys, never as paths on disk.
+//! Extracts the tar archive given to `docker load` into a scratch directory. The archive may be compressed, and the
+//! layer archives inside it stay packed. Entry names are only used as lookup keys, never as paths on disk.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -69,7 +69,7 @@ impl Contents {
                         Error::invalid(format!("the archive is larger than {} bytes", limits.archive_bytes))
                     })?;
                     let to = dir.join(format!("f{n}"));
-                    let mut file = File::create(&to).context(|| format!("writing {}", to.display()))?;
+                    let mut file = File::create(&to).context(|| format!("failed to write {}", to.display()))?;
                     let copied = copy(&mut entry, &mut file)?;
                     if copied != size {
                         return Err(Error::invalid("unexpected EOF: the archive ends in the middle of a file"));
@@ -117,8 +117,8 @@ impl Contents {
         let path = self
             .path(name)
             .ok_or_else(|| Error::invalid(format!("the archive refers to {name:?} but does not contain it")))?;
-        let file = File::open(path).context(|| format!("reading {name}"))?;
-        let size = file.metadata().context(|| format!("reading {name}"))?.len();
+        let file = File::open(path).context(|| format!("failed to read {name}"))?;
+        let size = file.metadata().context(|| format!("failed to read {name}"))?.len();
         Ok((file, size))
     }
 
@@ -126,10 +126,13 @@ impl Contents {
     pub(super) fn json(&self, name: &str) -> Result<Vec<u8>> {
         let (file, size) = self.open(name)?;
         if size > self.max_json {
-            return Err(Error::invalid(format!("{name} has {size} bytes; at most {} are accepted", self.max_json)));
+            return Err(Error::invalid(format!(
+                "{name} is too large: {size} bytes, but the limit is {}",
+                self.max_json
+            )));
         }
         let mut bytes = Vec::with_capacity(size as usize);
-        BufReader::new(file).read_to_end(&mut bytes).context(|| format!("reading {name}"))?;
+        BufReader::new(file).read_to_end(&mut bytes).context(|| format!("failed to read {name}"))?;
         Ok(bytes)
     }
 }
@@ -143,9 +146,9 @@ fn copy(from: &mut impl Read, to: &mut impl Write) -> Result<u64> {
             Ok(0) => return Ok(total),
             Ok(n) => n,
             Err(e) if e.kind() == std::io::ErrorKind::Interrupted => continue,
-            Err(e) => return Err(Error::invalid(format!("reading the archive: {e}"))),
+            Err(e) => return Err(Error::invalid(format!("failed to read the archive: {e}"))),
         };
-        to.write_all(&buf[..n]).context(|| "storing the archive".into())?;
+        to.write_all(&buf[..n]).context(|| "failed to store the archive".into())?;
         total += n as u64;
     }
 }
@@ -154,7 +157,11 @@ fn copy(from: &mut impl Read, to: &mut impl Write) -> Result<u64> {
 pub(crate) fn decompress<'a>(input: impl Read + 'a) -> Result<Box<dyn Read + 'a>> {
     let mut input = BufReader::with_capacity(64 << 10, input);
     let mut head = Vec::new();
-    input.by_ref().take(6).read_to_end(&mut head).map_err(|e| Error::invalid(format!("reading the archive: {e}")))?;
+    input
+        .by_ref()
+        .take(6)
+        .read_to_end(&mut head)
+        .map_err(|e| Error::invalid(format!("failed to read the archive: {e}")))?;
     let whole = std::io::Cursor::new(head.clone()).chain(input);
     Ok(match head.as_slice() {
         [0x1f, 0x8b, ..] => Box::new(flate2::read::MultiGzDecoder::new(whole)),

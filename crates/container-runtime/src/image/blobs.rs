@@ -1,5 +1,5 @@
-//! Tracks the compressed blobs that represent layers in registries, which have different digests from the layers. This
-//! avoids redundant uploads and lets a pulled image be pushed with the same manifest.
+//! Tracks which compressed blobs represent each layer in registries. A blob's digest differs from its layer's digest.
+//! Knowing the blobs avoids redundant uploads, and lets a pulled image be pushed with the same manifest.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -55,7 +55,7 @@ impl Store {
     /// blocks.
     pub fn pack(&self, diff_id: &str, to: &Path) -> Result<(String, u64)> {
         let mut archive = self.layer_archive(diff_id)?;
-        let what = || format!("compressing layer {diff_id}");
+        let what = || format!("failed to compress layer {diff_id}");
         let file = BufWriter::new(File::create_new(to).context(what)?);
         let mut packed = GzEncoder::new(Measured { file, hash: Sha256::new(), bytes: 0 }, Compression::fast());
         io::copy(&mut archive, &mut packed).context(what)?;

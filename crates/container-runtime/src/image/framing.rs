@@ -28,16 +28,16 @@ use crate::confined;
 
 const BYTES: u8 = 0;
 const FILE: u8 = 1;
-/// The maximum length of a record. A longer one means that the framing file is corrupt.
+/// The maximum length of a record. A longer record means that the framing file is corrupt.
 const MAX_RECORD_LEN: u32 = 1 << 20;
 
-/// Records the framing of an archive while it is extracted.
+/// Records an archive's framing (everything except file contents) while the archive is extracted.
 pub(super) struct Recorder {
     path: PathBuf,
     out: RefCell<Out>,
     /// Set while reading a file's content, which is stored in the layer and doesn't need to be recorded.
     content: Cell<bool>,
-    /// Set once an extracted file has been replaced. From then on, file contents are recorded too.
+    /// Set once a later archive entry has replaced an extracted file. From then on, file contents are recorded too.
     whole: Cell<bool>,
 }
 
@@ -53,12 +53,13 @@ impl Recorder {
         })
     }
 
-    /// Wraps `archive` in a reader that records its framing.
+    /// Wraps `archive` in a reader that records the archive's headers and padding as they are read.
     pub(super) fn reading<R: Read>(&self, archive: R) -> Recorded<'_, R> {
         Recorded { archive, recorder: self }
     }
 
-    /// Runs `copy` and records the bytes that it reads as a reference to the file at `path` in the layer.
+    /// Runs `copy`. Instead of the bytes that `copy` reads, records a reference to the extracted file at `path` in the
+    /// layer.
     pub(super) fn file<T>(&self, path: &str, length: u64, copy: impl FnOnce() -> T) -> io::Result<T> {
         if self.whole.get() {
             return Ok(copy());
@@ -75,8 +76,9 @@ impl Recorder {
         Ok(copied)
     }
 
-    /// Switches to recording file contents inline, including those already read. Call this before removing a file that
-    /// the same archive created. That is rare, because few archives have duplicate entries.
+    /// Switches to storing file contents in the framing file itself, including the contents of files that were already
+    /// read. Call this before removing a file that was extracted from the same archive. This is rarely needed, because
+    /// few archives have duplicate entries.
     pub(super) fn keep_contents(&self, layer: &OwnedFd) -> io::Result<()> {
         if self.whole.replace(true) {
             return Ok(());
@@ -133,7 +135,7 @@ impl<R: Read> Read for Recorded<'_, R> {
 struct RecordReader(BufReader<GzDecoder<BufReader<File>>>);
 
 enum Record {
-    /// This many literal bytes follow in the framing file.
+    /// The number of literal archive bytes that follow in the framing file.
     Bytes(u64),
     /// Path and length of a file.
     File(String, u64),
@@ -146,7 +148,7 @@ impl RecordReader {
 
     /// Reads the next record, or returns `None` at the end.
     fn next(&mut self) -> io::Result<Option<Record>> {
-        let invalid_record = || damaged("its framing file has an invalid record");
+        let invalid_record = || damaged("the file that stores its tar headers has an invalid record");
         let mut kind = [0];
         if self.0.read(&mut kind)? == 0 {
             return Ok(None);
@@ -245,7 +247,7 @@ impl Read for Archive {
             None => self.framing.0.read(&mut buffer[..limit])?,
         };
         if count == 0 && limit > 0 {
-            return Err(damaged("a file is shorter than expected"));
+            return Err(damaged("one of its files is shorter than expected"));
         }
         self.left -= count as u64;
         if let Some((_, hash)) = &mut self.expected {

@@ -37,7 +37,7 @@ pub struct ImageImport {
     images: Vec<(Image, Vec<String>)>,
 }
 
-/// A staged layer: its extracted files, and the framing of its archive.
+/// A staged layer: its extracted files, and the headers and padding needed to reconstruct its archive.
 struct StagedLayer {
     layer: Layer,
     files: PathBuf,
@@ -76,11 +76,11 @@ impl ImageImport {
         let number = self.layers.len();
         let (files, framing) = (self.dir.join(format!("layer{number}")), self.dir.join(format!("layer{number}.gz")));
         let _ = std::fs::remove_dir_all(&files);
-        std::fs::create_dir(&files).context(|| format!("creating {}", files.display()))?;
-        let recorder = Recorder::create(&framing).context(|| format!("writing {}", framing.display()))?;
+        std::fs::create_dir(&files).context(|| format!("failed to create {}", files.display()))?;
+        let recorder = Recorder::create(&framing).context(|| format!("failed to write {}", framing.display()))?;
         let mut plain = Hashing::new(decompress(archive)?, self.limits.layer_bytes);
         let size = layer::unpack(&mut plain, &files, &recorder, self.privilege, &self.limits)?;
-        recorder.finish().context(|| format!("writing {}", framing.display()))?;
+        recorder.finish().context(|| format!("failed to write {}", framing.display()))?;
         let diff_id = plain.digest();
         let layer = Layer { dir: layer_dir(&diff_id)?, diff_id, size };
         if !self.layers.iter().any(|new| new.layer.diff_id == layer.diff_id) {
@@ -128,8 +128,8 @@ impl ImageImport {
         let image = Image {
             id: id.clone(),
             config_json: text,
-            // Decide this by content, not by metadata that an image could forge. An image whose base layer is the
-            // skeleton was built from a built-in image.
+            // Recognise images that need the machine's `/usr` by their content, because an image could forge its
+            // metadata. If an image's base layer is that of the built-in images, it was built from a built-in image.
             machine_userland: config.diff_ids.first().is_some_and(|lowest| builtin::is_skeleton(lowest)),
             config,
             layers: Vec::new(),
@@ -144,7 +144,8 @@ impl ImageImport {
 }
 
 impl Store {
-    /// Starts an import. No lock is held while it is staged, so a slow transfer doesn't block the store.
+    /// Starts an import. No lock is held while images and layers are being staged, so a slow transfer doesn't block the
+    /// store.
     pub fn begin_import(&self) -> Result<ImageImport> {
         Ok(ImageImport {
             dir: tempdir(&self.dir.join("tmp"))?,
@@ -168,7 +169,8 @@ impl Store {
         if !self.framing_path(&dir).exists() || !self.dir.join("layers").join(dir).exists() {
             import.layer(builtin::skeleton().as_slice())?;
             for new in &import.layers {
-                builtin::add_machine_files(&new.files).context(|| "creating the built-in images' files".into())?;
+                builtin::add_machine_files(&new.files)
+                    .context(|| "failed to create the built-in images' files".into())?;
             }
         }
         Ok(import)
@@ -203,7 +205,7 @@ impl Store {
         }
         // Store the layers before the index, so that a crash in between only leaves unreferenced files.
         for new in &import.layers {
-            let what = || format!("storing layer {}", new.layer.diff_id);
+            let what = || format!("failed to store layer {}", new.layer.diff_id);
             std::fs::rename(&new.framing, self.framing_path(&new.layer.dir)).context(what)?;
             let to = self.dir.join("layers").join(&new.layer.dir);
             if !to.exists() {
@@ -233,12 +235,13 @@ impl Store {
                 format!("the archive of layer {diff_id} is not on this node: load or pull its image again"),
             )
         })?;
-        let what = || format!("reading layer {diff_id}");
+        let what = || format!("failed to read layer {diff_id}");
         let files = std::fs::File::open(self.dir.join("layers").join(&layer.dir)).context(what)?;
         Archive::open(&self.framing_path(&layer.dir), files.into(), Some(check_digest(diff_id)?)).context(what)
     }
 
-    /// Finds a layer. Layers stored by earlier versions have no framing file and are treated as missing.
+    /// Finds a layer. Layers stored by earlier versions of swarmlab are treated as missing, because they lack the
+    /// framing file that is needed to reconstruct their archive.
     fn layer_of(&self, index: &super::Index, diff_id: &str) -> Option<Layer> {
         let mut layers = index.images.values().flat_map(|image| &image.layers);
         layers.find(|layer| layer.diff_id == diff_id).filter(|layer| self.framing_path(&layer.dir).exists()).cloned()

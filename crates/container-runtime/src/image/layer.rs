@@ -42,13 +42,14 @@ pub(crate) struct ExtractOptions {
 
 /// How an archive is interpreted.
 enum Purpose<'a> {
-    /// An image layer, whose framing is recorded.
+    /// An image layer. The archive's headers and padding are recorded, so that it can be reconstructed later.
     Layer(&'a Recorder),
     /// Plain files. Whiteouts have no special meaning, and device nodes are skipped.
     Files(ExtractOptions),
 }
 
-/// Extracts a layer and records its framing. Returns the total size of its files.
+/// Extracts a layer, and records the headers and padding needed to reconstruct its archive. Returns the total size of
+/// the layer's files.
 pub(super) fn unpack(
     tar: impl Read,
     to: &Path,
@@ -56,7 +57,7 @@ pub(super) fn unpack(
     privilege: Privilege,
     limits: &Limits,
 ) -> Result<u64> {
-    let root = File::open(to).context(|| format!("opening {}", to.display()))?;
+    let root = File::open(to).context(|| format!("failed to open {}", to.display()))?;
     Unpacker::new(root.into(), Purpose::Layer(recorder), privilege, limits).all(recorder.reading(tar), limits)
 }
 
@@ -76,7 +77,7 @@ struct Unpacker<'a> {
     purpose: Purpose<'a>,
     privilege: Privilege,
     bytes: u64,
-    /// The limit for `bytes`. The archive itself can be far smaller because of sparse files.
+    /// The maximum total size of the extracted files. The archive itself can be far smaller because of sparse files.
     max_bytes: u64,
     /// Directory mtimes. They are applied last, because adding entries changes a directory's mtime.
     times: BTreeMap<String, u64>,
@@ -142,7 +143,8 @@ impl<'a> Unpacker<'a> {
             return Err(Error::invalid(format!("cannot write to /{path}: it is on a kernel pseudo-filesystem")));
         }
         if name == OPAQUE && is_layer {
-            // The name of the attribute depends on whether overlayfs is mounted in a user namespace.
+            // Mark the directory as opaque. The name of the extended attribute for this depends on whether overlayfs is
+            // mounted in a user namespace.
             return self.opaque(&parent);
         }
         if let Some(hidden) = name.strip_prefix(WHITEOUT).filter(|_| is_layer) {
@@ -150,11 +152,13 @@ impl<'a> Unpacker<'a> {
                 return Ok(()); // internal aufs metadata
             }
             if matches!(hidden, "" | "." | "..") {
-                return Err(Error::invalid(format!("invalid layer: whiteout of {hidden:?}")));
+                return Err(Error::invalid(format!(
+                    "invalid layer: a whiteout (deletion marker) has the invalid target {hidden:?}"
+                )));
             }
             self.clear(&parent, hidden)?;
             return mknodat(parent.as_fd(), hidden, SFlag::S_IFCHR, Mode::empty(), 0)
-                .context(|| format!("creating the whiteout {path}"));
+                .context(|| format!("failed to create the whiteout {path}"));
         }
         let kind = e.header().entry_type();
         let mode = Mode::from_bits_truncate(e.header().mode().map_err(bad)? & 0o7777);
@@ -166,10 +170,10 @@ impl<'a> Unpacker<'a> {
                     if open(&parent, name, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).is_err() {
                         self.may_replace(&path, "non-directory", "directory")?;
                         self.clear(&parent, name)?;
-                        mkdirat(parent.as_fd(), name, Mode::S_IRWXU).context(|| format!("creating {path}"))?;
+                        mkdirat(parent.as_fd(), name, Mode::S_IRWXU).context(|| format!("failed to create {path}"))?;
                     }
                 }
-                Err(err) => return Err(err).context(|| format!("creating {path}")),
+                Err(err) => return Err(err).context(|| format!("failed to create {path}")),
             }
             return self.attributes(&path, e, true);
         }
@@ -177,7 +181,7 @@ impl<'a> Unpacker<'a> {
             self.may_replace(&path, "directory", "non-directory")?;
         }
         self.clear(&parent, name)?;
-        let what = || format!("unpacking {path}");
+        let what = || format!("failed to unpack {path}");
         match kind {
             tar::EntryType::Regular | tar::EntryType::Continuous | tar::EntryType::GNUSparse => {
                 let flags = OFlag::O_WRONLY | OFlag::O_CREAT | OFlag::O_EXCL | OFlag::O_NOFOLLOW;
@@ -190,7 +194,8 @@ impl<'a> Unpacker<'a> {
                         self.max_bytes
                     )));
                 }
-                // The archive holds only parts of a sparse file, so those are recorded inline in the framing file.
+                // The archive omits the holes of a sparse file, so its bytes differ from the extracted file's. They are
+                // therefore stored in the framing file itself.
                 let n = match &self.purpose {
                     Purpose::Layer(recorder) if kind != tar::EntryType::GNUSparse => {
                         recorder.file(&path, size, || std::io::copy(e, &mut file)).context(what)?
@@ -199,28 +204,32 @@ impl<'a> Unpacker<'a> {
                 };
                 let n = n.map_err(bad)?;
                 if n != size {
-                    return Err(Error::invalid(format!("invalid layer: it ends in the middle of {path}")));
+                    return Err(Error::invalid(format!("invalid layer: the archive ends in the middle of {path}")));
                 }
                 self.bytes += n;
             }
             tar::EntryType::Symlink => {
                 let target = e.link_name_bytes().unwrap_or_default().into_owned();
-                let target = CString::new(target).map_err(|_| Error::invalid("invalid layer: NUL in a link"))?;
+                let target = CString::new(target)
+                    .map_err(|_| Error::invalid("invalid layer: a symlink's target contains a NUL byte"))?;
                 symlinkat(target.as_c_str(), parent.as_fd(), name).context(what)?;
             }
             tar::EntryType::Link => {
                 let target = self.placed(clean(&e.link_name_bytes().unwrap_or_default())?);
                 let (tdir, tname) = target.rsplit_once('/').unwrap_or((".", &target));
-                let from = self
-                    .at(tdir, OFlag::O_PATH | OFlag::O_DIRECTORY)
-                    .map_err(|err| Error::invalid(format!("invalid layer: {path} is a link to {target}: {err}")))?;
-                return linkat(from.as_fd(), tname, parent.as_fd(), name, AtFlags::empty())
-                    .map_err(|err| Error::invalid(format!("invalid layer: {path} is a link to {target}: {err}")));
+                let from = self.at(tdir, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|err| {
+                    Error::invalid(format!("invalid layer: cannot hard-link {path} to {target}: {err}"))
+                })?;
+                return linkat(from.as_fd(), tname, parent.as_fd(), name, AtFlags::empty()).map_err(|err| {
+                    Error::invalid(format!("invalid layer: cannot hard-link {path} to {target}: {err}"))
+                });
             }
             tar::EntryType::Fifo => mknodat(parent.as_fd(), name, SFlag::S_IFIFO, mode, 0).context(what)?,
             tar::EntryType::Char | tar::EntryType::Block => {
                 if self.options().is_some_and(|options| options.no_devices) {
-                    return Err(Error::invalid(format!("invalid layer: {path} is a device")));
+                    return Err(Error::invalid(format!(
+                        "invalid layer: {path} is a device file, which is not allowed"
+                    )));
                 }
                 if self.privilege.is_confined() || !is_layer {
                     return Ok(()); // Device nodes need real root, and each container gets a fresh /dev anyway.
@@ -247,7 +256,7 @@ impl<'a> Unpacker<'a> {
                 let parent = self.parent(up)?;
                 match mkdirat(parent.as_fd(), name, Mode::from_bits_truncate(0o755)) {
                     Ok(()) | Err(Errno::EEXIST) => {}
-                    Err(e) => return Err(e).context(|| format!("creating {dir}")),
+                    Err(e) => return Err(e).context(|| format!("failed to create {dir}")),
                 }
                 // If a dangling symlink is in the way, the lookup fails again. Report that instead of looping.
                 self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY)
@@ -262,23 +271,23 @@ impl<'a> Unpacker<'a> {
             return Ok(());
         }
         if let Purpose::Layer(recorder) = &self.purpose {
-            recorder.keep_contents(&self.root).context(|| format!("replacing {name}"))?;
+            recorder.keep_contents(&self.root).context(|| format!("failed to replace {name}"))?;
         }
         match unlinkat(parent.as_fd(), name, UnlinkatFlags::NoRemoveDir) {
             Ok(()) | Err(Errno::ENOENT) => Ok(()),
             Err(Errno::EISDIR) => {
                 let path = format!("/proc/self/fd/{}/{name}", parent.as_raw_fd());
-                std::fs::remove_dir_all(path).context(|| format!("replacing {name}"))
+                std::fs::remove_dir_all(path).context(|| format!("failed to replace {name}"))
             }
-            Err(e) => Err(e).context(|| format!("replacing {name}")),
+            Err(e) => Err(e).context(|| format!("failed to replace {name}")),
         }
     }
 
     fn attributes<R: Read>(&mut self, path: &str, e: &tar::Entry<'_, R>, directory: bool) -> Result<()> {
         let h = e.header();
         let (dir, name) = path.rsplit_once('/').unwrap_or((".", path));
-        let parent = self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| format!("entering {dir}"))?;
-        let what = || format!("setting the attributes of {path}");
+        let parent = self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| format!("failed to enter {dir}"))?;
+        let what = || format!("failed to set the attributes of {path}");
         if self.privilege.has_users() {
             let id = |r: std::io::Result<u64>| r.map_err(|e| Error::invalid(format!("invalid layer: {e}")));
             let (uid, gid) = match self.options().and_then(|options| options.owner) {
@@ -327,7 +336,7 @@ impl<'a> Unpacker<'a> {
         let needed =
             if self.privilege.is_confined() { set(c"user.overlay.opaque") } else { set(c"trusted.overlay.opaque") };
         needed.context(|| {
-            "marking a directory as opaque (the state directory's filesystem must support extended attributes)".into()
+            "failed to mark a directory as opaque (the state directory's filesystem must support extended attributes)".into()
         })
     }
 }

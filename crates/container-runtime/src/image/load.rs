@@ -63,7 +63,7 @@ pub(super) fn read(
     known: &dyn Fn(&str) -> bool,
 ) -> Result<()> {
     let blobs = import.dir().join("blobs");
-    std::fs::create_dir(&blobs).context(|| format!("creating {}", blobs.display()))?;
+    std::fs::create_dir(&blobs).context(|| format!("failed to create {}", blobs.display()))?;
     let contents = Contents::unpack(archive, &blobs, limits)?;
     let mut loader = Loader { contents, import, known };
     if loader.contents.has("manifest.json") {
@@ -111,7 +111,7 @@ impl Loader<'_> {
                 .get("io.containerd.image.name")
                 .or(d.annotations.get("org.opencontainers.image.ref.name"));
             let names = match name {
-                // A bare tag, as written by skopeo, has no repository and can't be used as a name.
+                // skopeo writes only a tag here. Without a repository, the tag can't be used as an image name.
                 Some(n) if n.contains('/') || n.contains(':') => vec![ImageReference::tagged(n)?],
                 _ => Vec::new(),
             };
@@ -126,14 +126,14 @@ impl Loader<'_> {
     /// Loads the images that a descriptor refers to, and returns how many there were.
     fn descriptor(&mut self, d: &Descriptor, names: &[ImageReference], depth: u32) -> Result<usize> {
         if depth > 4 {
-            return Err(Error::invalid("image indexes nested too deeply"));
+            return Err(Error::invalid("the archive's image indexes are nested too deeply"));
         }
         let (bytes, _) = self.blob_json(d)?;
         if d.media_type.contains("index") || d.media_type.contains("manifest.list") {
             let index: OciIndex = parse(&d.digest, &bytes)?;
             let mut found = 0;
             for inner in &index.manifests {
-                // Build attestations have the platform unknown/unknown.
+                // Skip build attestations, which have the platform `unknown/unknown`.
                 if inner.platform.as_ref().is_none_or(|p| p.os == "linux" && p.architecture == architecture()) {
                     found += self.descriptor(inner, names, depth + 1)?;
                 }
@@ -157,7 +157,7 @@ impl Loader<'_> {
         let bytes = self.contents.json(&name)?;
         if bytes.len() as u64 != d.size {
             return Err(Error::invalid(format!(
-                "{name} has {} bytes, but its descriptor says {}",
+                "{name} has {} bytes, but the archive lists its size as {}",
                 bytes.len(),
                 d.size
             )));
@@ -184,7 +184,7 @@ impl Loader<'_> {
         // Stage the image before extracting its layers, so that a platform mismatch fails early.
         self.import.image(config_json, names, digests)?;
         for (diff_id, (name, descriptor)) in config.diff_ids.iter().zip(sources) {
-            // Skip layers whose digest is already known. The archive may even omit them.
+            // Skip layers that the store or this import already has. The archive may even omit them.
             if !self.import.has(diff_id) && !(self.known)(diff_id) {
                 self.layer(diff_id, &name, descriptor)?;
             }
@@ -198,7 +198,7 @@ impl Loader<'_> {
         let got = self.import.layer(&mut packed)?.diff_id;
         if got != *diff_id {
             return Err(Error::invalid(format!(
-                "layer {name} is damaged: its digest is {got}, but the configuration says {diff_id}"
+                "layer {name} is damaged: its digest is {got}, but the image configuration expects {diff_id}"
             )));
         }
         if let Some((digest, expected)) = descriptor {

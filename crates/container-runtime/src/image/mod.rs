@@ -145,7 +145,7 @@ impl Store {
         let tmp = dir.join("tmp");
         let _ = std::fs::remove_dir_all(&tmp);
         for d in [tmp, dir.join("archives"), dir.join("layers").join(EMPTY_LAYER)] {
-            std::fs::create_dir_all(&d).context(|| format!("creating {}", d.display()))?;
+            std::fs::create_dir_all(&d).context(|| format!("failed to create {}", d.display()))?;
         }
         let mut index = match durable::read::<Index>(&dir.join("index.state")) {
             Ok(i) => i.unwrap_or_default(),
@@ -248,7 +248,8 @@ fn find(index: &Index, name: &str) -> Result<Arc<Image>> {
             return index
                 .images
                 .values()
-                // Accept the image ID as a digest too, because an image that has never been in a registry has no other.
+                // Also accept the image ID as a digest, because an image that has never been in a registry has no other
+                // digest.
                 .find(|i| {
                     i.digests.contains(&repo)
                         || (i.id == *d && index.tags.iter().any(|(t, id)| *id == i.id && same_repo(t, &r)))
@@ -290,13 +291,14 @@ pub(crate) fn check_digest(digest: &str) -> Result<&str> {
     }
 }
 
-/// Returns a layer's directory name. It uses 96 bits of the digest, so that 127 names fit in one page of mount options.
+/// Returns a layer's directory name. The name uses only 96 bits of the digest, so that 127 names fit in overlayfs's
+/// mount options, which are limited to one memory page.
 pub(crate) fn layer_dir(diff_id: &str) -> Result<String> {
     Ok(check_digest(diff_id)?[..24].to_owned())
 }
 
 fn tempdir(parent: &Path) -> Result<PathBuf> {
     let dir = parent.join(&crate::id::random_id()?[..16]);
-    std::fs::create_dir_all(&dir).context(|| format!("creating {}", dir.display()))?;
+    std::fs::create_dir_all(&dir).context(|| format!("failed to create {}", dir.display()))?;
     Ok(dir)
 }

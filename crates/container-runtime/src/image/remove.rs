@@ -20,10 +20,10 @@ pub enum Removed {
 }
 
 impl Store {
-    /// Removes a name, and deletes the image if that was its last name.
+    /// Removes a name from an image, and deletes the image if that was its last name.
     ///
-    /// `used` maps the IDs of images in use to a container that uses them. Deleting such an image fails unless `force`
-    /// is set, in which case only its names are removed and the containers keep their files.
+    /// `used` maps the ID of each image in use to a container that uses it. Deleting such an image fails unless `force`
+    /// is set. With `force`, only the image's names are removed, and the containers keep their files.
     pub fn remove(&self, name: &str, force: bool, used: &BTreeMap<String, String>) -> Result<Vec<Removed>> {
         let _files = lock(&self.files);
         let mut index = lock(&self.index);
@@ -75,7 +75,7 @@ impl Store {
         let kept: BTreeSet<&str> = index.images.values().flat_map(|i| &i.layers).map(|l| l.dir.as_str()).collect();
         for l in layers.iter().filter(|l| !kept.contains(l.dir.as_str())) {
             if let Err(e) = std::fs::remove_dir_all(self.dir.join("layers").join(&l.dir)) {
-                tracing::warn!(layer = l.dir, "deleting a layer: {e}");
+                tracing::warn!(layer = l.dir, "failed to delete a layer: {e}");
             }
             let _ = std::fs::remove_file(self.framing_path(&l.dir));
         }

@@ -115,7 +115,7 @@ impl Saving<'_> {
 }
 
 fn writing() -> String {
-    "writing the archive".into()
+    "failed to write the archive".into()
 }
 
 fn text<'a>(value: &'a Value, key: &str) -> &'a str {

@@ -1,7 +1,7 @@
 //! Creates, limits, reads and removes a container's cgroups.
 //!
-//! Device access is restricted in `inside::root` instead. Processes are never killed by cgroup, because the end of the
-//! PID namespace already kills them all.
+//! Device access is restricted in `inside::root`, not through cgroups. Cgroups aren't used to kill processes either,
+//! because the kernel kills all of a container's processes when its PID namespace ends.
 
 use std::fs::{self, File};
 use std::io::{ErrorKind, Write};
@@ -52,17 +52,17 @@ pub(crate) fn create(path: &str) -> Result<()> {
             dir.push(part);
             match fs::create_dir(&dir) {
                 Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-                    return Err(error).context(|| format!("creating the control group {}", dir.display()));
+                    return Err(error).context(|| format!("failed to create the control group {}", dir.display()));
                 }
                 _ => {}
             }
-            // In cgroup v1, a new cpuset has no CPUs or memory nodes until they are assigned. Another process may have
-            // created this cgroup and not assigned them yet.
+            // In cgroup v1, a new cpuset has no CPUs or memory nodes until they are assigned. Check even if the cgroup
+            // already existed, because the process that created it may not have assigned them yet.
             for name in ["cpuset.cpus", "cpuset.mems"].into_iter().filter(|_| !unified) {
                 let (file, source) = (dir.join(name), above.join(name));
                 if fs::read_to_string(&file).is_ok_and(|all| all.trim().is_empty()) {
                     let copied = fs::read(source).and_then(|all| fs::write(&file, all));
-                    copied.context(|| format!("copying {name} to the control group {}", dir.display()))?;
+                    copied.context(|| format!("failed to copy {name} to the control group {}", dir.display()))?;
                 }
             }
         }
@@ -70,18 +70,19 @@ pub(crate) fn create(path: &str) -> Result<()> {
     Ok(())
 }
 
-/// Opens a cgroup for a later [`join`], by which time the process may no longer be able to see it.
+/// Opens a cgroup's files for a later call to [`join`]. By then, the process may no longer be able to see the cgroup
+/// filesystem.
 pub(crate) fn open(path: &str) -> Result<Vec<File>> {
     let open = |dir: PathBuf| {
         let file = dir.join("cgroup.procs");
-        File::options().write(true).open(&file).context(|| format!("opening {}", file.display()))
+        File::options().write(true).open(&file).context(|| format!("failed to open {}", file.display()))
     };
     directories(path).into_iter().map(open).collect()
 }
 
 /// Moves the current process into the cgroup.
 pub(crate) fn join(group: Vec<File>) -> Result<()> {
-    group.into_iter().try_for_each(|mut file| file.write_all(b"0").context(|| "joining a control group".into()))
+    group.into_iter().try_for_each(|mut file| file.write_all(b"0").context(|| "failed to join a control group".into()))
 }
 
 /// Applies resource limits to a cgroup, using the v1 or v2 interface files.
@@ -98,7 +99,7 @@ pub(crate) fn limit(path: &str, resources: &Resources) -> Result<()> {
             );
             return Err(Error::new(Kind::Unsupported, message));
         };
-        fs::write(&file, &value).context(|| format!("limiting {what}: writing {value} to {}", file.display()))
+        fs::write(&file, &value).context(|| format!("failed to limit {what} by writing {value} to {}", file.display()))
     };
     let both = |value: i64| [value.to_string(), value.to_string()];
     let positive = |value: Option<i64>| value.filter(|value| *value > 0);

@@ -8,8 +8,9 @@ use serde::Serialize;
 
 use super::wire::{self, Kind};
 
-/// The limit on buffered output per client. Beyond it, an exec instance is blocked. An attached client that lags far
-/// behind is disconnected instead, because a suspended terminal must not stall the container.
+/// The maximum amount of output buffered for one client. Above this limit, an exec process is blocked until its client
+/// catches up. A client that is attached to the container itself is disconnected instead if it lags far behind, because
+/// a suspended terminal must not stall the container.
 pub(super) const BACKLOG: usize = 1 << 20;
 
 /// The role of a connection, which is set by its first frame.

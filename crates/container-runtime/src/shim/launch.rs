@@ -1,8 +1,8 @@
 //! Forks the shim to create a container process.
 //!
-//! Only the child of a process can enter a PID namespace, so each level of nesting needs an intermediate process that
-//! then exits. All of them are children of the shim, which reaps them. Their setup work doesn't affect the shim's
-//! memory.
+//! A process can't move into another PID namespace; only its new children start there. Each level of nesting therefore
+//! needs an intermediate process, which then exits. All of these processes are children of the shim, which reaps them.
+//! Their setup work doesn't affect the shim's memory.
 
 use std::convert::Infallible;
 use std::fs::File;
@@ -35,7 +35,7 @@ pub(super) fn create(plan: &Plan, dir: &Path, program: &Program, streams: Stream
     let mut spaces = OWN;
     spaces.set(CloneFlags::CLONE_NEWNET, plan.network == Network::New);
     fork_and_run(plan, |shim, groups| {
-        let what = || "creating the container's namespaces".to_owned();
+        let what = || "failed to create the container's namespaces".to_owned();
         if let Some(host) = plan.host {
             host.enter().context(what)?;
             continue_in_child(CloneFlags::empty()).context(what)?;
@@ -53,7 +53,7 @@ pub(super) fn exec(plan: &Plan, first: i32, program: &Program, streams: Streams)
     spaces.set(CloneFlags::CLONE_NEWNET, plan.network == Network::New || plan.network_path.is_some());
     spaces.set(CloneFlags::CLONE_NEWUSER, plan.host.is_some());
     fork_and_run(plan, |shim, groups| {
-        let what = || "joining the container".to_owned();
+        let what = || "failed to join the container's namespaces".to_owned();
         let first = open_process(first).context(what)?;
         setns(first, spaces).context(what)?;
         continue_in_child(CloneFlags::empty()).context(what)?;
@@ -67,7 +67,7 @@ pub(super) fn exec(plan: &Plan, first: i32, program: &Program, streams: Streams)
 fn fork_and_run(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Infallible>) -> Result<ToChild> {
     let (child_link, shim) = link::pair()?;
     // SAFETY: the shim is single-threaded, so the child can safely run arbitrary code after the fork.
-    if let ForkResult::Parent { .. } = unsafe { fork() }.context(|| "forking the shim".into())? {
+    if let ForkResult::Parent { .. } = unsafe { fork() }.context(|| "failed to fork the shim".into())? {
         return Ok(child_link);
     }
     drop(child_link);
@@ -77,10 +77,10 @@ fn fork_and_run(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Inf
         let groups = plan.cgroup.as_deref().map_or(Ok(Vec::new()), cgroup::open)?;
         if let Some(score) = plan.oom_score_adj {
             std::fs::write("/proc/self/oom_score_adj", score.to_string())
-                .context(|| format!("setting oom_score_adj to {score}"))?;
+                .context(|| format!("failed to set oom_score_adj to {score}"))?;
         }
         // Keep processes in the container from inspecting this copy of the shim.
-        prctl::set_dumpable(false).context(|| "forking the shim".into())?;
+        prctl::set_dumpable(false).context(|| "failed to fork the shim".into())?;
         work(&shim, groups)
     }));
     let error = match done {

@@ -31,7 +31,7 @@ pub(super) struct Ready {
 
 /// Creates both ends of the socket.
 pub(super) fn pair() -> Result<(ToChild, ToShim)> {
-    let what = || "creating a socket pair".to_owned();
+    let what = || "failed to create a socket pair".to_owned();
     let (ours, theirs) =
         socketpair(AddressFamily::Unix, SockType::SeqPacket, None, SockFlag::SOCK_CLOEXEC).context(what)?;
     setsockopt(&ours, sockopt::PassCred, &true).context(what)?;
@@ -39,10 +39,10 @@ pub(super) fn pair() -> Result<(ToChild, ToShim)> {
 }
 
 impl ToChild {
-    /// Waits for the next message, which is either readiness or an error. Returns `None` once the process has called
-    /// `exec` or died.
+    /// Waits for the process's next message, which says either that it is ready or that it failed. Returns `None` once
+    /// the process has called `exec` or died.
     pub(super) fn receive(&self) -> Result<Option<Ready>> {
-        let what = || "reading a message from the container's process".to_owned();
+        let what = || "failed to read a message from the container's process".to_owned();
         let mut bytes = vec![0; MAX_MESSAGE];
         let mut space = nix::cmsg_space!(UnixCredentials, RawFd);
         let mut slices = [IoSliceMut::new(&mut bytes)];
@@ -67,8 +67,9 @@ impl ToChild {
         if length == 0 {
             return Ok(None);
         }
-        let result: Result<()> = serde_json::from_slice(&bytes[..length])
-            .map_err(|error| Error::internal(format!("decoding a message from the container's process: {error}")))?;
+        let result: Result<()> = serde_json::from_slice(&bytes[..length]).map_err(|error| {
+            Error::internal(format!("failed to decode a message from the container's process: {error}"))
+        })?;
         result.map(|()| Some(Ready { pid, terminal }))
     }
 
@@ -76,7 +77,7 @@ impl ToChild {
     pub(super) fn start(&self) -> Result<()> {
         send(self.0.as_raw_fd(), b"start", MsgFlags::MSG_NOSIGNAL)
             .map(drop)
-            .context(|| "starting the container's process".into())
+            .context(|| "failed to start the container's process".into())
     }
 }
 
@@ -103,7 +104,7 @@ impl ToShim {
         let bytes = serde_json::to_vec(what).map_err(|error| Error::internal(error.to_string()))?;
         sendmsg::<()>(self.0.as_raw_fd(), &[IoSlice::new(&bytes)], with, MsgFlags::MSG_NOSIGNAL, None)
             .map(drop)
-            .context(|| "sending a message to the shim".into())
+            .context(|| "failed to send a message to the shim".into())
     }
 
     /// Waits for [`ToChild::start`].
@@ -112,7 +113,7 @@ impl ToShim {
             match recv(self.0.as_raw_fd(), &mut [0; 8], MsgFlags::empty()) {
                 Err(Errno::EINTR) => {}
                 Ok(0) => return Err(Error::internal("the shim exited before starting the container")),
-                other => return other.map(drop).context(|| "waiting for the start request".into()),
+                other => return other.map(drop).context(|| "failed to wait for the start request".into()),
             }
         }
     }

@@ -42,7 +42,7 @@ use process::Process;
 /// The entry point of `swarmlab shim DIR`. It must be called before any thread is spawned.
 pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
     let Some(dir) = args.into_iter().next().map(PathBuf::from) else {
-        eprintln!("swarmlab shim: expected the container's directory");
+        eprintln!("swarmlab shim: expected the container's directory as an argument");
         return ExitCode::from(2);
     };
     match run(&dir) {
@@ -65,11 +65,11 @@ fn run(dir: &Path) -> Result<()> {
         Ok(c) => serde_json::to_vec(&Ok::<i32, Error>(c.init.pid)),
         Err(e) => serde_json::to_vec(&Err::<i32, Error>(e.clone())),
     };
-    // Terminate the message with a newline instead of EOF, because the intermediate forks may still have this pipe
-    // open.
+    // End the message with a newline. The daemon can't wait for EOF, because the shim's intermediate child processes
+    // may still have this pipe open.
     let mut line = line.unwrap_or_default();
     line.push(b'\n');
-    ready.write_all(&line).context(|| "reporting to the daemon".into())?;
+    ready.write_all(&line).context(|| "failed to report the container's status to the daemon".into())?;
     drop(ready);
     let created = created?;
     serve::Shim::new(dir, created, signals).run()
@@ -87,10 +87,10 @@ struct Created {
 }
 
 fn create(dir: &Path) -> Result<Created> {
-    let text =
-        std::fs::read(dir.join(Paths::PLAN)).context(|| format!("reading {}", dir.join(Paths::PLAN).display()))?;
-    let mut plan: Plan =
-        serde_json::from_slice(&text).map_err(|e| Error::internal(format!("reading the plan: {e}")))?;
+    let text = std::fs::read(dir.join(Paths::PLAN))
+        .context(|| format!("failed to read {}", dir.join(Paths::PLAN).display()))?;
+    let mut plan: Plan = serde_json::from_slice(&text)
+        .map_err(|e| Error::internal(format!("failed to parse the container's plan.json: {e}")))?;
     let log = LogWriter::open(&dir.join(Paths::LOGS), plan.log.clone())?;
     let rootfs = rootfs::mount_overlay(&plan, dir)?;
     rootfs::take_from_host(&mut plan, dir)?;
@@ -144,15 +144,15 @@ fn start_init(
     Ok((child_link, listener, run))
 }
 
-/// Creates the pipes for the standard streams and returns the shim's and the child's ends. A terminal is opened by the
-/// child instead.
+/// Creates the pipes for the standard streams, and returns the shim's ends and the child's ends. If the process needs a
+/// terminal, the child opens the terminal itself.
 fn streams(tty: bool, stdin: bool) -> Result<(Process, Streams)> {
     let mut ours = Process::default();
     let mut theirs = Streams::default();
     if tty {
         return Ok((ours, theirs));
     }
-    let pipe = || pipe2(nix::fcntl::OFlag::O_CLOEXEC).context(|| "creating a pipe".into());
+    let pipe = || pipe2(nix::fcntl::OFlag::O_CLOEXEC).context(|| "failed to create a pipe".into());
     let (out, their_out) = pipe()?;
     let (err, their_err) = pipe()?;
     (ours.out, theirs.stdout) = (Some(nonblocking(out)?), Some(their_out));
@@ -166,23 +166,28 @@ fn streams(tty: bool, stdin: bool) -> Result<(Process, Streams)> {
 
 fn nonblocking(fd: OwnedFd) -> Result<OwnedFd> {
     fcntl(fd.as_fd(), FcntlArg::F_SETFL(nix::fcntl::OFlag::O_NONBLOCK))
-        .context(|| "making a stream non-blocking".into())?;
+        .context(|| "failed to make a stream non-blocking".into())?;
     Ok(fd)
 }
 
 fn listen(dir: &Path, name: &str) -> Result<UnixListener> {
-    let handle = File::open(dir).context(|| format!("opening {}", dir.display()))?;
+    let handle = File::open(dir).context(|| format!("failed to open {}", dir.display()))?;
     let _ = std::fs::remove_file(dir.join(name));
     UnixListener::bind(Paths::short_socket(&handle, name))
-        .context(|| format!("listening on {}", dir.join(name).display()))
+        .context(|| format!("failed to listen on {}", dir.join(name).display()))
 }
 
-/// Moves the readiness pipe off stdout, so that no container process inherits it.
+/// Moves the pipe on which the shim reports to the daemon from stdout to another descriptor, so that no container
+/// process inherits the pipe.
 fn detach_stdio() -> Result<File> {
-    let ready = std::io::stdout().as_fd().try_clone_to_owned().context(|| "duplicating the readiness pipe".into())?;
-    let null = File::options().read(true).write(true).open("/dev/null").context(|| "opening /dev/null".into())?;
-    dup2_stdin(&null).context(|| "detaching standard input".into())?;
-    dup2_stdout(&null).context(|| "detaching standard output".into())?;
+    let ready = std::io::stdout()
+        .as_fd()
+        .try_clone_to_owned()
+        .context(|| "failed to duplicate the shim's pipe to the daemon".into())?;
+    let null =
+        File::options().read(true).write(true).open("/dev/null").context(|| "failed to open /dev/null".into())?;
+    dup2_stdin(&null).context(|| "failed to detach standard input".into())?;
+    dup2_stdout(&null).context(|| "failed to detach standard output".into())?;
     Ok(File::from(ready))
 }
 
@@ -191,6 +196,7 @@ fn watch_signals() -> Result<SignalFd> {
     for s in [Signal::SIGCHLD, Signal::SIGTERM, Signal::SIGINT, Signal::SIGHUP] {
         set.add(s);
     }
-    set.thread_block().context(|| "blocking signals".into())?;
-    SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK).context(|| "creating a signalfd".into())
+    set.thread_block().context(|| "failed to block signals".into())?;
+    SignalFd::with_flags(&set, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
+        .context(|| "failed to create a signalfd".into())
 }

@@ -30,7 +30,8 @@ impl Process {
         self.pid = ready.pid;
         let Some(master) = ready.terminal else { return Ok(()) };
         let master = super::nonblocking(master)?;
-        let copy = master.try_clone().map_err(|e| crate::Error::internal(format!("duplicating the terminal: {e}")))?;
+        let copy =
+            master.try_clone().map_err(|e| crate::Error::internal(format!("failed to duplicate the terminal: {e}")))?;
         (self.stdin, self.out, self.tty) = (Some(copy), Some(master), true);
         Ok(())
     }

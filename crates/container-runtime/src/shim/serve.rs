@@ -50,7 +50,7 @@ pub(super) struct Shim {
     buf: Vec<u8>,
 }
 
-/// An exec process. It has the same key as its connection.
+/// An exec process. It is stored under the same key as the client connection that started it.
 struct Exec {
     spec: ExecSpec,
     process: Process,
@@ -158,7 +158,7 @@ impl Shim {
         let timeout = if self.ended.is_some() { PollTimeout::from(200u16) } else { PollTimeout::NONE };
         match poll(&mut fds, timeout) {
             Ok(_) | Err(nix::errno::Errno::EINTR) => {}
-            Err(e) => return Err(e).context(|| "waiting for events".into()),
+            Err(e) => return Err(e).context(|| "failed to wait for events".into()),
         }
         let ready = fds.iter().map(|f| f.revents().unwrap_or(PollFlags::empty()));
         Ok(tokens.into_iter().zip(ready).filter(|(_, r)| !r.is_empty()).collect())
@@ -244,8 +244,9 @@ impl Shim {
         self.reap();
     }
 
-    /// Reaps exited children. While an exec is starting, only known PIDs are reaped. That exec may already have exited,
-    /// and leaving it unreaped keeps its PID from being reused.
+    /// Reaps exited children. While an exec process is starting, the shim doesn't know its PID yet, so only children
+    /// with known PIDs are reaped. The exec process may already have exited, and leaving it unreaped keeps its PID from
+    /// being reused.
     fn reap(&mut self) {
         let mut known: Vec<Option<Pid>> = vec![None];
         if self.execs.values().any(|exec| exec.starting.is_some()) {
@@ -267,7 +268,8 @@ impl Shim {
         if let (Some(code), None) = (self.reaped.get(&self.init.pid).copied(), self.ended) {
             self.init_ended(code);
         }
-        // Discard the exit codes of intermediate forks, unless an exec is still starting and may claim one.
+        // Discard the exit codes of intermediate child processes. Keep them while an exec process is still starting,
+        // because one of the codes may belong to that process.
         if self.execs.values().all(|e| e.starting.is_none()) {
             let exec_pids: Vec<i32> = self.execs.values().map(|e| e.process.pid).collect();
             self.reaped.retain(|pid, _| exec_pids.contains(pid));
@@ -281,7 +283,7 @@ impl Shim {
             // A full disk must not stop the container. Drop the output and log the failure to `shim.log` once.
             let stored = self.log.write(stream, &buf[..n], durable::now_nanos()).unwrap_or_else(|e| {
                 if !std::mem::replace(&mut self.log_failed, true) {
-                    eprintln!("writing the container's log: {e}; some output was lost");
+                    eprintln!("failed to write the container's log: {e}; some output was lost");
                 }
                 false
             });
@@ -292,7 +294,8 @@ impl Shim {
                         c.send(kind, &buf[..n]);
                         c.dead |= c.backlog() > 4 * BACKLOG;
                     }
-                    // One pending notification is enough, because the follower reads to the end of the log.
+                    // One pending notification is enough, because a client that follows the log always reads to its
+                    // end.
                     Role::Follow if stored && c.backlog() == 0 => c.send_json(&Reply::Notice(Notice::LogGrew)),
                     _ => {}
                 }
@@ -312,7 +315,7 @@ impl Shim {
         let oom = code == 137 && group.is_some_and(cgroup::oom_killed);
         let exit = ExitState { code, oom, at, error: None };
         if let Err(e) = durable::write(&self.dir.join(Paths::EXIT), &exit) {
-            eprintln!("recording the exit: {e}");
+            eprintln!("failed to record the container's exit status: {e}");
         }
         group.map(cgroup::remove);
         let _ = std::fs::remove_file(self.dir.join(Paths::SOCKET));
@@ -423,7 +426,8 @@ impl Shim {
         }
     }
 
-    // A stream starts with an acknowledgement. A client that has received it misses no later event.
+    // Turns a connection into a stream and sends the client an acknowledgement. The client receives every event that
+    // happens after the acknowledgement.
     fn become_role(&mut self, id: u64, role: Role) {
         let pid = self.init.pid;
         if let Some(c) = self.conns.get_mut(&id) {
@@ -445,7 +449,7 @@ impl Shim {
         for c in self.conns.values_mut().filter(|c| c.role == Role::Watch) {
             c.send_json(&Reply::Notice(Notice::Started { at }));
         }
-        // Most shims are idle from here on, so release the startup memory.
+        // Most shims are idle from here on, so release the memory that was only needed during startup.
         memory::give_back();
         Ok(())
     }

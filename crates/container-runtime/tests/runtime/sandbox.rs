@@ -20,7 +20,7 @@ pub fn rootless(args: &[String], state: &Path) -> Child {
     command.stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap()
 }
 
-/// The entry point of the `sandbox-init` mode.
+/// The entry point when this test binary is re-executed with the `sandbox-init` argument to set up the sandbox.
 pub fn init(args: Vec<String>) -> ExitCode {
     let (uid, gid) = (geteuid(), getegid());
     unshare(
@@ -45,7 +45,7 @@ pub fn init(args: Vec<String>) -> ExitCode {
         }
         ForkResult::Child => {
             root();
-            // PID 1 only reaps processes. A child runs the tests.
+            // PID 1 only reaps processes. Its child process runs the tests.
             match unsafe { fork() }.unwrap() {
                 ForkResult::Child => {
                     let exe = CString::new("/swarmlab-test").unwrap();

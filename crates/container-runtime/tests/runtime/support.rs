@@ -21,7 +21,7 @@ pub type Case = (&'static str, fn(Lab) -> Pin<Box<dyn Future<Output = Lab>>>);
 
 pub async fn open(dir: &Path, rootless: bool) -> Lab {
     let cgroups = if rootless { CgroupMode::Ignore } else { CgroupMode::Enforce { parent: group_of(dir) } };
-    // `RUNTIME_TEST_EXE` allows benchmarking the shim of another binary.
+    // Set `RUNTIME_TEST_EXE` to use another binary as the shim, for example to benchmark it.
     let shim_exe = std::env::var_os("RUNTIME_TEST_EXE").unwrap_or("/proc/self/exe".into()).into();
     let events = broadcast::Sender::new(1024);
     let sender = events.clone();

@@ -172,7 +172,7 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
         transfer.size += bytes.len() as u64;
         sink.write_all(bytes)
     });
-    // Show the data that arrived before a failure too.
+    // Flush even if the transfer failed, so that the data received before the failure is shown.
     let flushed = sink.flush();
     copied.map_err(|error| match error {
         http::BodyError::Short(left) => CurlError(18, format!("transfer closed with {left} bytes remaining to read")),

@@ -14,7 +14,8 @@ mod tcpdump;
 
 use std::process::ExitCode;
 
-/// The names of the applets. Each is a link to the swarmlab binary in [`DIR`].
+/// The names of the commands (applets) that the built-in images provide. Each is a link in [`DIR`] that points to the
+/// swarmlab binary.
 pub const APPLETS: [&str; 7] = ["curl", "htpasswd", "nc", "nslookup", "ping", "promtool", "tcpdump"];
 
 /// The directory that holds the applet links in a container.
@@ -76,7 +77,8 @@ impl Arguments {
         self.next()
     }
 
-    /// Returns the value of the last option: the rest of its argument, or else the next argument.
+    /// Returns the value of the option that was just parsed: the rest of the same argument (`-c3`), or else the next
+    /// argument (`-c 3`).
     fn value(&mut self) -> Option<String> {
         match self.letters.is_empty() {
             true => self.rest.next(),
@@ -84,7 +86,7 @@ impl Arguments {
         }
     }
 
-    /// Parses the value of the last option as a number of seconds.
+    /// Parses the value of the current option as a number of seconds.
     fn seconds(&mut self) -> Option<std::time::Duration> {
         let seconds: f64 = self.value()?.parse().ok()?;
         std::time::Duration::try_from_secs_f64(seconds).ok()

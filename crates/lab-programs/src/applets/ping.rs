@@ -97,7 +97,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
                 options.host = host;
                 continue;
             }
-            Argument::Operand(_) => return Err("more than one host".into()),
+            Argument::Operand(_) => return Err("expected one host, but got several".into()),
         };
         let number = |name: &str| format!("option {name} needs a number");
         match name.as_str() {
@@ -323,6 +323,6 @@ mod tests {
         assert_eq!(refused("-W -1 web"), "option -W needs a number");
         assert_eq!(refused("-f web"), "unknown option -f");
         assert_eq!(refused("-q"), "missing host");
-        assert_eq!(refused("a b"), "more than one host");
+        assert_eq!(refused("a b"), "expected one host, but got several");
     }
 }

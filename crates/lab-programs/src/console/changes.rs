@@ -1,11 +1,12 @@
-//! Translates the changes that a page can request into Docker API requests, without I/O.
+//! Translates the changes that a user can make in the web console into Docker API requests, without I/O.
 //!
-//! Updates carry the version that the user saw, so the managers reject them if the object has changed since.
+//! Each update carries the object version that the user saw, so the managers reject the update if the object has
+//! changed since.
 
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// A change requested by a page.
+/// A change that the user requested in the web console.
 #[derive(Debug, Deserialize)]
 #[serde(tag = "do", rename_all = "lowercase", deny_unknown_fields)]
 pub enum Change {
@@ -54,7 +55,8 @@ impl Change {
         }
     }
 
-    /// Builds the API request from the `current` object. Fails if the change doesn't apply to it.
+    /// Builds the API request, given the `current` state of the service or node. Fails if the change can't be applied
+    /// to that object.
     pub fn request(self, current: &Value) -> Result<Request, String> {
         let mut spec = current["Spec"].clone();
         let update = |service: &str, version: u64, more: &str, body: Value| Request {
@@ -83,7 +85,8 @@ impl Change {
                 *now = json!(image.trim());
                 update(&service, version, "", spec)
             }
-            // The managers ignore the spec and roll back to the one that they have stored.
+            // For a rollback, the managers ignore the spec in the request and use the previous spec that they have
+            // stored.
             Self::Rollback { service, version } => update(&service, version, "&rollback=previous", spec),
             Self::Remove { service } => {
                 Request { method: "DELETE", target: format!("/services/{}", id(&service)), body: Value::Null }

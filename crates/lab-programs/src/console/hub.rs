@@ -1,7 +1,7 @@
-//! Tracks a swarm's state for the connected pages.
+//! Tracks a swarm's state for the browser pages that are connected to the web console.
 //!
 //! Services, nodes and networks are refetched when the engine reports an event for them. There are no events for tasks,
-//! so they are polled. Polling slows down when responses are slow, and stops while no page is connected.
+//! so tasks are polled. Polling slows down when responses are slow, and stops while no page is connected.
 
 use std::collections::BTreeSet;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -31,15 +31,15 @@ const MAX_EVENTS: u64 = 300;
 /// The maximum length of a line in the event stream, in bytes.
 const MAX_EVENT_LENGTH: usize = 1 << 20;
 
-/// The kinds of object on the board, with the API paths that list them.
+/// The kinds of object that the console displays, with the API paths that list them.
 const LISTS: [(&str, &str); 3] = [("service", "/services"), ("node", "/nodes"), ("network", "/networks")];
 
 /// The swarm's state and its subscribers.
 pub struct Hub {
-    /// The managers to query. Any one of them is enough.
+    /// The managers to query. Only one of them needs to be reachable.
     engines: Vec<Docker>,
     state: Mutex<State>,
-    /// Signalled when the board changes or a refresh is needed.
+    /// Signalled when the displayed state changes or a refresh is needed.
     changed: Condvar,
 }
 
@@ -47,7 +47,7 @@ pub struct Hub {
 struct State {
     board: Board,
     pages: usize,
-    /// Whether the board is current, rather than left over from when a page was last connected.
+    /// Whether the stored state is up to date, rather than left over from when a browser page was last connected.
     fresh: bool,
     /// The entries of [`LISTS`] that need to be refetched.
     stale: BTreeSet<&'static str>,
@@ -56,7 +56,7 @@ struct State {
     engine: usize,
 }
 
-/// A page's subscription, which ends when it is dropped.
+/// A browser page's subscription to the swarm's state. Dropping this value ends the subscription.
 pub struct Page<'a> {
     hub: &'a Hub,
     moment: u64,
@@ -119,7 +119,7 @@ impl Hub {
         Page { hub: self, moment: 0 }
     }
 
-    /// Schedules a refetch of all lists.
+    /// Schedules a refetch of the services, nodes and networks.
     pub fn refresh(&self) {
         self.state().stale.extend(LISTS.map(|(kind, _)| kind));
         self.changed.notify_all();
@@ -133,7 +133,7 @@ impl Hub {
             let stale = {
                 let mut state = self.state();
                 while state.pages == 0 {
-                    // Changes are missed while no page is connected, so do a full refresh afterwards.
+                    // Nothing is polled while no browser page is connected, so do a full refresh once a page connects.
                     next_refresh = Instant::now();
                     state = self.changed.wait(state).unwrap_or_else(PoisonError::into_inner);
                 }
@@ -141,7 +141,8 @@ impl Hub {
                     state.stale.extend(LISTS.map(|(kind, _)| kind));
                     next_refresh = Instant::now() + FULL_REFRESH_INTERVAL;
                     last.clear();
-                    // A page that hasn't fetched a removal within a minute has disconnected.
+                    // Forget entries that were removed before the previous full refresh. A browser page that hasn't
+                    // fetched those removals within a minute must have disconnected.
                     let before = std::mem::replace(&mut seen, state.board.since(u64::MAX).0);
                     state.board.forget(before);
                 }
@@ -191,7 +192,7 @@ impl Hub {
         }
     }
 
-    /// Replaces all board entries of one kind. Returns whether anything changed.
+    /// Replaces all displayed objects of one kind, such as all services. Returns whether anything changed.
     fn show(&self, kind: &str, parts: Vec<(String, Value)>) -> bool {
         let mut state = self.state();
         let now: BTreeSet<&String> = parts.iter().map(|(name, _)| name).collect();
@@ -228,10 +229,10 @@ impl Hub {
         Ok(())
     }
 
-    /// Polls the tasks. Returns whether any have just changed or are changing state.
+    /// Polls the swarm's tasks. Returns whether any task has just changed or is changing state.
     ///
     /// If `idle` is set, this first fetches only the tasks that should be running and compares them with `last`, the
-    /// previous response. The full task history is much larger.
+    /// previous response. This avoids fetching the full task history, which is much larger.
     fn tasks(&self, last: &mut Vec<u8>, idle: bool) -> Result<bool, ApiError> {
         let engine = self.engine();
         if idle {
@@ -253,7 +254,7 @@ impl Hub {
     /// Follows the engine's event stream forever.
     pub fn watch_events_forever(&self) {
         loop {
-            // Ignore a broken stream. If the engine is down, polling reports it.
+            // Ignore errors from the event stream. If the engine is down, the polling thread reports that.
             let _ = self.listen();
             std::thread::sleep(IDLE_INTERVAL);
         }

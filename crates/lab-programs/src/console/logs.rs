@@ -1,4 +1,5 @@
-//! Prepares container logs for pages: splits them into lines, tags each with its task, and strips control sequences.
+//! Prepares container logs for display in the browser: splits them into lines, tags each line with its task, and strips
+//! control sequences.
 
 use std::io;
 

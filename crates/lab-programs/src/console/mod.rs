@@ -46,7 +46,7 @@ pub struct Console {
     pub name: String,
     /// The alphanumeric access key that every URL path starts with.
     pub key: String,
-    /// Whether pages may change services and nodes.
+    /// Whether the console's users may change services and nodes.
     pub changes: bool,
     /// Whether to accept only requests addressed to `localhost` or `127.0.0.1`.
     pub local: bool,
@@ -96,12 +96,12 @@ fn begin(args: &[String]) -> Result<(), String> {
     let key = match (variable("CONSOLE_KEY_FILE"), variable("CONSOLE_KEY")) {
         (Some(path), _) => std::fs::read_to_string(&path).map_err(|error| format!("failed to read {path}: {error}"))?,
         (None, Some(key)) => key,
-        (None, None) => random_name().map_err(|error| format!("failed to generate a key: {error}"))?,
+        (None, None) => random_name().map_err(|error| format!("failed to generate an access key: {error}"))?,
     };
     let key = key.trim().to_owned();
     if key.len() < MIN_KEY_LENGTH || !key.chars().all(|c| c.is_ascii_alphanumeric()) {
         return Err(format!(
-            "the key must be at least {MIN_KEY_LENGTH} characters long and contain only letters and digits"
+            "the access key must be at least {MIN_KEY_LENGTH} characters long and contain only letters and digits"
         ));
     }
     let listener = serving::listen(PORT).map_err(|error| format!("failed to listen on port {PORT}: {error}"))?;

@@ -128,7 +128,7 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
     let wanted =
         form_urlencoded::parse(request.head.query().as_bytes()).find(|(name, _)| name == "service" || name == "task");
     let Some((kind, id)) = wanted else {
-        return respond(stream, 400, "text/plain", "expected ?service=ID or ?task=ID\n");
+        return respond(stream, 400, "text/plain", "the URL must include ?service=ID or ?task=ID\n");
     };
     let options =
         [("stdout", "1"), ("stderr", "1"), ("timestamps", "1"), ("details", "1"), ("follow", "1"), ("tail", TAIL)];

@@ -5,7 +5,7 @@ use serde_json::{Map, Value, json};
 
 use crate::docker::printable;
 
-/// The maximum number of characters kept of names, messages and labels.
+/// Names, messages and labels are truncated to this number of characters.
 const MAX_TEXT_CHARS: usize = 500;
 
 /// Truncates untrusted text and replaces its control characters.
@@ -67,11 +67,12 @@ fn image(image: &str) -> String {
 }
 
 impl Task {
-    /// Returns the name and value of the task's board entry.
+    /// Returns the key and the JSON value that are sent to the browser for this task.
     pub fn part(&self) -> (String, Value) {
         let status = &self.status;
         let why = match status.err.is_empty() {
-            // In other states the message only repeats the state, such as "preparing".
+            // Show the message of a pending task. In other states, the message only repeats the state, such as
+            // "preparing".
             true if status.state == "pending" => &status.message,
             _ => &status.err,
         };
@@ -96,7 +97,7 @@ fn labels(of: &Value) -> Value {
     labels.map(|(name, value)| (short(name), json!(text(value)))).collect::<Map<_, _>>().into()
 }
 
-/// Returns the board entry for a node.
+/// Returns the JSON that is sent to the browser for a node.
 pub fn node(node: &Value) -> Value {
     let (spec, description) = (&node["Spec"], &node["Description"]);
     let resources = &description["Resources"];
@@ -110,7 +111,7 @@ pub fn node(node: &Value) -> Value {
     })
 }
 
-/// Returns the board entry for a service.
+/// Returns the JSON that is sent to the browser for a service.
 pub fn service(service: &Value) -> Value {
     let spec = &service["Spec"];
     let task = &spec["TaskTemplate"];
@@ -138,7 +139,7 @@ pub fn service(service: &Value) -> Value {
     })
 }
 
-/// Returns the board entry for a network.
+/// Returns the JSON that is sent to the browser for a network.
 pub fn network(network: &Value) -> Value {
     let subnets = network["IPAM"]["Config"].as_array().into_iter().flatten().map(|one| text(&one["Subnet"]));
     json!({
@@ -148,7 +149,7 @@ pub fn network(network: &Value) -> Value {
     })
 }
 
-/// Returns the board entry for one event from `/events`.
+/// Returns the JSON that is sent to the browser for one event from `/events`.
 pub fn event(event: &Value) -> Value {
     let attributes = &event["Actor"]["Attributes"];
     // Keep only the changed attributes. A container's labels are the same in every event.

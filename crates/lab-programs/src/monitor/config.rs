@@ -1,5 +1,5 @@
-//! The subset of the Prometheus configuration file that swarms need. Unknown fields are rejected with an error that
-//! names them.
+//! The subset of Prometheus's configuration file format that is needed to monitor a swarm. Unknown fields are rejected
+//! with an error that names them.
 
 use std::fmt;
 use std::path::Path;
@@ -81,7 +81,7 @@ pub struct Dns {
     pub port: Option<u16>,
 }
 
-/// Docker Swarm service discovery: targets listed by a manager.
+/// Docker Swarm service discovery, which asks a swarm manager for the list of targets.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Swarm {
@@ -239,7 +239,7 @@ impl Config {
             .chain(config.scrape_configs.iter().flat_map(|job| &job.scrape_interval))
             .any(|one| one.0 < MIN_INTERVAL)
         {
-            return invalid("intervals must be at least 500ms".to_owned());
+            return invalid("scrape and evaluation intervals must be at least 500ms".to_owned());
         }
         for (at, job) in config.scrape_configs.iter().enumerate() {
             let name = &job.job_name;

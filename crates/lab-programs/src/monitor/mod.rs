@@ -1,8 +1,9 @@
-//! A small Prometheus. It reads the same configuration, discovers and scrapes the same targets, serves the same queries
-//! over the same API, and raises alerts. What students learn here applies to the real Prometheus.
+//! A small reimplementation of Prometheus. It reads the same configuration, discovers and scrapes the same targets,
+//! serves the same queries over the same API, and raises alerts. What students learn here applies to the real
+//! Prometheus.
 //!
-//! Samples are kept in memory for one hour. Features that the labs don't need are not implemented. Using one in a file
-//! or a query gives an error that names it.
+//! Samples are kept in memory for one hour. Features that the labs don't need are not implemented. Using such a feature
+//! in a file or a query gives an error that names the feature.
 
 mod config;
 mod labels;

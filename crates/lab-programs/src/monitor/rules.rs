@@ -65,7 +65,7 @@ impl Alert {
 pub struct Rules {
     all: Vec<(Rule, Query)>,
     alerts: BTreeMap<Labels, Alert>,
-    /// The series that the last evaluation wrote, so that they can be marked as stale later.
+    /// The series that the last evaluation wrote. They are remembered so that they can be marked as stale later.
     written: BTreeSet<Labels>,
 }
 

@@ -52,7 +52,8 @@ fn scrape(monitor: &Monitor, target: &mut Target, limit: Duration) {
     let mut store = monitor.store.write().unwrap_or_else(PoisonError::into_inner);
     let mut add = |mut labels: Labels, value: f64| {
         for (name, value) in &target.labels.0 {
-            // Target labels override scraped ones, so that a target can't impersonate another.
+            // The target's configured labels override labels in the scraped data, so that one target can't impersonate
+            // another.
             if let Some(exported) = labels.0.insert(name.clone(), value.clone()) {
                 labels.set(&format!("exported_{name}"), exported);
             }
@@ -85,7 +86,7 @@ fn read(text: &str) -> Result<Vec<(Labels, f64)>, String> {
         if samples.len() == MAX_SAMPLES {
             return Err(format!("the target returned more than {MAX_SAMPLES} samples"));
         }
-        samples.push(sample(line).ok_or_else(|| format!("expected a sample, got {:?}", cut(line)))?);
+        samples.push(sample(line).ok_or_else(|| format!("expected a metric name and a value, got {:?}", cut(line)))?);
     }
     Ok(samples)
 }

@@ -26,11 +26,12 @@ pub struct Target {
     pub address: String,
     /// The URL path of the metrics.
     pub path: String,
-    /// The labels added to all of its series.
+    /// The labels that are added to all series scraped from this target.
     pub labels: Labels,
     /// The series from the last scrape.
     pub series: BTreeSet<Labels>,
-    /// The time of the last scrape in Unix milliseconds. `took` is its duration in seconds.
+    /// The time of the last scrape, in milliseconds since the Unix epoch. The `took` field below is that scrape's
+    /// duration in seconds.
     pub scraped: i64,
     pub took: f64,
     pub error: Option<String>,
@@ -64,7 +65,7 @@ impl Targets {
             .collect()
     }
 
-    /// Replaces a job's targets. Returns those that are gone.
+    /// Replaces a job's targets. Returns the old targets that aren't in the new list.
     pub fn replace(&self, job: usize, targets: Vec<Target>) -> Vec<Target> {
         let Some(known) = self.0.get(job) else { return Vec::new() };
         let current: BTreeSet<Labels> = targets.iter().map(|target| target.labels.clone()).collect();

@@ -1,5 +1,5 @@
-//! The two `promtool` commands that the labs need, with promtool's output format. One queries this monitor or a real
-//! Prometheus, and the other checks a configuration file.
+//! The two `promtool` commands that the labs need, with promtool's output format. `query instant` queries the lab's
+//! monitor or a real Prometheus, and `check config` checks a configuration file.
 
 use std::path::Path;
 use std::process::ExitCode;

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use serde_json::Value;
 
-/// A service whose image tag is being followed.
+/// A service that is updated whenever its image tag points to a new image.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Followed {
     pub id: String,
@@ -58,7 +58,7 @@ pub enum Step {
     Update,
     /// The tag points to an image that the service was rolled back from.
     RolledBack,
-    /// The tag points to an image that the service ran before its current one.
+    /// The tag points to an image that the service has run before, but no longer runs.
     Older,
 }
 
@@ -96,15 +96,18 @@ pub fn split(image: &str) -> (&str, Option<String>) {
 impl Followed {
     /// Returns the next action, given that the tag currently resolves to the digest `now`.
     ///
-    /// `back` allows returning to a previous image, because rebuilding the same source gives the same digest. It never
-    /// allows an image that was rolled back. `moved` means that the tag was seen moving to `now`. That is deliberate,
-    /// so it overrides the service's history.
+    /// `back` allows returning to an image that the service ran before, which is useful because rebuilding the same
+    /// source gives the same digest. `back` never allows an image that the service was rolled back from.
+    ///
+    /// `moved` means that this program saw the tag change to `now`. Someone moved the tag deliberately, so the service
+    /// is updated regardless of which images it ran before.
     pub fn step(&self, now: &str, tasks: &Tasks, back: bool, moved: bool) -> Step {
         let ran_before = tasks.digests.contains(now);
         match self.update.as_str() {
             "updating" | "rollback_started" => Step::Wait,
             _ if self.digest.as_deref() == Some(now) => match tasks.running.iter().any(|running| running != now) {
-                // Tasks also differ from the spec before the managers start an update, and after they pause one.
+                // Some tasks run a different image than the spec names. Either the managers have paused the update, or
+                // they haven't started it yet.
                 true if self.update.ends_with("paused") => Step::Stuck,
                 true => Step::Wait,
                 false => Step::Nothing,

@@ -1,9 +1,9 @@
 //! Updates services when their image tag points to a new image in the registry. Docker's rolling update does the rest.
-//! Services opt in with Swarmpit's label.
+//! Services opt in with the autoredeploy label of Swarmpit, a third-party Swarm UI.
 //!
-//! Registries are queried through the engine, so its certificates, insecure registries and network access apply, and
-//! the nodes can pull whatever it finds. A service's history is derived from its tasks, so the only state kept here is
-//! each tag's digest at the last poll.
+//! Registries are queried through the Docker engine, so the engine's certificates, insecure registries and network
+//! access apply, and the nodes can pull any image that is found. A service's history is derived from its tasks, so the
+//! only state kept here is each tag's digest at the last poll.
 
 mod credentials;
 mod follow;
@@ -21,7 +21,7 @@ use follow::{Followed, Step, Tasks};
 use crate::docker::{ApiError, Docker, SOCKET, printable, query};
 use crate::server;
 
-/// Swarmpit's autoredeploy label, as a filter.
+/// A filter for the label with which services opt in to automatic updates. The label is the one that Swarmpit uses.
 const LABEL: &str = "swarmpit.service.deployment.autoredeploy=true";
 /// The timeout for requests to the engine, which may itself be waiting for a registry.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -123,7 +123,7 @@ type ResolvedTags = BTreeMap<String, Result<String, String>>;
 struct Redeploy {
     docker: Docker,
     back: bool,
-    /// The services to follow. If empty, all services with the label are followed.
+    /// The services to keep up to date. If empty, all services with the autoredeploy label are kept up to date.
     services: Vec<String>,
     /// The last message logged for each service, used to suppress repeats.
     last_logged: BTreeMap<String, String>,
@@ -217,12 +217,12 @@ impl Redeploy {
             }
             match follow::read(service) {
                 Some(service) => all.push(service),
-                None => self.log(name, "its image has no tag to follow".to_owned()),
+                None => self.log(name, "cannot check for updates: the service's image has no tag".to_owned()),
             }
         }
         let missing = |name: &&String| !all.iter().any(|service| service.name == **name);
         match self.services.iter().find(missing) {
-            Some(name) => Err(format!("service {name:?} does not exist or has no tag to follow")),
+            Some(name) => Err(format!("service {name:?} does not exist, or its image has no tag")),
             None => Ok(all),
         }
     }
@@ -238,7 +238,7 @@ impl Redeploy {
         let digest = digest.filter(|digest| digest.len() < 256 && !digest.chars().any(char::is_control));
         digest
             .map(str::to_owned)
-            .ok_or(ApiError { status: 500, message: "the registry returned no valid digest".to_owned() })
+            .ok_or(ApiError { status: 500, message: "the registry did not return a valid digest".to_owned() })
     }
 
     fn tasks(&self, service: &Followed) -> Result<Tasks, ApiError> {
@@ -304,8 +304,8 @@ impl Redeploy {
     }
 }
 
-/// The status of a service. The overall status is the maximum, so that updates are awaited even if another one has
-/// failed.
+/// The result of checking one service. The overall result is the greatest variant among all services, so that the
+/// program waits for updates in progress even if another service's update has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
     Done,

@@ -1,5 +1,5 @@
 //! The registry's storage. Each blob is stored once, and each repository has small link files for its blobs, manifests
-//! and tags. The layout matches Docker's registry, so either can use the other's volume.
+//! and tags. The layout matches Docker's registry, so the two registries can use each other's volumes.
 //!
 //! Files are written under a temporary name and then renamed, so a crash never leaves a partial file. Uploads are
 //! handled in [`super::uploads`]. There is no garbage collection.
@@ -12,7 +12,7 @@ use super::manifest;
 use super::names::{Digest, Name, Reference, Tag, by_parts};
 use crate::random_name;
 
-/// The files under `docker/registry/v2`, as in Docker's registry.
+/// The registry's files, which are stored under `docker/registry/v2` as in Docker's registry.
 #[derive(Debug)]
 pub struct Store {
     root: PathBuf,

@@ -2,7 +2,8 @@
 //! variables as Docker's registry.
 //!
 //! Not supported: signatures, referrers, storage backends other than the filesystem, mirroring and garbage collection.
-//! Deleted content is no longer served, but stays on disk until Docker's registry collects it.
+//! Deleted content is no longer served, but stays on disk unless you run the garbage collector of Docker's registry on
+//! the same volume.
 
 mod disk;
 mod manifest;
@@ -41,7 +42,8 @@ use crate::server::{self, Connections, Head};
 const MAX_CLIENTS: usize = 256;
 /// The interval between purges of abandoned uploads.
 const PURGE_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// The limits on time and bytes for draining a rejected request, so that the client can read the error.
+/// The limits on time and bytes for reading and discarding the rest of a rejected request. Doing so lets the client
+/// receive the error response.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_DRAIN_BYTES: u64 = 64 << 20;
 

@@ -21,7 +21,7 @@ enum Body {
     /// No body, only a length (for HEAD).
     Length(u64),
     Bytes(Vec<u8>),
-    /// This many bytes of a file, from its current position.
+    /// An open file, and the number of bytes to send from its current position.
     File(File, u64),
 }
 

@@ -343,7 +343,7 @@ fn receive(payload: &mut Payload<'_>, upload: &mut Upload<'_>) -> Result<()> {
     match (received, failure) {
         (Ok(()), _) => Ok(()),
         (_, Some(error)) => {
-            // The disk is probably full, so free the space.
+            // The disk is probably full, so delete the upload to free its space.
             upload.remove();
             Err(error.into())
         }

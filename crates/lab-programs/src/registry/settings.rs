@@ -53,7 +53,10 @@ impl Settings {
             }
             (None, None) => None,
             (Some("htpasswd"), None) => {
-                return Err("REGISTRY_AUTH=htpasswd needs REGISTRY_AUTH_HTPASSWD_REALM and _PATH".to_owned());
+                return Err(
+                    "REGISTRY_AUTH=htpasswd needs REGISTRY_AUTH_HTPASSWD_REALM and REGISTRY_AUTH_HTPASSWD_PATH"
+                        .to_owned(),
+                );
             }
             (Some(other), _) => return Err(format!("REGISTRY_AUTH={other} is not supported; use htpasswd")),
         };

@@ -1,5 +1,5 @@
-//! Blob uploads. Each is appended to a file in its repository over any number of requests, and becomes a blob once its
-//! digest is verified. An interrupted upload can be resumed, even after the registry restarts.
+//! Blob uploads. An upload may span any number of requests, each of which appends to a file in the repository. The file
+//! becomes a blob once its digest is verified. An interrupted upload can be resumed, even after the registry restarts.
 
 use std::collections::HashMap;
 use std::fs::{self, File, OpenOptions};
@@ -13,7 +13,7 @@ use ring::digest::{Context, SHA256};
 use super::disk::Store;
 use super::names::{Digest, Name, UploadId};
 
-/// The maximum number of cached hash states. Other uploads are rehashed from their files.
+/// The maximum number of uploads whose hash state is cached. The hash of any other upload is recomputed from its file.
 const MAX_CACHED: usize = 1000;
 /// Uploads that have been idle for this long are purged, as in Docker's registry.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(7 * 24 * 3600);

@@ -25,13 +25,14 @@ const COST: u32 = 5;
 pub struct Users {
     pub realm: String,
     path: PathBuf,
-    /// Digests of verified credentials and their htpasswd entries. Cached because bcrypt is slow and a client sends
-    /// hundreds of requests.
+    /// Digests of the credentials that have been verified, each hashed with its htpasswd entry. They are cached because
+    /// bcrypt is slow and a client sends hundreds of requests.
     known: Mutex<HashSet<Digest>>,
 }
 
 impl Users {
-    /// Fails if the file can't be read. It is reread for each request, so users can be changed without a restart.
+    /// Opens the htpasswd file at `path`, and fails if it can't be read. The file is reread for each request, so users
+    /// can be changed without a restart.
     pub fn new(realm: String, path: PathBuf) -> io::Result<Self> {
         let users = Self { realm, path, known: Mutex::default() };
         users.read().map(|_| users)

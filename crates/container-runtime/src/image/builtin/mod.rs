@@ -126,7 +126,7 @@ const fn web(
     Builtin { name, args, healthy, program: Some("web"), port: Some(80), description }
 }
 
-/// Returns the built-in images and their names. Their only layer is the [`skeleton`].
+/// Returns the built-in images and their names. Each image has a single layer, the base layer from [`skeleton`].
 pub(crate) fn images() -> Result<Vec<(Image, &'static str)>> {
     let diff_id = skeleton_id().to_owned();
     let layer = Layer { dir: layer_dir(&diff_id)?, diff_id, size: 0 };
@@ -135,8 +135,8 @@ pub(crate) fn images() -> Result<Vec<(Image, &'static str)>> {
 
 /// Returns whether a layer is the base layer of the built-in images.
 ///
-/// Any image built on it needs the machine's `/usr` too, even after a round trip through a registry. Supplying this
-/// layer gives no extra access, because every node already has it.
+/// Any image built on that layer needs the machine's `/usr` too, even after being pushed to a registry and pulled
+/// again. An untrusted image gains no extra access by including the layer, because every node already has it.
 pub(crate) fn is_skeleton(diff_id: &str) -> bool {
     diff_id == skeleton_id()
 }
@@ -176,13 +176,15 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
         config["StopSignal"] = "SIGTERM".into();
     }
     if b.name.starts_with("swarmlab/registry") {
-        // As with Docker's registry, images are stored in an anonymous volume unless another volume is mounted.
+        // As with Docker's registry image, pushed images are stored in an anonymous volume unless the user mounts
+        // another volume there.
         config["Volumes"] = json!({ "/var/lib/registry": {} });
     }
     if let Some(test) = b.healthy {
-        // Short intervals keep labs fast: a container is healthy immediately, or unhealthy after about three seconds.
-        // Versions 1.0 and 2.0 are probed less often. Most labs run many replicas of them and they never become
-        // unhealthy, so probing them every second would cost more than the rest of the lab.
+        // Short health check intervals keep labs fast: a container is healthy immediately, or unhealthy after about
+        // three seconds. Versions 1.0 and 2.0 of the web image are probed less often. Most labs run many replicas of
+        // them and they never become unhealthy, so probing them every second would use more CPU than the rest of the
+        // lab.
         let (period, interval, later) = match b.name.rsplit_once(':') {
             Some((_, "1.0" | "2.0")) => (10_000, 100, 10_000),
             Some((_, "slow")) => (10_000, 500, 1000),
@@ -205,7 +207,8 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
     let text = file.to_string();
     Image {
         id: format!("sha256:{}", crate::id::hex(&Sha256::digest(&text))),
-        // The JSON is generated above, so it always parses. A mistake here fails every test that opens a store.
+        // The JSON is generated above, so it always parses. If it didn't, every test that opens an image store would
+        // fail.
         config: ImageConfig::parse(text.as_bytes()).unwrap_or_default(),
         config_json: text,
         layers: vec![layer.clone()],
@@ -228,8 +231,8 @@ pub(crate) fn skeleton() -> Vec<u8> {
     let mut entry = |kind: EntryType, path: &str, mode: u32, target: &str, content: &str| {
         let mut header = Header::new_ustar();
         header.set_entry_type(kind);
-        // These names are short constants. One that didn't fit would be missing from the layer, and the container tests
-        // would fail.
+        // Ignore errors, because these paths are short constants that fit in a tar header. A path that didn't fit would
+        // be missing from the layer, and the container tests would fail.
         let _ = header.set_path(path).and_then(|()| match target {
             "" => Ok(()),
             target => header.set_link_name(target),
@@ -288,7 +291,8 @@ pub(crate) fn skeleton() -> Vec<u8> {
 
 /// Adds the machine-specific links and mount points to the extracted base layer.
 pub(crate) fn add_machine_files(dir: &Path) -> std::io::Result<()> {
-    // Mirror the machine's layout: symlinks into `/usr` where it has them, and mount points otherwise.
+    // Mirror the machine's layout. If the directory is a symlink into `/usr` on the machine, create the same symlink.
+    // Otherwise, create a mount point.
     for d in ["bin", "sbin", "lib", "lib64", "lib32", "libx32"] {
         match fs::read_link(Path::new("/").join(d)) {
             Ok(target) => drop(symlink(target, dir.join(d))),
@@ -316,7 +320,7 @@ pub(crate) fn machine_binds() -> Vec<&'static str> {
     let real_dir = |p: &&'static str| fs::symlink_metadata(p).is_ok_and(|m| m.is_dir());
     let mut binds: Vec<&str> =
         ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/lib32", "/libx32"].into_iter().filter(real_dir).collect();
-    // Only the files in `/etc` that programs in `/usr` need. Nothing here identifies the machine's users.
+    // Mount only the files in `/etc` that programs in `/usr` need. None of these files identifies the machine's users.
     let etc = [
         "/etc/ld.so.cache",
         "/etc/ld.so.conf",

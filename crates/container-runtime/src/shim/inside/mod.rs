@@ -32,8 +32,8 @@ use crate::program::Program;
 use crate::rootfs::Root;
 use terminal::Terminal;
 
-/// The child's ends of its standard streams. All are `None` with a terminal. Without `stdin`, it inherits the shim's
-/// `/dev/null`.
+/// The child process's ends of its standard streams. All are `None` if the process has a terminal. Otherwise, if
+/// `stdin` is `None`, the process inherits `/dev/null` from the shim.
 #[derive(Default)]
 pub(super) struct Streams {
     pub stdin: Option<OwnedFd>,
@@ -53,11 +53,11 @@ pub(super) fn run_init(
     name(plan)?;
     match &plan.network_path {
         Some(path) => {
-            let what = || "joining the other container's network".to_owned();
+            let what = || "failed to join the other container's network".to_owned();
             setns(File::open(path).context(what)?, CloneFlags::CLONE_NEWNET).context(what)?;
         }
         None if plan.network == Network::New => {
-            loopback_up().context(|| "bringing up the loopback interface".into())?
+            loopback_up().context(|| "failed to bring up the loopback interface".into())?
         }
         None => {}
     }
@@ -89,23 +89,23 @@ fn detach_from_shim(plan: &Plan, streams: &Streams, shim: &ToShim) -> Result<()>
     let stream_fds = [&streams.stdin, &streams.stdout, &streams.stderr];
     let stream_fds = stream_fds.into_iter().flatten().map(AsRawFd::as_raw_fd);
     close_all_but(&stream_fds.chain([0, 1, 2, shim.as_raw_fd()]).collect::<Vec<_>>());
-    setsid().context(|| "starting a new session".into())?;
+    setsid().context(|| "failed to start a new session".into())?;
     umask(Mode::from_bits_truncate(0o022));
     plan.ulimits.iter().try_for_each(limit)
 }
 
-/// Has the kernel kill this process if the shim dies, because nothing else would reap it, log its output or report its
-/// exit. The kernel resets this setting when the process changes user.
+/// Asks the kernel to kill this process if the shim dies, because nothing else would reap the process, log its output
+/// or report its exit. The kernel resets this setting when the process changes user.
 fn die_with_shim() {
     let _ = prctl::set_pdeathsig(Signal::SIGKILL);
 }
 
 fn name(plan: &Plan) -> Result<()> {
-    sethostname(&plan.hostname).context(|| format!("setting the host name {}", plan.hostname))?;
+    sethostname(&plan.hostname).context(|| format!("failed to set the host name {}", plan.hostname))?;
     let Some(domain) = &plan.domainname else { return Ok(()) };
     // SAFETY: the string outlives the call, and its length is passed with it.
     let named = unsafe { libc::setdomainname(domain.as_ptr().cast(), domain.len()) };
-    Errno::result(named).map(drop).context(|| format!("setting the domain name {domain}"))
+    Errno::result(named).map(drop).context(|| format!("failed to set the domain name {domain}"))
 }
 
 nix::ioctl_write_ptr_bad!(set_flags, libc::SIOCSIFFLAGS, libc::ifreq);
@@ -144,7 +144,7 @@ fn limit(wanted: &Ulimit) -> Result<()> {
     };
     let value = |limit: i64| libc::rlim_t::try_from(limit).unwrap_or(libc::RLIM_INFINITY);
     setrlimit(resource, value(wanted.soft), value(wanted.hard))
-        .context(|| format!("setting the limit {} to {}:{}", wanted.name, wanted.soft, wanted.hard))
+        .context(|| format!("failed to set the limit {} to {}:{}", wanted.name, wanted.soft, wanted.hard))
 }
 
 /// Connects the streams, switches to the program's user, and reports readiness to the shim. Returns the program's path.
@@ -184,7 +184,7 @@ fn prepare_exec(
     drop(streams);
     let chdir_result = chdir(&*program.cwd);
     become_user(plan, program)?;
-    // The user may be able to enter a directory that root can't, so try again.
+    // If `chdir` failed as root, try again as the program's user, who may be able to enter a directory that root can't.
     if chdir_result.is_err()
         && let Err(errno) = chdir(&*program.cwd)
     {
@@ -199,7 +199,7 @@ fn prepare_exec(
 }
 
 fn redirect_stdio(stdin: Option<&OwnedFd>, stdout: Option<&OwnedFd>, stderr: Option<&OwnedFd>) -> Result<()> {
-    let what = || "connecting the standard streams".to_owned();
+    let what = || "failed to connect the standard streams".to_owned();
     stdin.map_or(Ok(()), dup2_stdin).context(what)?;
     stdout.map_or(Ok(()), dup2_stdout).context(what)?;
     stderr.map_or(Ok(()), dup2_stderr).context(what)
@@ -207,7 +207,7 @@ fn redirect_stdio(stdin: Option<&OwnedFd>, stdout: Option<&OwnedFd>, stderr: Opt
 
 fn become_user(plan: &Plan, program: &Program) -> Result<()> {
     let user = &program.user;
-    let what = || format!("switching to user {}:{}", user.uid, user.gid);
+    let what = || format!("failed to switch to user {}:{}", user.uid, user.gid);
     program.caps.limit_bounding_set().context(what)?;
     if plan.privilege.has_users() {
         let groups: Vec<Gid> = user.groups.iter().map(|group| Gid::from_raw(*group)).collect();
@@ -216,7 +216,7 @@ fn become_user(plan: &Plan, program: &Program) -> Result<()> {
     let (uid, gid) = (Uid::from_raw(user.uid), Gid::from_raw(user.gid));
     setresgid(gid, gid, gid).context(what)?;
     setresuid(uid, uid, uid).context(what)?;
-    // For any other user, the kernel has already cleared all capabilities.
+    // Only root needs this. For any other user, the kernel cleared all capabilities when the user changed.
     if uid.is_root() {
         program.caps.apply().context(what)?;
     }

@@ -56,7 +56,7 @@ const DATA: u64 = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC;
 
 /// Mounts the container's filesystems. The caller must be PID 1 in the container's namespaces.
 pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
-    let what = || "setting up the container's root filesystem".to_owned();
+    let what = || "failed to set up the container's root filesystem".to_owned();
     let mount_point = dir.join(Paths::ROOTFS);
     // Bind the root onto itself, because pivot_root(2) rejects a mount that was inherited with the namespace.
     let tree = Tree::copy(&mount_point).context(what)?;
@@ -88,12 +88,12 @@ pub(super) fn console(root: &Root, terminal: &OwnedFd) -> Result<()> {
 
 /// Makes `root` this process's `/` and detaches the old root.
 pub(super) fn enter(plan: &Plan, root: Root) -> Result<()> {
-    let what = || "entering the container's root".to_owned();
+    let what = || "failed to enter the container's root".to_owned();
     if plan.read_only {
         restrict(&root, MOUNT_ATTR_RDONLY, Reach::Here).context(what)?;
     }
     fchdir(&root).context(what)?;
-    // This stacks the old root on top of the new one, from where it is unmounted. See pivot_root(2).
+    // This mounts the old root on top of the new root. The old root is then unmounted from there. See pivot_root(2).
     pivot_root(".", ".").context(what)?;
     umount2(".", MntFlags::MNT_DETACH).context(what)?;
     chdir("/").context(what)
@@ -104,7 +104,7 @@ fn no_devices(plan: &Plan) -> u64 {
 }
 
 fn put(root: &Root, target: &str, tree: nix::Result<Tree>) -> Result<()> {
-    let what = || format!("mounting {target} in the container");
+    let what = || format!("failed to mount {target} in the container");
     let tree = tree.context(what)?;
     let at = root.mount_point(target, tree.is_dir().context(what)?)?;
     tree.attach(at).context(what)
@@ -118,14 +118,15 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
     fresh("/proc", c"proc", &[], DATA)?;
     fresh("/dev", c"tmpfs", &[(c"mode", "755"), (c"size", "65536k")], dev)?;
     let mut terminals = vec![(c"ptmxmode", "0666"), (c"mode", "0620")];
-    // The `tty` group only exists if more than one ID is mapped.
+    // The `tty` group only exists if the user namespace maps more than one ID.
     if plan.privilege.has_users() {
         terminals.push((c"gid", "5"));
     }
     fresh("/dev/pts", c"devpts", &terminals, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC)?;
     let sys = if plan.privileged { DATA } else { DATA | MOUNT_ATTR_RDONLY };
     if plan.network == Network::Host && plan.privilege.is_confined() {
-        // Only the owner of a network namespace may mount a new sysfs for it, so bind-mount the existing one.
+        // Only the owner of a network namespace may mount a new sysfs for it, so bind-mount the existing `/sys`
+        // instead.
         let host_sys = Tree::copy(Path::new("/sys"));
         let restricted =
             host_sys.and_then(|tree| restrict(&tree, sys | MOUNT_ATTR_RDONLY, Reach::Below).map(|()| tree));
@@ -144,13 +145,13 @@ fn devices(root: &Root) -> Result<()> {
     }
     let folder = root.mount_point("/dev", true)?;
     for (name, target) in LINKS {
-        symlinkat(target, &folder, name).context(|| format!("creating /dev/{name} in the container"))?;
+        symlinkat(target, &folder, name).context(|| format!("failed to create /dev/{name} in the container"))?;
     }
     Ok(())
 }
 
 fn bind(plan: &Plan, root: &Root, target: &str, source: &Path, read_only: bool) -> Result<()> {
-    let what = || format!("binding {} to {target}", source.display());
+    let what = || format!("failed to bind-mount {} at {target}", source.display());
     let tree = match Tree::copy(source) {
         Err(Errno::ENOENT) => return Err(rootfs::no_such_source(source)),
         tree => tree.context(what)?,
@@ -181,7 +182,8 @@ fn builtin_mounts(plan: &Plan, root: &Root) -> Result<()> {
     Ok(())
 }
 
-/// Mounts `/etc/hosts`, `/etc/hostname` and `/etc/resolv.conf`. As in Docker, they also cover a volume at `/etc`.
+/// Mounts `/etc/hosts`, `/etc/hostname` and `/etc/resolv.conf`. As in Docker, they are mounted even on top of a volume
+/// at `/etc`.
 fn etc_files(plan: &Plan, dir: &Path, root: &Root) -> Result<()> {
     for name in ["hosts", "hostname", "resolv.conf"] {
         let target = format!("/etc/{name}");
@@ -212,16 +214,16 @@ fn configured_mounts(plan: &Plan, root: &Root) -> Result<()> {
     Ok(())
 }
 
-/// Opens those of `paths` that exist with this kernel.
+/// Opens each of `paths`, skipping those that this kernel doesn't provide.
 fn present<'a>(root: &Root, paths: &'a [&str]) -> impl Iterator<Item = (&'a str, OwnedFd)> {
     paths.iter().filter_map(|path| Some((*path, root.open_at(path, OFlag::O_PATH).ok()?)))
 }
 
-/// Masks the paths that would expose or control too much of the machine.
+/// Hides the kernel paths that would let the container see or control too much of the machine.
 fn mask_paths(root: &Root) -> Result<()> {
     let mut empty: Option<Tree> = None;
     for (path, mount_point) in present(root, &MASKED) {
-        let what = || format!("hiding {path} from the container");
+        let what = || format!("failed to hide {path} from the container");
         if kind(&mount_point).context(what)? != SFlag::S_IFDIR {
             Tree::copy(Path::new("/dev/null")).and_then(|null| null.attach(mount_point)).context(what)?;
             continue;
@@ -242,7 +244,7 @@ fn make_paths_read_only(root: &Root) -> Result<()> {
     for (path, mount_point) in present(root, &READ_ONLY) {
         let frozen = Tree::copy_of(&mount_point)
             .and_then(|copy| restrict(&copy, MOUNT_ATTR_RDONLY, Reach::Below).and_then(|()| copy.attach(mount_point)));
-        frozen.context(|| format!("making {path} read-only in the container"))?;
+        frozen.context(|| format!("failed to make {path} read-only in the container"))?;
     }
     Ok(())
 }

@@ -26,14 +26,15 @@ pub(super) fn exec_program(plan: &Plan, program: &Program, path: &CString) -> Re
     // Without `CAP_SYS_ADMIN`, installing a seccomp filter requires `no_new_privs`.
     if program.no_new_privileges && !plan.seccomp_unconfined {
         seccomp::confine(program.caps)
-            .map_err(|error| Error::internal(format!("installing the container's seccomp filter: {error}")))?;
+            .map_err(|error| Error::internal(format!("failed to install the container's seccomp filter: {error}")))?;
     }
     let texts = |all: &[String]| -> Vec<CString> { all.iter().filter_map(|text| CString::new(&**text).ok()).collect() };
     let Err(errno) = execve(path, &texts(&program.args), &texts(&program.env));
     Err(exec_error(program.args.first().map_or("", |name| name), errno))
 }
 
-// Use the raw system call, because the C library reserves two signals and a parent may have ignored those too.
+// Resets all signals to their default action. This uses the raw system call, because the C library refuses to change
+// the two signals that it reserves, and a parent process may have set those to be ignored too.
 fn default_signals() {
     let default_action = [0usize; 4];
     for n in 1..=64 {

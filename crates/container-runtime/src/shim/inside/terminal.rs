@@ -23,7 +23,7 @@ pub(super) struct Terminal {
 impl Terminal {
     /// Opens a terminal in the container's `/dev/pts`. The size is set before the program can query it.
     pub(super) fn open(root: &Root, size: Option<(u16, u16)>) -> Result<Self> {
-        let what = || "opening a terminal in the container".to_owned();
+        let what = || "failed to open a terminal in the container".to_owned();
         let flags = OFlag::O_RDWR | OFlag::O_NOCTTY;
         let master = root.open_at("/dev/pts/ptmx", flags).context(what)?;
         let unlocked: libc::c_int = 0;
@@ -46,6 +46,6 @@ impl Terminal {
     pub(super) fn control(&self) -> Result<()> {
         // SAFETY: this call takes no pointers.
         let taken = unsafe { libc::ioctl(self.slave.as_raw_fd(), libc::TIOCSCTTY as _, 0) };
-        Errno::result(taken).map(drop).context(|| "setting the controlling terminal".into())
+        Errno::result(taken).map(drop).context(|| "failed to set the controlling terminal".into())
     }
 }

@@ -93,7 +93,7 @@ pub async fn ping_counts_its_replies(lab: Lab) -> Lab {
     // This container has no default route.
     assert_eq!(lab.sh("ping -c 1 192.0.2.1 2>&1 | tail -n 1").await.1, "ping: sendto: Network is unreachable\n");
     assert_eq!(lab.sh("ping -c 1 nowhere.").await, (1, "ping: bad address 'nowhere.'\n".into()));
-    // `ping` prints its summary when it is stopped, even as PID 1.
+    // `ping` prints its summary when its container is stopped, even though it runs as PID 1.
     let id =
         lab.create(ContainerConfig { cmd: Some(["ping", "127.0.0.1"].map(String::from).to_vec()), ..sh("") }).await;
     lab.runtime.start(&id).await.unwrap();

@@ -234,7 +234,7 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
         std::io::Read::read_to_end(&mut lab.runtime.images().layer_archive(&kept.diff_id).unwrap(), &mut back).unwrap();
         assert!(back == *sent);
     }
-    // A bare repository saves all its tags, and an ID saves none.
+    // Saving a repository name without a tag includes all its tags. Saving an image ID includes no tags.
     for (name, names) in
         [("team/app", vec!["team/app:1", "team/app:2"]), ("team/app:2", vec!["team/app:2"]), (&id, vec![])]
     {
@@ -253,7 +253,8 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
     lab
 }
 
-/// The same holds for images built on top of one. They are recognised by content alone, not by label, name or author.
+/// An image built on top of a built-in image must still run too. Such images are recognised by their content alone, not
+/// by label, name or author.
 pub async fn a_built_in_image_still_runs_after_save_and_load(lab: Lab) -> Lab {
     let archive = save(&lab, &["swarmlab/tools:1.0"]);
     let tools = lab.runtime.images().resolve("swarmlab/tools:1.0").unwrap();

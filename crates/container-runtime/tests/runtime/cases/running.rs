@@ -97,7 +97,8 @@ pub async fn limits_are_enforced_as_root_and_accepted_without(lab: Lab) -> Lab {
     lab
 }
 
-/// The limit is two processes and the main command uses one, so the intermediate forks must not count.
+/// The container is limited to two processes and its main command is one of them. The shim's intermediate child
+/// processes must therefore not count towards the limit.
 pub async fn an_exec_needs_no_more_processes_than_its_own(lab: Lab) -> Lab {
     let mut c = sh("exec sleep 1000");
     c.resources.pids = Some(2);

@@ -158,7 +158,8 @@ pub async fn the_small_init_reaps_orphans_and_passes_signals_on(lab: Lab) -> Lab
     lab
 }
 
-/// The harness checks for a leftover cgroup, which would appear if a late exec recreated it after its removal.
+/// An exec that starts late must not recreate the container's cgroup after its removal. The test harness detects this
+/// when it checks for leftover cgroups.
 pub async fn an_exec_racing_with_container_exit_leaks_nothing(lab: Lab) -> Lab {
     for _ in 0..10 {
         let id = lab.create(sh("sleep 1000")).await;
@@ -231,8 +232,8 @@ pub async fn measure(lab: Lab) -> Lab {
 }
 
 pub async fn many_containers_start_and_exit_concurrently(lab: Lab) -> Lab {
-    // A node's first containers race to create the parent cgroup. Simulate one that has just been created and has no
-    // CPUs yet.
+    // A node's first containers race to create the parent cgroup. Simulate a parent cgroup that has just been created
+    // and has no CPUs assigned yet.
     let _ = std::fs::create_dir_all(std::path::Path::new("/sys/fs/cgroup/cpuset").join(group_of(&lab.dir)));
     let mut all = tokio::task::JoinSet::new();
     for i in 0..15 {

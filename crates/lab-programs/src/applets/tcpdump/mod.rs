@@ -96,7 +96,7 @@ fn read(args: Vec<String>) -> Result<Options, String> {
                 count = Some(number.ok_or("option -c needs a number")?);
             }
             "-A" => text = true,
-            // Numeric and unbuffered output is always on.
+            // Accept and ignore these options, because the output is always numeric and unbuffered.
             "-n" | "-S" | "-l" | "-U" => {}
             other => return Err(format!("unknown option {other}")),
         }

@@ -9,7 +9,7 @@ use crate::monitor::samples::{Sample, Store};
 
 /// How long a series' last sample stays valid, in milliseconds. This is Prometheus's default lookback delta.
 const LOOK_BACK: i64 = 5 * 60 * 1000;
-/// The maximum number of series in a result. Nobody would read more.
+/// The maximum number of series in a result. A larger result would be too long for anyone to read.
 const MAX_RESULT_SERIES: usize = 10_000;
 
 /// The result of a query.
@@ -212,7 +212,8 @@ fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, String> {
     let (left, right) = (value(&binary.left, store, at)?, value(&binary.right, store, at)?);
     let compares = matches!(*operator, "==" | "!=" | "<" | ">" | "<=" | ">=");
     let group = |one: &Labels| one.grouped(*on, labels);
-    // Arithmetic yields its result. A comparison yields 0 or 1 with `bool`, and otherwise filters the element.
+    // An arithmetic operator yields the computed value. A comparison yields 0 or 1 if it has the `bool` modifier.
+    // Otherwise, it keeps the sample if the comparison is true and drops it if not.
     let result = |a: f64, b: f64, sample_value: f64| match (compares, compute(operator, a, b)) {
         (false, value) => Some(value),
         (true, holds) if *as_number => Some(holds),
