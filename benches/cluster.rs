@@ -62,7 +62,7 @@ fn stack(cluster: &Cluster, services: usize) -> BenchResult<Duration> {
     Ok(began.elapsed())
 }
 
-/// Returns the CPU usage of a console, in percent of one CPU, while a page shows an idle cluster.
+/// Returns the CPU usage of `swarmlab console`, in percent of one CPU, while its web page shows an idle cluster.
 fn console(cluster: &Cluster) -> BenchResult<f64> {
     const WARM_UP: Duration = Duration::from_secs(10);
     const MEASUREMENT: Duration = Duration::from_secs(20);

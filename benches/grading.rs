@@ -44,14 +44,14 @@ fn is_wrong(answer: &Example) -> bool {
     matches!(answer.kind, ExampleKind::Wrong { .. })
 }
 
-/// Returns the answer that a student gives to the exercise at this position.
+/// Returns the answer that a student gives to the exercise with the index `position`. One answer in three is wrong.
 fn choose(answers: &[Example], student: usize, position: usize) -> &Example {
     let should_fail = (student + position).is_multiple_of(3);
     let candidates: Vec<&Example> = answers.iter().filter(|answer| is_wrong(answer) == should_fail).collect();
     candidates[student / 3 % candidates.len()]
 }
 
-/// Formats an answer as a block in a sheet. An extra final command makes it unique to the student.
+/// Formats an answer as a code block of an answer sheet. An extra command at the end makes each student's block unique.
 fn block(answer: &Example, student: usize) -> BenchResult<String> {
     let (mut block, mut copied) = (String::new(), Vec::<(&String, &str)>::new());
     for command in &answer.commands {
@@ -76,7 +76,8 @@ fn available_memory() -> u64 {
     line.unwrap_or(0)
 }
 
-/// Grades a chapter. Returns the time taken and the memory per concurrent answer in MiB.
+/// Grades a chapter. Returns the time taken, and the memory in MiB for each answer that is being graded at the same
+/// time.
 fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
     let exercises = exercises(chapter)?;
     let folder = tempfile::tempdir()?;
@@ -89,7 +90,8 @@ fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
         let mut filled = sheet.replace("- Student:", &format!("- Student: s{student}"));
         for (position, (step, answers)) in exercises.iter().enumerate() {
             let (exercise, block) = (&step.id, block(choose(answers, student, position), student)?);
-            // Replace the empty prompt that the handout has at the start of the block.
+            // In the blank answer sheet, each exercise's code block starts with an empty prompt. Replace that line with
+            // the answer.
             let fence = format!("```console {{step={exercise}}}\n");
             let (before, after) = filled.split_once(&fence).ok_or("the sheet lacks an exercise")?;
             let (_, after) = after.split_once('\n').ok_or("the sheet is truncated")?;

@@ -34,7 +34,7 @@ fn fill(folder: &Path, seed: u64) -> BenchResult<()> {
     for file in 0..FILES {
         let folder = folder.join(format!("part{}", file % 50));
         fs::create_dir_all(&folder)?;
-        // Every hundredth file takes half of the remaining bytes.
+        // Every hundredth file is large: it gets half of the bytes that remain to be written.
         let size = if file % 100 == 99 { left / 2 } else { (next() % 16_384) as usize }.min(left);
         left -= size;
         let mut text = Vec::with_capacity(size + 8);

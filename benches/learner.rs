@@ -27,7 +27,8 @@ fn swarmlab(home: &Path, args: &[&str]) -> BenchResult<f64> {
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// Returns the durations of the second start and the passing check, in seconds.
+/// Starts the lab at `step` twice. Returns the seconds that the second start took, and the seconds that a passing
+/// `check` took (`None` if a check has a `stable_for` period).
 fn measure(home: &Path, chapter: &str, step: &lab::Step) -> BenchResult<(f64, Option<f64>)> {
     let start = ["start", chapter, "--at", &step.id, "--fresh", "--yes"];
     swarmlab(home, &start)?;

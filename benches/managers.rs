@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use common::report::{Figure, Goal, RUNS, run_parallel};
 use common::{BenchResult, Cluster, SWARMLAB, TIMEOUT, socket, write_to};
 
-/// The number of writes per measurement, and the number of clients in the concurrent one.
+/// The number of writes per measurement, and the number of clients when concurrent writes are measured.
 const WRITES: usize = 200;
 const CLIENTS: usize = 20;
 

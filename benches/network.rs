@@ -30,7 +30,7 @@ use common::{BenchResult, Cluster};
 use containers::{Node, Task, virtual_ip};
 use traffic::{Comparison, Rate, Route};
 
-/// The number of pairs of measurements. The median is reported.
+/// The number of rounds, each of which measures both of the compared network paths. The median is reported.
 const ROUNDS: usize = 11;
 /// The port that the load generator listens on inside a task.
 const PORT: u16 = 9000;
@@ -83,7 +83,7 @@ impl Testbed {
         Ok(Self { cluster, server, client })
     }
 
-    /// Returns the path from the client to the server task's own address.
+    /// Returns the network path from the client directly to the IP address of the server task.
     fn direct(&self) -> Route<'_> {
         Route::new(&self.server.netns, &self.client.netns, self.server.address, PORT)
     }
@@ -101,7 +101,8 @@ fn throughput(testbed: &Testbed, bare: &Bare) -> BenchResult<Vec<Figure>> {
     ])
 }
 
-/// Compares throughput via the routing mesh, on a node without a task, with throughput to the task's own address.
+/// Compares the throughput via the routing mesh (entering at a node that doesn't run the task) with the throughput
+/// directly to the task's address.
 fn mesh(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
     let node = Node::find(&testbed.cluster, CLIENT)?.netns()?;
     let to = SocketAddr::new(IpAddr::from([127, 0, 0, 1]), PUBLISHED);
@@ -114,7 +115,8 @@ fn mesh(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
     ])
 }
 
-/// Compares the connection rate to a service's virtual IP with the rate to its only task's address.
+/// Compares the rate of connections to a service's virtual IP with the rate of direct connections to the service's only
+/// task.
 fn connections(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
     let to = virtual_ip(&testbed.cluster, "server", NETWORK)?;
     let via_vip = Route::new(&testbed.server.netns, &testbed.client.netns, to, PORT);
@@ -127,7 +129,7 @@ fn connections(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
     ])
 }
 
-/// Returns whether a part was selected. If none were, all parts run.
+/// Returns whether this part of the benchmark should run. If the command line names no parts, all of them run.
 fn wants(wanted: &[String], part: &str) -> bool {
     wanted.is_empty() || wanted.iter().any(|wanted| wanted == part)
 }

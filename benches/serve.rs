@@ -40,7 +40,8 @@ impl Page {
         Ok(self.0.send(Message::text(message.to_string()))?)
     }
 
-    /// Runs a command to completion and returns the milliseconds until its first output.
+    /// Runs a command as a click in the page would, and waits for it to finish. Returns the milliseconds until its
+    /// first output.
     fn click(&mut self, step: &str, command: usize) -> BenchResult<f64> {
         let (began, mut first) = (Instant::now(), None);
         self.send(&json!({ "do": "run", "chapter": "chapter-2", "step": step, "command": command }))?;
@@ -85,7 +86,7 @@ fn main() -> BenchResult<()> {
     if !is_bench_run() {
         return Ok(());
     }
-    // Use a temporary home, so that the developer's own progress and running lab are untouched.
+    // Use a temporary home directory, so that the benchmark doesn't affect the developer's own progress or running lab.
     let home = tempfile::tempdir()?;
     let swarmlab = |args: &[&str]| {
         let mut command = Command::new(SWARMLAB);

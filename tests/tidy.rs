@@ -1,4 +1,5 @@
-//! The shape of the code base, as ARCHITECTURE.md states it: dependency directions, module heads, file sizes.
+//! Checks that the code follows the rules in ARCHITECTURE.md for dependency directions, module doc comments and file
+//! sizes.
 #![allow(clippy::unwrap_used)]
 
 #[path = "tidy/imports.rs"]
@@ -12,7 +13,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// The workspace's crates with their normal dependencies among each other.
+/// Returns each crate in the workspace with the other workspace crates that it lists as normal dependencies.
 fn edges() -> BTreeMap<String, BTreeSet<String>> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)
@@ -152,7 +153,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
             &["lab-learner", "lab-runner", "lab-cluster", "lab-sandbox", "lab", "classroom", "versioned-file"],
         ),
     ]);
-    // The binary is on top and may depend on anything.
+    // The binary is the top layer and may depend on any crate.
     for (package, siblings) in edges().into_iter().filter(|(package, _)| package != "swarmlab") {
         let allowed = allowed.get(package.as_str());
         let allowed =
@@ -220,7 +221,7 @@ fn components_of_the_control_plane_meet_only_through_the_store() {
     }
 }
 
-/// Every crate's folder of sources.
+/// Returns the source directory of every crate.
 fn crates() -> Vec<(String, PathBuf)> {
     let folders = std::fs::read_dir(root().join("crates")).unwrap().map(|entry| entry.unwrap().path());
     let name = |path: &Path| path.file_name().unwrap().to_string_lossy().into_owned();
@@ -229,7 +230,7 @@ fn crates() -> Vec<(String, PathBuf)> {
     all
 }
 
-/// A crate's files without tests, which may look everywhere.
+/// Returns a crate's source files except the test files, because tests may import from any module.
 fn sources_without_tests(src: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
     sources(src, &mut files);

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
-/// The program under test.
+/// The path of the `swarmlab` binary under test.
 pub const SWARMLAB: &str = env!("CARGO_BIN_EXE_swarmlab");
 /// The timeout for any cluster operation.
 pub const TIMEOUT: Duration = Duration::from_secs(180);
@@ -90,7 +90,8 @@ impl Cluster {
         Ok((Self { engine, name, socket }, took))
     }
 
-    /// Packs the lab images for Docker Engine by booting an unmeasured cluster.
+    /// Boots a cluster without measuring it, so that the lab images are already packed for Docker Engine in the
+    /// measured boots.
     pub fn pack_images(engine: &'static str) -> BenchResult<()> {
         if engine == "embedded" { Ok(()) } else { Self::up(engine, true).map(drop) }
     }
@@ -225,8 +226,8 @@ pub fn processes() -> Vec<Process> {
     std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(read).collect()
 }
 
-/// Returns the PIDs of the nodes' init processes. They are the children of the sandbox's first process, which is the
-/// only child of its guard.
+/// Returns the PIDs of the nodes' init processes. In the process tree, the guard (which supervises the sandbox from
+/// outside) has one child, the sandbox's first process, and the nodes' init processes are that process's children.
 pub fn node_inits(cluster: &str, all: &[Process]) -> Vec<u32> {
     let end = format!("/{cluster}");
     let ours = |process: &&Process| process.command.contains("sandbox-init") && process.command.ends_with(&end);

@@ -26,7 +26,7 @@ pub struct Figure {
     pub unit: &'static str,
     /// The target for the median.
     pub goal: Goal,
-    /// The value from each run.
+    /// The value measured in each run.
     pub values: Vec<f64>,
 }
 
@@ -74,7 +74,7 @@ impl Goal {
     }
 }
 
-/// Returns whether this is a real benchmark run. `cargo test --benches` also runs benchmarks, but in debug mode.
+/// Returns whether `cargo bench` started this process. `cargo test --benches` also runs benchmarks, but in debug mode.
 pub fn is_bench_run() -> bool {
     std::env::args().any(|arg| arg == "--bench")
 }

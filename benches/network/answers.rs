@@ -27,7 +27,7 @@ const TIMEOUT: Duration = Duration::from_secs(20);
 /// The time of the first response from each hostname.
 type FirstResponses = Mutex<BTreeMap<String, Timestamp>>;
 
-/// Returns a figure with one value per new task.
+/// Measures how long each new task takes to send its first response. The figure has one value per task.
 pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> BenchResult<Figure> {
     let image = "swarmlab/web:1.0";
     cluster.docker(&["service", "create", "-d", "--name", SERVICE, "--network", network, "--replicas", "1", image])?;
@@ -90,7 +90,7 @@ fn wait_for_first_response(responses: &FirstResponses, host: &str) -> BenchResul
 
 fn poll_service(to: SocketAddr, responses: &FirstResponses, stop: &AtomicBool) {
     while !stop.load(Ordering::Relaxed) {
-        // Ignore failed requests, because another follows immediately.
+        // Ignore a failed request, because the next request follows immediately.
         if let Ok(page) = page(to)
             && let Some(host) = page.lines().find_map(|line| line.strip_prefix("hostname:"))
         {

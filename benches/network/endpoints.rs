@@ -39,9 +39,9 @@ const NETWORK: &str = "many";
 const SERVICES: u16 = 10;
 /// The number of tasks per service.
 const TASKS: u16 = 100;
-/// The number of records that each extra member publishes.
+/// The number of endpoint records that each extra gossip member publishes.
 const RECORDS_PER_MEMBER: u16 = SERVICES * TASKS / 5;
-/// The gossip port of the extra members. The nodes use 7946.
+/// The port of the extra gossip members that this benchmark starts. The nodes themselves gossip on port 7946.
 const PORT: u16 = 7950;
 const TIMEOUT: Duration = Duration::from_secs(60);
 /// The netlink group for changes to neighbour and forwarding entries (`RTMGRP_NEIGH`).
@@ -172,7 +172,7 @@ impl Gossiper {
         }
     }
 
-    /// Publishes the records when `started` becomes true, and leaves when it becomes false.
+    /// Publishes the endpoint records when `started` becomes true, and leaves the gossip cluster when it becomes false.
     fn run(self, ready: &mpsc::UnboundedSender<BenchResult<()>>, started: watch::Receiver<bool>) {
         let inside = setns(self.netns.file(), CloneFlags::CLONE_NEWNET).map_err(Into::into);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Into::into);
@@ -210,7 +210,7 @@ impl Gossiper {
         for index in 0..RECORDS_PER_MEMBER {
             gossip.publish(self.record(index));
         }
-        // Also leave if the sender was dropped.
+        // Also leave the gossip cluster if the sender of `started` was dropped.
         let _ = started.wait_for(|go| !go).await;
         gossip.leave().await;
         Ok(())
@@ -228,7 +228,8 @@ impl Watch {
         let (last, stop) = (Arc::new(Mutex::new(Instant::now())), Arc::new(AtomicBool::new(false)));
         let open = |protocol, groups| -> nix::Result<_> {
             let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
-            // Failure is harmless, because a buffer overflow also counts as a notification.
+            // Failing to enlarge the receive buffer is harmless, because a buffer overflow also counts as a
+            // notification.
             let _ = setsockopt(&socket, sockopt::RcvBufForce, &(1 << 20));
             bind(std::os::fd::AsRawFd::as_raw_fd(&socket), &NetlinkAddr::new(0, groups))?;
             Ok(socket)

@@ -11,7 +11,8 @@ const COUNT: usize = 10;
 /// How long to wait for temporary allocations to be released.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
-/// Measures the private memory of each node's daemons, and the machine's kernel memory divided by the number of nodes.
+/// Measures the memory that one network uses on one node, both in the node's daemons and in the kernel. Kernel memory
+/// can only be measured for the whole machine, so it is divided by the number of nodes.
 pub fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     std::thread::sleep(IDLE_AFTER);
     let before = (daemon_memory(&cluster.name), kernel_memory());

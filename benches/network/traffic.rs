@@ -114,7 +114,7 @@ fn kernel_threads() -> f64 {
     all.filter(low).filter(is_ksoftirqd).filter_map(|entry| cpu_time(entry.path())).sum()
 }
 
-/// Pins the calling thread to one CPU, so that both compared paths use the same CPUs.
+/// Pins the calling thread to one CPU, so that the two network paths being compared are measured on the same CPUs.
 fn pin_to_cpu(number: usize) {
     let mut set = CpuSet::new();
     if set.set(number).is_ok() {
@@ -146,7 +146,7 @@ pub struct Route<'a> {
 }
 
 impl<'a> Route<'a> {
-    /// Creates a path on which the client connects to the same port that the server listens on.
+    /// Creates a network path on which the client connects to the same port that the server listens on.
     pub fn new(server: &'a NetNs, client: &'a NetNs, to: IpAddr, port: u16) -> Self {
         Self { server, port, client, to: SocketAddr::new(to, port) }
     }
@@ -261,7 +261,8 @@ fn serve(listener: &TcpListener, stop: &AtomicBool) -> io::Result<()> {
     Ok(())
 }
 
-/// Measurements of two paths, taken alternately so that background load affects both equally.
+/// Measurements of two network paths, the subject and the baseline. The paths are measured alternately, so that
+/// background load affects both equally.
 pub struct Comparison {
     subject: Vec<Rate>,
     baseline: Vec<Rate>,
@@ -284,12 +285,12 @@ impl Comparison {
         Ok(compared)
     }
 
-    /// Returns the ratio of the subject's rate to the baseline's for each round.
+    /// Returns, for each round, the rate of the path under test divided by the rate of the baseline path.
     pub fn ratios(&self, metric: fn(&Rate) -> f64) -> Vec<f64> {
         self.subject.iter().zip(&self.baseline).map(|(subject, baseline)| metric(subject) / metric(baseline)).collect()
     }
 
-    /// Returns the subject's rate in each round.
+    /// Returns the rate of the path under test in each round.
     pub fn subject_rates(&self, metric: fn(&Rate) -> f64) -> Vec<f64> {
         self.subject.iter().map(metric).collect()
     }

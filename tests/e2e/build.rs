@@ -67,7 +67,7 @@ fn multi_stage_build_produces_a_runnable_image() {
         let printed = c.ok(&format!("manager1 exec one sh -c '{looks}'"));
         assert_eq!(printed, "made\n<h1>shop</h1>\n/srv/shop\nshop\nversion: 2.0-shop");
         let owner = c.ok("manager1 exec one stat -c '%u:%g' /run/app.conf");
-        // If the sandbox maps only one user, root owns every file.
+        // If the sandbox's user namespace maps only one user ID, root owns every file.
         assert!(["7:8", "0:0"].contains(&owner.as_str()), "{owner}");
         c.ok("manager1 service create -d --name shop --replicas 2 shop:2.0");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "2/2");

@@ -100,8 +100,8 @@ fn assert_expected_grades(grades: &Value, ids: &[&str]) {
 
 #[test]
 fn students_get_their_expected_grades() {
-    // These cover: correct, scripted, half correct, wrong, late, hints used, flooding, another student's variant,
-    // broken, missing.
+    // These students cover the following cases: correct answers, scripted answers, half correct, wrong, late, hints
+    // used, flooding the output, another student's variant, a broken submission and a missing one.
     let ids = ["s01", "s06", "s15", "s20", "s25", "s26", "s30", "s35", "s36", "s40"];
     std::thread::scope(|scope| {
         for user in users() {
@@ -224,7 +224,7 @@ fn generated_autograders_grade_submissions() {
 fn all_forty_students_get_their_expected_grades_twice() {
     let students = forty::students();
     let ids: Vec<&str> = students.iter().map(|student| student.id.as_str()).collect();
-    // If the tests run as root, this grades once as root and once as an ordinary user.
+    // If the tests run as root, the submissions are graded once as root and once as an ordinary user.
     let [first, again] = [users().into_iter().next(), users().pop()].map(Option::unwrap).map(|user| {
         let grades = grade(&user, &class(&user, &ids), &[]);
         assert_expected_grades(&grades, &ids);

@@ -102,7 +102,8 @@ fn both_clients_print_the_same_output() {
     c.until("manager1 logs plain", |out| out == "one\ntwo");
     let mut different = String::new();
     for line in LINES.lines() {
-        // A displayed age may change between the two runs, but not three times in a row.
+        // An age in the output (such as "2 minutes ago") may change between running the two clients, so try up to three
+        // times.
         let mut difference = None;
         for _ in 0..3 {
             let ours = show(c.docker(&format!("manager1 {line}")));
@@ -131,7 +132,8 @@ fn docker_client_waits_for_an_update_and_reports_a_rollback() {
     let images = "manager1 service ps web --filter desired-state=running --format {{.Image}}";
     assert_eq!(c.ok(images), ["swarmlab/web:2.0"; 3].join("\n"));
 
-    // Make the rollback replace and monitor a task. Otherwise, it would be too short for the client to notice.
+    // Make sure that the rollback has to replace and monitor a task. Otherwise, it would finish before the client could
+    // notice it.
     c.ok("manager1 service update -d --update-failure-action rollback --rollback-monitor 1s web");
     let done = docker_client(&c, "service update --image swarmlab/web:1.0 --args=--nosuch web");
     // The client polls, so it may report either the start or the completion of the rollback.
@@ -204,7 +206,8 @@ fn copies_and_builds_of_both_clients_are_the_same() {
     assert!(seen[0] == seen[1], "{different:#?}\n{}\n-- docker:\n{}", seen[0], seen[1]);
 }
 
-/// Masks ages in seconds, because on a busy machine the second client always runs at least a second later.
+/// Masks ages that are shown in seconds, because on a busy machine the second client always runs at least a second
+/// after the first.
 fn without_seconds(text: &str) -> String {
     let mut words: Vec<String> = text.split(' ').map(str::to_owned).collect();
     for at in 1..words.len() {

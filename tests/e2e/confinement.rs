@@ -135,7 +135,7 @@ fn node_root_cannot_forge_check_results() {
         assert_eq!(learner.sh("manager1", forge), "web\n", "the forgery works on the node itself");
         let printed = learner.says("check make", 1);
         assert_eq!(printed.matches("not yet:").count(), 3, "{printed}");
-        // An unreadable file is the learner's doing, so it must be a failure and not an infrastructure error.
+        // The learner made the file unreadable, so the result must be a failed check and not an infrastructure error.
         for make in ["ln -s /var/lib/swarmlab/node.json", "ln -s /dev/zero", "mkfifo", "mkdir"] {
             learner.sh("manager1", &format!("rm -rf /root/name; {make} /root/name"));
             let printed = learner.says("check tell", 1);
@@ -266,7 +266,7 @@ fn strict_lab_is_limited_or_refuses_to_start() {
             "mkdir /m; mount -t tmpfs -o size=8g none /m; dd if=/dev/zero of=/m/fill bs=1M count=4000; echo so far",
         );
         assert!(!memory.contains("4000+0 records out"), "{memory}");
-        // This container logs without end, so its log files have to rotate.
+        // This container writes log output endlessly, so its log files have to be rotated.
         run("docker run -d swarmlab/tools:1.0 yes flood");
         run("f() { f | f & }; f; sleep 3");
         assert_eq!(other.ok("manager1 node ls --format {{.Status}}"), "Ready");

@@ -1,4 +1,5 @@
-//! Tests the console: the updates that it sends to pages, its access control, and its use in a real browser.
+//! Tests `swarmlab console`, the web UI for a swarm: the updates that it sends to open pages, its access control, and
+//! its use in a real browser.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
@@ -18,7 +19,7 @@ fn open(cluster: &Cluster, home: &str, more: &[&str]) -> Book {
     Book::of(command)
 }
 
-/// A client that behaves like the page's scripts.
+/// A test client that behaves like the JavaScript in the console's web page.
 pub struct Page {
     events: BufReader<TcpStream>,
     parts: Map<String, Value>,
@@ -33,7 +34,8 @@ impl Page {
         Self { events: BufReader::new(stream), parts: Map::new() }
     }
 
-    /// Waits until a part of this kind has these values.
+    /// Waits until the console has sent an object whose key starts with `kind` (such as `node:`) and whose fields have
+    /// these values.
     pub fn awaits(&mut self, kind: &str, values: &Value) {
         let wanted = values.as_object().unwrap();
         let fits = |part: &Value| wanted.iter().all(|(name, value)| part[name] == *value);
@@ -68,7 +70,7 @@ fn pages_receive_updates_and_changes_need_permission() {
     cluster.ok("manager1 service create -d --name shop --replicas 2 swarmlab/web:1.0");
     page.awaits("service:", &json!({ "name": "shop", "wanted": 2 }));
     page.awaits("task:", &json!({ "slot": 2, "state": "running" }));
-    // Docker emits no event for this.
+    // Docker emits no event when a node loses power, but the page must still be updated.
     cluster.power("worker1", "kill");
     page.awaits("node:", &json!({ "name": "worker1", "state": "down" }));
 

@@ -118,7 +118,7 @@ fn cp_diff_export_pause_and_update_work() {
 
 #[test]
 fn any_container_user_can_open_dev_stdout_and_stderr() {
-    // Only labs started by root always have more than one user.
+    // This test needs several user IDs in the container, which is only guaranteed if root starts the lab.
     if !test_skip::require_root() {
         return;
     }

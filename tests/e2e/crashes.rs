@@ -1,4 +1,4 @@
-//! Cuts the power of three managers, kills their daemons and partitions them while clients write through all of them.
+//! Injects power cuts, daemon kills and network partitions into three managers while clients write through all three.
 //! Every acknowledged write must end up on every manager, in an order consistent with what the clients saw.
 #![allow(clippy::unwrap_used)]
 
@@ -63,7 +63,7 @@ fn known(socket: &Path) -> BTreeMap<String, u64> {
     all.iter().map(|one| of(one).unwrap()).collect()
 }
 
-/// Asserts that a write that finished before another started also precedes it in the log.
+/// Asserts that if write A finished before write B started, A also precedes B in the Raft log.
 fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
     let mut by_end: Vec<&Written> = history.iter().collect();
     by_end.sort_by_key(|write| write.ended);

@@ -17,7 +17,8 @@ fn service_follows_its_tag_but_skips_rolled_back_images() {
     let cluster = Cluster::one(1, 1);
     cluster.ok("manager1 service create -q --name registry -p 5000:5000 swarmlab/registry:1.0");
     release(&cluster, "1.0");
-    // The bad release crashes after two seconds, and a busy machine reports that late, so monitor for longer.
+    // The bad release crashes after two seconds, and a busy machine is slow to report the crash, so use a longer update
+    // monitoring period.
     let create =
         "manager1 service create -q --name shop --replicas 2 --update-monitor 6s --update-failure-action rollback";
     cluster.ok(&format!("{create} --label swarmpit.service.deployment.autoredeploy=true {SHOP}"));

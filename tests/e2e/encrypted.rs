@@ -3,7 +3,7 @@
 
 use crate::support::Cluster;
 
-/// Makes a container on manager1 repeatedly send a secret to one on worker1 over `network`.
+/// Makes a container on manager1 repeatedly send a secret to a container on worker1 over `network`.
 fn send_secrets(c: &Cluster, network: &str) {
     let service = format!("service create -d --network {network} --constraint node.hostname==");
     c.ok(&format!("manager1 {service}worker1 --name bank-{network} swarmlab/web:1.0"));

@@ -1,5 +1,5 @@
-//! Tests network faults between nodes: what they block, what they don't, and that they heal. The tests use the `bare`
-//! engine, because faults don't depend on what runs on the nodes.
+//! Tests network faults between nodes: which traffic they block, which they don't, and that traffic resumes when they
+//! are removed. The tests use the `bare` engine, because faults don't depend on what runs on the nodes.
 #![allow(clippy::unwrap_used)]
 
 use std::time::{Duration, Instant};
@@ -114,7 +114,7 @@ fn invalid_faults_are_rejected_and_change_nothing() {
     user.ok(&["cluster", "down", "c"]);
 }
 
-/// Returns the shortest of three connection times to node1.
+/// Connects to node1 three times and returns the shortest time taken.
 fn connecting(user: &User) -> Duration {
     let once = || {
         let began = Instant::now();

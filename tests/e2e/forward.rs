@@ -137,7 +137,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
             Ok(_) => Err("open".into()),
             Err(_) => Ok(()),
         });
-        // The forwarder closes a listener first, and reports that afterwards.
+        // The forwarder closes a listener before it reports the change, so wait for the report.
         eventually("the port isn't listed", || {
             let listed = user.ok(&["cluster", "ports", "c"]);
             if listed == "No ports are published.\n" { Ok(()) } else { Err(listed) }

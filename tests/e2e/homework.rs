@@ -1,5 +1,5 @@
-//! Tests that the teacher grades what the student solved in the lab, from the node's shell through `submit` to the
-//! grade.
+//! Tests that the teacher's grades match what the student solved in the lab. The tests cover the whole path from a
+//! node's shell through `submit` to the grade.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -36,7 +36,7 @@ expect = { any = "green" }
 words = "It has the label."
 "#;
 
-/// A student with a handout, and the teacher's folder that it was made from.
+/// A student who has received an assignment's handout, and the teacher's folder from which the handout was created.
 struct Student {
     user: User,
     teacher: PathBuf,
@@ -136,7 +136,7 @@ fn enter(shell: &mut Terminal, line: &str) {
 #[test]
 fn edited_files_shell_state_and_interruptions_are_replayed() {
     let student = Student::with("", &[("tea", "tea/label")]);
-    // Started as a script's background job would be, which must not disable Ctrl-C in the lab.
+    // Start the lab with SIGINT ignored, as a background job in a script would be. Ctrl-C must still work in the lab.
     let mut start = student.command(&["start"]);
     let ignore = || {
         // SAFETY: no handler is installed.
@@ -252,7 +252,7 @@ fn every_exercise_of_the_book_gets_the_verdict_of_the_lab() {
             failed.lock().unwrap().extend((!passed).then_some(from));
         }
     };
-    // Students mostly wait, so run several per CPU.
+    // The simulated students spend most of their time waiting, so run several per CPU.
     let students = 3 * std::thread::available_parallelism().unwrap().get();
     std::thread::scope(|scope| (0..students).for_each(|_| drop(scope.spawn(work))));
     let (failed, tried) = (failed.into_inner().unwrap(), exercises.len());
@@ -262,14 +262,15 @@ fn every_exercise_of_the_book_gets_the_verdict_of_the_lab() {
 fn solve_submit_and_grade(from: &str, step: &lab::Step) {
     let student = Student::with("", &[("it", from)]);
     student.ok(&["start"]);
-    // The grader runs the earlier steps, so the student works on the saved state where there is one.
+    // The grader prepares the lab by running the earlier steps. To cover the other path, restart the lab so that the
+    // student works on a restored snapshot, if there is one.
     let again = student.ok(&["start", "--fresh", "--yes"]);
     assert!(!again.contains("can't be restored"), "{again}");
     if again.contains("Restored the state") {
         let unsolved = CommandResult::of(student.command(&["check"]).output().unwrap());
         assert_eq!(unsolved.code, Some(1), "{unsolved:?}");
     }
-    // Where the solution saves output in a variable, a student would copy it from the screen.
+    // If the solution saves a command's output in a variable, a student would copy that output from the screen instead.
     let mut copied = String::new();
     for command in &step.solution {
         if command.node == lab::LAB_NODE {

@@ -114,8 +114,8 @@ fn a_learner_works_through_a_chapter_in_one_window() {
         window.until("\x1b[?1049h");
         window.until_shown("A node can carry a label.");
         window.until_shown("manager1$");
-        // A step that always passes is marked as done once its command has run. The workbook types it, and the learner
-        // runs it.
+        // A step whose check always passes is marked as done once its command has run. The workbook types the command
+        // into the shell, and the learner presses Enter to run it.
         window.until_shown("○ Two machines are there.");
         window.types("\x07\r\r");
         window.until_shown("✓ Two machines are there.");

@@ -258,7 +258,7 @@ fn learner_works_through_a_lab_and_resumes_it() {
             ("mine\nalone\n", "web")
         );
 
-        // If the disks were discarded, the finished steps are replayed.
+        // If the nodes' disks were discarded, `start` replays the steps that the learner had finished.
         contains(&learner.says("stop --discard", 0), &["your progress is kept"]);
         learner.leaves_nothing();
         let again = learner.says("start sample", 0);
@@ -275,7 +275,8 @@ fn learner_works_through_a_lab_and_resumes_it() {
 fn steps_need_real_work_and_can_be_tried_in_any_order() {
     for learner in learners() {
         learner.says("start 7", 0);
-        // The check passes on a fresh lab, without any work by the learner.
+        // This exercise's condition is already true in a fresh lab, without any work by the learner, so it must not
+        // count as solved.
         let printed = learner.says("check tidy", 1);
         contains(
             &printed,
@@ -300,7 +301,7 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
         learner.says("check 5", 0);
         assert_eq!(learner.state("tidy"), "done");
 
-        // Neither `check` nor `hint` reveals the answer to a riddle.
+        // When an exercise asks the learner to find something out, neither `check` nor `hint` reveals the answer.
         learner.sh("worker1", "echo worker1 > /root/leader");
         let printed = [learner.says("check riddle", 1), learner.says("hint riddle", 0)].concat();
         contains(&printed, &["not yet: The file names the leader.", "no answer yet, or a wrong one"]);
@@ -332,7 +333,7 @@ fn start_at_makes_that_step_current_regardless_of_progress() {
 fn own_work_is_not_discarded_without_confirmation() {
     for learner in learners() {
         learner.says("start 7 --at publish", 0);
-        // Everything in the lab was created by the steps, so no confirmation is needed.
+        // The lab contains none of the learner's own work, so starting over needs no confirmation.
         learner.says("start 7 --at publish", 0);
         learner.docker("config create mine /etc/hostname");
         learner.sh("worker1", "echo mine > /root/note");
@@ -340,7 +341,8 @@ fn own_work_is_not_discarded_without_confirmation() {
             let printed = learner.says(line, 2);
             contains(&printed, &["You would lose", "the config mine", "/root/note on worker1", "`--yes`"]);
         }
-        // The first `solve` needs no rebuild, but the second one does.
+        // The first `solve` works on the lab as it is. The second would have to rebuild the lab, so it requires
+        // confirmation.
         learner.says("solve tidy", 0);
         let printed = learner.says("solve tidy", 2);
         contains(&printed, &["isn't set up. It requires:", "the config mine", "`--yes`"]);
@@ -437,7 +439,8 @@ fn concurrent_reset_waits_for_the_lock_with_a_message() {
 
 #[test]
 fn lab_survives_a_rebuild_of_the_binary() {
-    // Only the binary's owner may hard-link it, which is what protects a lab from a rebuild.
+    // A lab survives a rebuild by keeping a hard link to the binary. Only the binary's owner may create that link, so
+    // test only that user.
     let learner = learners().next().unwrap();
     learner.says("start 7", 0);
     learner.user.replace_binary();

@@ -65,7 +65,7 @@ expect = { contains = "more" }
 words = "The file is there."
 "#;
 
-/// An open class, which is closed on drop.
+/// A running server for a live class, which is stopped on drop.
 struct Class {
     process: Child,
     _stdout: BufReader<ChildStdout>,
@@ -88,7 +88,7 @@ impl Class {
         Self { process, _stdout: printed, join: text("class"), page: text("page") }
     }
 
-    /// Returns the data behind the teacher's page.
+    /// Returns the JSON data that the teacher's page displays.
     fn sees(&self) -> Value {
         serde_json::from_str(&self.get("class.json")).unwrap()
     }
@@ -108,7 +108,7 @@ impl Class {
         answer.split_once("\r\n\r\n").unwrap().1.to_owned()
     }
 
-    /// Waits until `fact` is true of the only student, as the teacher sees them.
+    /// Waits until the data that the teacher's page shows for the only student satisfies `fact`.
     fn awaits(&self, what: &str, fact: impl Fn(&Value) -> bool) {
         eventually(what, || match self.sees() {
             seen if fact(&seen["students"][0]) => Ok(()),
@@ -116,7 +116,7 @@ impl Class {
         });
     }
 
-    /// Closes the class with SIGINT, like Ctrl-C.
+    /// Stops the class server with SIGINT, like Ctrl-C.
     fn close(mut self) {
         let pid = nix::unistd::Pid::from_raw(i32::try_from(self.process.id()).unwrap());
         nix::sys::signal::kill(pid, nix::sys::signal::Signal::SIGINT).unwrap();
@@ -133,7 +133,7 @@ impl Drop for Class {
 
 #[test]
 fn teacher_sees_progress_and_raised_hands() {
-    // Run the users in parallel, because the test mostly waits.
+    // Run the test for all users in parallel, because it spends most of its time waiting.
     std::thread::scope(|scope| {
         for learner in Learner::all(CHAPTER, LAB) {
             scope.spawn(move || attend_class(&learner));
@@ -162,7 +162,7 @@ fn attend_class(learner: &Learner) {
     learner.says("check", 0);
     class.awaits("she has solved it", |ada| ada["steps"]["file"]["is"] == "solved" && ada["at"] == "more");
 
-    // `hand` also works inside a node, where students spend most of their time.
+    // `swarmlab hand` (raising a hand for help) also works inside a node, where students spend most of their time.
     assert!(learner.sh("manager1", "swarmlab hand").contains("your teacher can see it"));
     class.awaits("her hand is up", |ada| ada["hand"] == true && ada["needs_help"] == true);
     assert!(class.get("").contains("hand up for a moment"));
@@ -173,7 +173,7 @@ fn attend_class(learner: &Learner) {
     learner.says("hand down", 0);
     class.awaits("she has taken it back", |ada| ada["hand"] == false);
 
-    // The teacher closes the class and later reopens it.
+    // The teacher stops the class server and later starts it again.
     class.close();
     assert!(learner.says("hand", 0).contains("your teacher can't see that yet"));
     let class = Class::open(learner, &teacher, &[]);
@@ -206,7 +206,8 @@ fn joining_requires_the_right_certificate_and_secret() {
     let gone = impostor.join.clone();
     drop(impostor);
     assert!(refused(gone).contains("To start the lab without joining a class, omit `--class`"));
-    // The students' code doesn't open the teacher's page, and student requests require TLS.
+    // The class code that students join with doesn't give access to the teacher's page, and student requests require
+    // TLS.
     for path in [format!("/{code}/"), "/class".to_owned(), "/".to_owned()] {
         let (host, _) = class.page.trim_start_matches("http://").split_once('/').unwrap();
         let mut stream = TcpStream::connect(host).unwrap();
@@ -262,7 +263,7 @@ fn one_machine_serves_two_hundred_concurrent_students() {
         "{STUDENTS} students in {all:?}, the last after {slowest:?}; two pages in {:?}; {most} MB",
         page.elapsed()
     );
-    // A student's machine times out after 5 s. A debug build on a busy machine is about ten times slower than a
-    // teacher's laptop.
+    // A student's client times out after 5 s. A debug build on a busy machine is about ten times slower than the server
+    // on a teacher's laptop.
     assert!(slowest < Duration::from_secs(5) && most < 200, "the last after {slowest:?}, {most} MB");
 }

@@ -10,7 +10,8 @@ fn line(text: &str) -> String {
     format!("manager1 {}", text.replace("WEB", "swarmlab/web:1.0"))
 }
 
-/// Retries a request until the web server responds, because a container runs before its server listens.
+/// Retries a request until the web server responds, because a container counts as running before its server starts
+/// listening.
 #[track_caller]
 fn reach(c: &Cluster, text: &str) {
     c.until(&line(text), |out| out.contains("hostname"));
@@ -51,7 +52,7 @@ fn containers_on_a_user_defined_network_reach_each_other() {
         reach(&c, "run --rm --network own TOOLS FETCH http://web/"); // The first network is still connected.
         assert_eq!(d("network rm other"), "other");
 
-        // Another container joins its network namespace.
+        // A second container shares the network namespace of `web`.
         reach(&c, "run --rm --network container:web TOOLS FETCH http://127.0.0.1/");
         assert_eq!(d("run --rm --network container:web TOOLS hostname"), d("exec web hostname"));
         c.refused(
@@ -83,7 +84,8 @@ fn published_ports_reach_only_their_containers() {
             }
             reach(&c, &format!("run --rm --network host TOOLS FETCH http://{host}:8080/"));
         }
-        // Containers, including the publishing one, can reach the port at the node's address.
+        // Containers can reach the published port at the node's address. That includes the container that publishes the
+        // port.
         reach(&c, "run --rm TOOLS FETCH http://172.17.0.1:8080/");
         reach(&c, "exec web curl -s -m 3 http://172.17.0.1:8080/");
         reach(&c, &format!("run --rm TOOLS FETCH http://{address}/"));

@@ -48,7 +48,7 @@ fn force_new_cluster_recovers_from_quorum_loss() {
     // A rejected `swarm init` must not damage the last remaining manager.
     c.refused("manager2 swarm init --force-new-cluster --advertise-addr 0.0.0.0", 1, "advertise address must be");
     c.refused("manager2 swarm init", 1, "This node is already part of a swarm.");
-    // A short heartbeat detects the lost nodes quickly. The other settings are kept.
+    // Use a short heartbeat period, so that the lost nodes are detected quickly. The swarm's other settings are kept.
     let made = c.ok("manager2 swarm init --force-new-cluster --dispatcher-heartbeat 1s");
     assert!(made.contains("is now a manager.") && made.contains(&token), "{made}");
     c.until(&format!("manager2 {list}"), |out| out.contains("manager2 Ready Leader"));
@@ -92,7 +92,7 @@ fn backup_restores_a_locked_swarm_on_another_node() {
     c.power("manager1", "kill");
     c.power("manager3", "kill");
 
-    // Restore on a node whose address the worker already knows.
+    // Restore the backup on a node whose address the worker already knows.
     assert_eq!(backup("restore", "manager3").code, Some(0));
     c.power("manager3", "start");
     c.refused("manager3 service ls", 1, "Swarm is encrypted and needs to be unlocked");

@@ -14,8 +14,8 @@ fn answering(c: &Cluster, node: &str, container: &str, url: &str) -> Option<Stri
 
 /// Sends `count` requests from a container, and returns how many each task served.
 ///
-/// It first waits until all `tasks` respond, because a task runs before its server listens, and each node learns of it
-/// at a different time.
+/// It first waits until all `tasks` respond, because a task counts as running before its server starts listening, and
+/// each node learns about the task at a different time.
 fn shares(c: &Cluster, node: &str, container: &str, url: &str, tasks: usize, count: usize) -> BTreeMap<String, usize> {
     let deadline = Instant::now() + Duration::from_secs(30);
     loop {

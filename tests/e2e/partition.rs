@@ -19,8 +19,9 @@ fn shop(c: &Cluster, nodes: &[&str], replicas: usize) {
     c.running("client", &format!("{0}/{0}", nodes.len()));
 }
 
-/// Waits until a node's client resolves exactly these tasks of a service and reaches each by the service name. The
-/// client is looked up every time, because it's replaced when a partitioned node returns.
+/// Waits until, for the client container on a node, DNS returns exactly these tasks of a service and requests to the
+/// service name reach each task. The client container is looked up on every attempt, because it's replaced when a
+/// partitioned node returns.
 fn finds(c: &Cluster, node: &str, service: &str, tasks: &[String]) {
     let names = || {
         let client = c.container_of(node, "client");
@@ -128,7 +129,8 @@ fn no_node_keeps_stale_task_addresses_after_a_partition() {
         }
 
         assert_eq!(c.fault("partition worker2"), "worker2 is cut off from manager1, worker1\n");
-        // One task dies without the managers knowing, and the other keeps running although it has been replaced.
+        // On the partitioned node, one task dies without the managers knowing. The other task keeps running although
+        // the managers have replaced it.
         c.ok(&format!("worker2 kill {}", c.container_of("worker2", "web")));
         for service in services {
             let nodes = format!(
@@ -183,7 +185,8 @@ fn blocked_gossip_only_breaks_connections_to_unknown_tasks_and_recovers() {
         for (node, client) in &clients {
             c.ok(&format!("{node} exec {client} touch /tmp/finish"));
             c.until(&format!("{node} exec {client} ls /tmp"), |out| out.contains("done"));
-            // The connection to the task that is still known survives. The other was closed rather than left hanging.
+            // The connection to the task that this node still knows about survives. The connection to the other task
+            // was closed rather than left hanging.
             let pages = c.ok(&format!("{node} exec {client} cat /tmp/page"));
             assert_eq!(pages.matches("version: 1.0").count(), 1, "as {}: {node}: {pages}", c.user.name());
             spreads(&c, node, || client.clone(), "http://web/", 1);

@@ -1,4 +1,5 @@
-//! A learner's lab survives logout, reboot and power loss. Throw-away clusters leave nothing in the home directory.
+//! Tests that a learner's lab survives logout, reboot and power loss, and that temporary clusters leave nothing in the
+//! home directory.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -71,7 +72,7 @@ fn a_lab_survives_logout_and_power_loss_whether_stopped_or_running() {
         account.expect("start", 0, &[RESUMED]);
         expect_work(&account);
 
-        // The lab's processes outlive its sockets.
+        // Logging out deletes the lab's sockets, but its processes keep running.
         account.expect("fault block worker1 --port 9999/tcp", 0, &[]);
         account.log_out();
         account.expect("start", 0, &[RESUMED]);
@@ -111,7 +112,7 @@ fn start_reports_disks_that_are_gone_unless_they_were_discarded() {
 #[test]
 fn a_lab_in_the_runtime_directory_moves_to_another_file_system_with_its_owners() {
     for mut account in accounts() {
-        // This produces the layout of release 0.1.0.
+        // Keep the disks in the runtime directory, as release 0.1.0 did.
         account.state_dir = Some(account.runtime());
         start_and_work(&account);
         account.expect("stop", 0, &[]);
@@ -137,7 +138,8 @@ fn a_lab_in_swarmlab_state_dir_survives_power_loss() {
     account.state_dir = Some(account.runtime());
     start_and_work(&account);
     account.cut_power();
-    // The kernel releases a lock slightly after its holder's command line has disappeared.
+    // The kernel releases a killed process's lock slightly after the process's command line disappears from `/proc`, so
+    // poll.
     eventually("the lab is down", || {
         let clusters = account.expect("cluster ls", 0, &[]);
         if clusters.contains(NAME) { Err(clusters) } else { Ok(()) }

@@ -1,5 +1,5 @@
-//! Tests that a lab state that was slow to prepare is restored from a snapshot, with the same tasks and without the
-//! learner's changes.
+//! Tests that a lab state that took a long time to prepare is later restored from a snapshot. The restored lab has the
+//! same tasks and none of the learner's changes.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -100,7 +100,7 @@ fn a_state_that_was_prepared_before_is_restored() {
             "{printed}"
         );
 
-        // The exercise's own reset can't bring the file back.
+        // The exercise's reset commands can't recreate this file, so `reset` has to restore the snapshot.
         learner.sh("manager1", "rm /root/run");
         let printed = prepare(&learner, &["reset", "scale", "--yes"]);
         assert!(printed.contains(RESTORED), "{printed}");
@@ -115,7 +115,7 @@ fn a_state_that_was_prepared_before_is_restored() {
         });
         learner.says("check", 1);
 
-        // A power cut in a restored lab fails the node's tasks, as in any other lab.
+        // In a restored lab, cutting a node's power makes its tasks fail, as in any other lab.
         learner.says("fault kill worker1", 0);
         learner.says("fault start worker1", 0);
         eventually("its task has failed", || {

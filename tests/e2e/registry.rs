@@ -131,7 +131,7 @@ fn nodes_use_registry_credentials_without_exposing_them() {
     c.ok(&format!("{own} logout 127.0.0.1:5000"));
     let all = "manager1 service ls --filter name=all --format {{.Replicas}}";
     c.until(all, |out| out == "3/3");
-    // An update by a user who isn't logged in keeps the credentials.
+    // The service keeps its registry credentials when it is updated by a user who isn't logged in.
     c.ok("manager1 service update -d --env-add A=b all");
     c.until("manager1 service inspect --format '{{.UpdateStatus.State}}' all", |out| out == "completed");
     c.until(all, |out| out == "3/3");

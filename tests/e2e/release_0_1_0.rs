@@ -1,5 +1,5 @@
-//! The current code opens and uses every kind of file that release 0.1.0 wrote, and refuses damaged and newer ones without
-//! changing them. `tests/fixtures/release-0.1.0/README.md` describes the files.
+//! Tests that the current code can use every kind of file that release 0.1.0 wrote, and that it rejects damaged files
+//! and newer formats without changing them. `tests/fixtures/release-0.1.0/README.md` describes the files.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;
@@ -84,7 +84,8 @@ fn json(account: &Account, args: &[&str]) -> Value {
     serde_json::from_str(&done.out).unwrap()
 }
 
-/// Runs `line` with a truncated and with a newer version of a JSON file. It must name the file and leave it unchanged.
+/// Runs the command `line` once with a truncated JSON file and once with a newer format version. The command must name
+/// the file in its error and leave the file unchanged.
 fn expect_refusals(account: &Account, path: &Path, line: &str) {
     let original = fs::read_to_string(path).unwrap();
     let mut newer: Value = serde_json::from_str(&original).unwrap();
@@ -161,7 +162,7 @@ fn a_handout_opens_and_recorded_commands_are_submitted() {
     assert!(account.cwd.join("week-1-ada.zip").is_file());
 }
 
-/// Collects the paths of the keys in `old` that `new` lacks or gives another type.
+/// Collects the paths of the keys in `old` that are missing from `new` or have a different type there.
 fn missing_keys(old: &Value, new: &Value, path: &str, missing: &mut Vec<String>) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
@@ -172,7 +173,7 @@ fn missing_keys(old: &Value, new: &Value, path: &str, missing: &mut Vec<String>)
                 }
             }
         }
-        // The book's exercises may gain or lose checks, so only the elements that both have are compared.
+        // The book's exercises may gain or lose checks, so only the elements that exist in both arrays are compared.
         (Value::Array(old), Value::Array(new)) => {
             old.iter().zip(new).for_each(|(old, new)| missing_keys(old, new, path, missing));
         }
@@ -223,7 +224,7 @@ fn a_sheet_from_a_newer_release_is_neither_rewritten_nor_graded() {
 #[test]
 fn an_open_class_continues_with_its_code_and_students() {
     let account = account();
-    // A class expires 12 hours after it was last saved.
+    // A saved live class expires 12 hours after it was last saved.
     let mut class: Value = serde_json::from_str(text("class.json")).unwrap();
     class["at"] = SystemTime::now().duration_since(UNIX_EPOCH).unwrap().as_secs().into();
     let path = account.write(CLASS, class.to_string());
@@ -257,9 +258,10 @@ fn every_docker_command_and_flag_is_still_offered() {
     let commands: Vec<_> = text("docker-flags.txt").lines().filter(|line| line.starts_with("docker")).collect();
     assert!(commands.len() > 100);
     for (command, flags) in commands.iter().map(|line| line.split_once(':').unwrap()) {
-        // The help page is generated from the declarations that the parser uses.
+        // The help page shows which flags the command accepts, because it is generated from the parser's own
+        // declarations.
         let mut help = user.command(&command.split(' ').chain(["--help"]).collect::<Vec<_>>());
-        // A command that ignored `--help` must not reach this machine's Docker.
+        // If a command ignores `--help` and runs, it must not reach this machine's Docker daemon.
         help.env("DOCKER_HOST", format!("unix://{}/no.sock", user.state().display()));
         let help = CommandResult::of(help.output().unwrap()).out;
         assert!(

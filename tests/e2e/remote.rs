@@ -38,7 +38,7 @@ fn remote_run_leaves_the_swarm_unchanged() {
         assert!(text(&skipped).contains("it runs on worker1 itself"), "{}", text(&skipped));
         assert_eq!((names(&c), c.ok(OTHERS)), ("kept".to_owned(), before));
 
-        // The run doesn't start if one of its names is already taken.
+        // The run doesn't start if the swarm already has an object with a name that the chapter uses.
         c.ok("manager1 service create -d --name web --replicas 0 swarmlab/tools:1.0 sleep 1000");
         let refused = run(&c, &["--step", "create"]).output().unwrap();
         assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));
@@ -57,7 +57,7 @@ fn interrupted_remote_run_removes_its_objects() {
     assert_eq!(names(&c), "");
 }
 
-/// A malicious chapter that hides its commands from text matching.
+/// A malicious chapter that disguises its commands with shell variables, so that a text search can't detect them.
 const CHAPTER: &str = r#"# Strangers
 
 ```console {step=tries}

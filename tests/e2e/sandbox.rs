@@ -28,7 +28,8 @@ fn kill_hard(pid: i32) {
     kill(Pid::from_raw(pid), Signal::SIGKILL).unwrap();
 }
 
-/// Returns the PIDs of the guard, the sandbox's init and the nodes' inits, found from the process tree.
+/// Returns the PIDs of the guard (the process that supervises the sandbox from outside), the sandbox's init process and
+/// the nodes' init processes. They are found in the process tree.
 fn tree(user: &User) -> (i32, i32, Vec<i32>) {
     let inits: Vec<i32> =
         user.processes().into_iter().filter(|(_, line)| line.contains("sandbox-init")).map(|(pid, _)| pid).collect();
@@ -143,7 +144,7 @@ fn killing_the_runner_leaves_nothing() {
     }
 }
 
-/// Starts booting a swarm, and suspends the runner midway with SIGSTOP.
+/// Starts booting a swarm, and suspends the `swarmlab` process midway with SIGSTOP.
 fn booting(user: &User) -> Child {
     let args = ["cluster", "up", "c", "--managers", "1", "--workers", "4"];
     let mut child = user.command(&args).stdout(Stdio::null()).stderr(Stdio::piped()).spawn().unwrap();
@@ -218,7 +219,8 @@ fn killing_a_node_init_stops_only_that_node() {
         let markers = [sleeper(&user, "node1"), sleeper(&user, "node2")];
         let inner = processes(&markers[0])[0].0;
         let (_, _, nodes) = tree(&user);
-        // An orphan is reparented to the first process of the node's host, whose parent is the node's init.
+        // An orphan is reparented to the first process of the PID namespace in which the node's shells and containers
+        // run. That process's parent is the node's init.
         let host = parent(inner).unwrap();
         let node1 = *nodes.iter().find(|node| Some(**node) == parent(host)).unwrap();
         kill_hard(node1);

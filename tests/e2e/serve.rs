@@ -69,7 +69,7 @@ const BOOK: &str = "[book]\ntitle = \"A book\"\nsrc = \"book/src\"\n";
 pub struct Book {
     process: Child,
     _stdout: BufReader<ChildStdout>,
-    /// `http://127.0.0.1:PORT/KEY/`
+    /// The server's URL: `http://127.0.0.1:PORT/KEY/`.
     pub address: String,
 }
 
@@ -91,7 +91,7 @@ impl Book {
         Self { process, _stdout: printed, address }
     }
 
-    /// `127.0.0.1:PORT`
+    /// Returns the server's address: `127.0.0.1:PORT`.
     pub fn host(&self) -> &str {
         self.address.trim_start_matches("http://").split('/').next().unwrap()
     }
@@ -128,13 +128,13 @@ impl Drop for Book {
     }
 }
 
-/// A client that behaves like the page's scripts.
+/// A test client that behaves like the JavaScript in the book's pages.
 struct Page {
     socket: Socket,
     parts: Map<String, Value>,
     /// The output of the first terminal.
     printed: String,
-    /// The number of bytes of that output received so far.
+    /// The number of bytes of the first terminal's output received so far.
     at: u64,
 }
 
@@ -207,7 +207,7 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("run:chapter-7/long/0", "/stopped", true);
         assert_eq!(learner.sh("manager1", "ps -o args | grep -c '[s]leep 600' || true"), "0\n");
 
-        // That also works on a paused node.
+        // Stopping a command also works on a paused node.
         page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": 0 }));
         page.awaits("run:chapter-7/long/0", "/runs", true);
         page.awaits("run:chapter-7/long/0", "/text", "begun");
@@ -216,7 +216,8 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("run:chapter-7/long/0", "/stopped", true);
         learner.says("fault start manager1", 0);
 
-        // Work in a shell is detected, and a flood of output is neither truncated nor blocks anything.
+        // An exercise that is solved in a shell is marked as done. A flood of output isn't truncated and doesn't block
+        // the server.
         page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "file" }));
         page.say(json!({ "do": "terminal", "name": "manager1", "rows": 24, "columns": 80 }));
         page.awaits("terminals", "/0/name", "manager1");
@@ -260,12 +261,12 @@ fn only_pages_of_the_book_can_reach_its_labs() {
     let refused = Socket::connect(&socket, Some("http://example.org")).err().unwrap().to_string();
     assert!(refused.contains("403"), "{refused}");
 
-    // The key is persistent, so that an open page can reconnect.
+    // The access key in the URL stays the same after a restart, so that an open page can reconnect.
     let key = key.to_owned();
     book.close();
     assert!(Book::open(&learner, &["serve", "--port", "0"]).address.ends_with(&format!("/{key}/")));
 
-    // A book loaded with `--labs` is untrusted and gets no shell on this machine.
+    // A book loaded with `--labs` is untrusted, so its pages can't open a shell on the host.
     let home = learner.home.to_str().unwrap();
     let book = Book::open(&learner, &["serve", "--port", "0", "--labs", home]);
     let mut page = book.page();

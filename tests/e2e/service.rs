@@ -78,7 +78,7 @@ fn unenforced_limits_produce_warnings() {
     let c = Cluster::one(1, 0);
     let done = c.docker("manager1 service create -d --name web --limit-memory 64m --limit-pids 9 swarmlab/web:1.0");
     let warnings = done.err.matches("WARNING: Your kernel does not support").count();
-    // Labs started by root enforce the limits, so they don't warn.
+    // A lab started by root enforces the resource limits, so there is no warning about them.
     assert_eq!(warnings, if c.user.uid().is_some() || !nix::unistd::geteuid().is_root() { 2 } else { 0 }, "{done:?}");
     let updated = c.docker("manager1 service update -d --limit-cpu 0.5 web");
     assert_eq!(updated.err.contains("CPU limits"), warnings > 0, "{updated:?}");

@@ -19,7 +19,7 @@ struct Laptops {
 /// A running `swarmlab node` process.
 struct Node {
     process: Child,
-    /// Its output up to the point where it was ready.
+    /// The process's output up to the point at which the node was ready.
     words: String,
 }
 
@@ -51,7 +51,8 @@ impl Laptops {
         self.home.path().join(format!("{number}.sock"))
     }
 
-    /// Returns the `swarmlab node` command for machine `number`, using the state and socket of machine `files`.
+    /// Returns the `swarmlab node` command for machine `number`. `files` is the number of the machine whose state
+    /// directory and socket it uses.
     fn command(&self, number: u8, files: u8) -> Command {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/run/netns/{}", self.namespace(number))).arg(binary());
@@ -170,13 +171,13 @@ fn two_machines_form_one_swarm_and_are_left_as_they_were() {
     laptops.until(1, "node ls --format {{.Status}}", |out| out == "Ready\nReady");
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
 
-    // No process of a node survives `swarmlab node`, even if that is killed.
+    // None of a node's processes outlives `swarmlab node`, even if that command is killed with SIGKILL.
     one.end(Signal::SIGKILL);
     eventually("the first machine's processes end", || match laptops.processes(1) {
         none if none.is_empty() => Ok(()),
         left => Err(left),
     });
-    // The next run cleans up what the killed one left behind.
+    // The next `swarmlab node` cleans up what the killed process left behind.
     let one = laptops.start(1);
     laptops.until(1, "service ls --format {{.Replicas}}", |out| out == "2/2");
     assert_eq!(one.end(Signal::SIGTERM), Some(0));

@@ -10,7 +10,8 @@ use std::time::Instant;
 
 use crate::support::{Browser, User, users};
 
-/// Serves a directory as static files and returns its URL. The first download of a machine image is cut off halfway.
+/// Serves a directory as static files and returns its URL. To simulate a network failure, the first download of a
+/// virtual machine image is cut off halfway.
 fn serve_files(folder: PathBuf) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = format!("http://{}/", listener.local_addr().unwrap());
@@ -54,7 +55,8 @@ fn expect_message(browser: &mut Browser, words: &str) {
     browser.click(".live-message button");
 }
 
-/// Builds and serves the book, and returns its URL. The machine image is slow to build, so `.ci/run deep` provides it.
+/// Builds and serves the book, and returns its URL. The virtual machine image is slow to build, so `.ci/run deep`
+/// provides it.
 fn publish(user: &User) -> String {
     let machine =
         std::env::var("SWARMLAB_MACHINE").expect("SWARMLAB_MACHINE must point to the output of book/online/make");
@@ -94,7 +96,7 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     browser.value("window.WebAssembly = window.kept; null");
     browser.click("#step-init .live-run");
     expect_message(&mut browser, "the connection was lost. Try again");
-    // The first click loads the machine.
+    // The first click loads the virtual machine that runs the lab in the page.
     browser.run("step-init", 0);
     browser.until("/done/.test(document.querySelector('#step-init .live-state').textContent)");
     let printed = browser.value("document.querySelector('#step-init .live-ran pre').textContent");
@@ -110,16 +112,17 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     browser.types("clear; sh -c 'nc -z manager1 2377' && echo reached\n");
     browser
         .until("/^\\s*reached/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
-    // The machine's clock doesn't advance while the computer sleeps, so its nodes miss no heartbeats.
+    // The virtual machine's clock doesn't advance while the reader's computer sleeps, so the nodes miss no heartbeats.
     browser.value("{ const now = Performance.prototype.now; Performance.prototype.now = function () { return now.call(this) + 3600000; }; }");
     browser.types("clear; [ $(cut -d . -f 1 /proc/uptime) -lt 3000 ] && echo rested\n");
     browser.until("/^\\s*rested/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
-    // A page without its own lab uses chapter 1's, whose machine `.ci/run deep` also builds.
+    // A page without its own lab uses chapter 1's lab. `.ci/run deep` also builds the virtual machine image for that
+    // lab.
     browser.go(&format!("{address}first-lab.html"));
     browser.until("document.querySelector('.live-bar')");
     browser.click(".live-bar > button:last-child");
     browser.until("document.querySelector('.live-lab').textContent === 'chapter-1 is running in this page'");
-    // A chapter without a machine says so and suggests an alternative.
+    // If a chapter has no virtual machine image, the page says so and suggests an alternative.
     browser.go(&format!("{address}chapter-5.html"));
     browser.until("document.querySelector('.live-run')");
     browser.click(".live-run");

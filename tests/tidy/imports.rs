@@ -10,13 +10,13 @@ pub struct Crate(BTreeMap<Segments, Mentions>);
 
 #[derive(Default)]
 struct Mentions {
-    /// Each imported path, under the name that it gets in the module.
+    /// Each imported path, with the name under which the module imports it.
     imports: Vec<(String, Segments)>,
     /// Paths elsewhere in the code that start with `crate` or `super`.
     inline: Vec<Segments>,
 }
 
-/// Splits code into words and single punctuation marks, without its comments and its inline test module.
+/// Splits code into words and single punctuation marks, skipping comments and the inline test module.
 fn tokens(source: &str) -> Vec<&str> {
     let code = source.split("\nmod tests {").next().unwrap_or_default();
     let is_word = |c: char| c.is_alphanumeric() || c == '_';
@@ -80,7 +80,7 @@ impl Mentions {
 }
 
 impl Crate {
-    /// Takes each file's path below `src`, with its contents.
+    /// Builds the crate from its source files, each given as its path relative to `src` and its contents.
     pub fn new(files: impl Iterator<Item = (PathBuf, String)>) -> Self {
         let module = |path: PathBuf| {
             let names = path.with_extension("");
@@ -112,7 +112,7 @@ impl Crate {
         Some(module)
     }
 
-    /// Returns the siblings that each module, or one of its descendants, depends on.
+    /// Returns, for each module, the sibling modules that it or its descendants depend on.
     fn edges(&self) -> BTreeMap<String, BTreeSet<String>> {
         let mut edges: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
         for (from, mentions) in &self.0 {
@@ -127,7 +127,7 @@ impl Crate {
         edges
     }
 
-    /// Returns the shortest cycle through each module that is in one, as `a -> b -> a`.
+    /// Returns the shortest import cycle through each module that is part of a cycle, formatted as `a -> b -> a`.
     pub fn cycles(&self) -> Vec<String> {
         let edges = self.edges();
         let mut cycles = BTreeSet::new();

@@ -1,5 +1,5 @@
 //! Derives the data plane's desired state from the managers' network objects and from gossip. DNS names aren't part of
-//! a plan and are handled elsewhere.
+//! a network plan and are handled elsewhere.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -11,7 +11,7 @@ use crate::Mac;
 use crate::overlay::{OverlayNetwork, RemotePort, Subnet};
 use crate::rules::{Protocol, ServicePort, VirtualService};
 
-/// The default MTU of the underlay, which a driver option can override.
+/// The default MTU of the underlay (the network between the nodes). A driver option can override it.
 const UNDERLAY_MTU: u32 = 1500;
 
 /// The driver option that sets the underlay's MTU.
@@ -54,7 +54,7 @@ pub fn is_overlay(network: &Network) -> bool {
 }
 
 /// Converts a network into the overlay driver's configuration. `attachment` holds this node's load balancer addresses
-/// on it.
+/// on that network.
 pub fn overlay(network: &Network, attachment: Option<&NetworkAttachment>) -> Result<OverlayNetwork, Unusable> {
     let options = network.driver_state.as_ref().map(|state| &state.options);
     let option = |name: &str| options.and_then(|options| options.get(name));
@@ -93,8 +93,8 @@ pub fn peers(view: &NetworkView) -> BTreeSet<RemotePort> {
     view.remote.iter().filter_map(|remote| peer(&remote.addresses, remote.data_path)).collect()
 }
 
-/// Derives an endpoint's MAC address from its IPv4 address, as Docker does. Returns `None` if there is none; we don't
-/// create endpoints on IPv6-only networks.
+/// Derives an endpoint's MAC address from its IPv4 address, as Docker does. Returns `None` if the endpoint has no IPv4
+/// address; we don't create endpoints on IPv6-only networks.
 pub fn mac(addresses: &[IpAddr]) -> Option<Mac> {
     addresses.iter().find_map(|address| match address {
         IpAddr::V4(ip) => Some(Mac::of_ip(*ip)),

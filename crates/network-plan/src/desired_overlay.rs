@@ -63,8 +63,8 @@ impl DesiredOverlay {
         plan
     }
 
-    /// Removes missing veth pairs from `plan`. Their containers may have exited, which can't be determined from this
-    /// namespace.
+    /// Removes from `plan` the containers' veth pairs that don't exist in `observed`. A pair may be missing because its
+    /// container has exited, and that can't be determined from the overlay's namespace.
     pub fn without_missing_veths(&self, mut plan: NetPlan, observed: &Observed) -> NetPlan {
         for veth in self.ports.keys().map(|endpoint| veth_name(endpoint)) {
             if !observed.links.contains_key(&veth) {
@@ -75,7 +75,8 @@ impl DesiredOverlay {
         plan
     }
 
-    /// Returns the plan without sysctls, for use when only tables and addresses can have changed.
+    /// Returns the plan without its sysctls. Use it when only the addresses and the neighbour and forwarding tables can
+    /// have changed.
     pub fn tables(&self, underlay: Underlay) -> NetPlan {
         let mut plan = self.plan(underlay);
         plan.sysctls.clear();
@@ -84,7 +85,7 @@ impl DesiredOverlay {
     }
 
     /// Returns whether the links that [`Self::tables`] relies on exist. If they don't, the full plan is needed, because
-    /// recreated links need their sysctls.
+    /// the sysctls of a recreated link must be set again.
     pub fn has_its_links(observed: &Observed) -> bool {
         [BRIDGE, VXLAN].iter().all(|link| observed.links.contains_key(*link))
     }
@@ -99,8 +100,8 @@ impl DesiredOverlay {
         })
     }
 
-    /// Returns whether any peer claims one of the container's addresses. If so, adding or removing the container
-    /// changes the tables.
+    /// Returns whether an endpoint on another node claims one of the container's addresses. If so, adding or removing
+    /// the container changes the neighbour and forwarding tables.
     pub fn is_claimed(&self, port: &OverlayPort) -> bool {
         self.peers.iter().flatten().any(|peer| conflicts_with(peer, port))
     }

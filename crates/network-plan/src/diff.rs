@@ -79,8 +79,8 @@ pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
 struct Lost {
     /// All state is lost, because the link is recreated.
     all: bool,
-    /// The link's entries in the bridge FDB are lost, because it moves to another bridge. Entries in a VXLAN link's own
-    /// FDB survive.
+    /// The link's entries in the bridge's forwarding database (FDB) are lost, because the link moves to another bridge.
+    /// Entries in a VXLAN link's own FDB survive.
     port: bool,
     /// The link's neighbours are lost, even permanent ones, because its MAC address changes (`arp_netdev_event`).
     neighbors: bool,
@@ -151,9 +151,9 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
 
 /// Appends the address changes for one link.
 ///
-/// New IPv4 addresses are added before old ones are removed, so there is no gap. A link can hold an IPv6 address only
-/// once and its prefix length can't be changed (`inet6_addr_modify`), so an address with the wrong prefix length is
-/// removed first.
+/// New IPv4 addresses are added before old ones are removed, so the link is never without an address. A link can hold
+/// an IPv6 address only once, and that address's prefix length can't be changed (`inet6_addr_modify`), so an IPv6
+/// address with the wrong prefix length is removed first.
 fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
     let missing = || link.addresses.iter().filter(|wanted| !seen.addresses.contains(wanted));
     let conflicts = |existing: &&Cidr| existing.is_ipv6() && missing().any(|wanted| wanted.address == existing.address);
@@ -283,7 +283,8 @@ mod tests {
         assert_eq!(diff(&observed, &plan), vec![]);
     }
 
-    /// The VXLAN link was detached from its bridge externally, and an endpoint left at the same time.
+    /// Something outside the daemon detached the VXLAN link from its bridge, and an endpoint left the network at the
+    /// same time.
     #[test]
     fn a_links_own_entries_survive_a_bridge_change() {
         let mut link = LinkPlan::new("vxlan0", LinkKind::Vxlan(vxlan(4097)));

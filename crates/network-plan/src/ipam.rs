@@ -66,7 +66,7 @@ impl AddressPool {
     }
 }
 
-/// Returns the next address, saturating at the highest one.
+/// Returns the address after `ip`, or `ip` itself if it is the highest possible address.
 fn successor(ip: IpAddr) -> IpAddr {
     match ip {
         IpAddr::V4(ip) => Ipv4Addr::from(u32::from(ip).saturating_add(1)).into(),
@@ -92,7 +92,7 @@ impl Ipam {
         &self.pool
     }
 
-    /// Returns the owner's lease, allocating the lowest free address if it has none.
+    /// Returns the owner's lease. If the owner has no lease yet, allocates the lowest free address.
     pub fn lease(&mut self, owner: &str) -> Result<Lease, IpamError> {
         if let Some(lease) = self.leases.get(owner) {
             return Ok(*lease);
@@ -112,7 +112,7 @@ impl Ipam {
         Ok(lease)
     }
 
-    /// Leases a specific address to the owner, replacing its current lease.
+    /// Leases a specific address to the owner, replacing the owner's current lease.
     pub fn lease_exactly(&mut self, owner: &str, ip: IpAddr) -> Result<Lease, IpamError> {
         if !self.pool.contains(ip) {
             return Err(IpamError::Outside(ip, self.pool.subnet));

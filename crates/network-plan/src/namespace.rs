@@ -1,8 +1,8 @@
 //! The desired and the observed state of a network namespace. The `diff` module computes the steps between them.
 //!
-//! A [`NetPlan`] leaves links that it doesn't name alone, because a node's namespace has several owners (the sandbox's
-//! `eth0`, the bridges, overlays). For a link that it does name, a plan can own the whole set of neighbours, forwarding
-//! entries or addresses. Entries that the plan doesn't list are then removed.
+//! A [`NetPlan`] only affects the links that it names, because the links in a node's namespace have several owners (the
+//! sandbox's `eth0`, the bridges, overlays). For a link that it does name, a plan can own the whole set of neighbours,
+//! forwarding entries or addresses. Entries that the plan doesn't list are then removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -17,15 +17,15 @@ use super::Mac;
 pub enum Namespace {
     /// The namespace of the process with this PID.
     Pid(u32),
-    /// The namespace that a file refers to: a pin (bind mount) or `/proc/PID/ns/net`.
+    /// The namespace that a file refers to. The file is either a bind mount of the namespace or `/proc/PID/ns/net`.
     Path(PathBuf),
 }
 
 /// The kind of link that a [`LinkPlan`] creates if the link is missing.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum LinkKind {
-    /// A link that this plan never creates, such as `lo` or the end of a veth pair that another namespace's plan
-    /// creates.
+    /// A link that this plan never creates. Examples are `lo`, and one end of a veth pair that is created by another
+    /// namespace's plan.
     Existing,
     /// A bridge with STP off and no forwarding delay, since our topology has no loops.
     Bridge,
@@ -49,7 +49,7 @@ pub enum LinkKind {
 pub struct VxlanPlan {
     /// The VXLAN network identifier, from 1 to 16777215.
     pub vni: u32,
-    /// The UDP port that all VTEPs use.
+    /// The UDP port that all VXLAN tunnel endpoints (VTEPs) use.
     pub port: u16,
     /// The source address of the encapsulated packets.
     pub local: IpAddr,
@@ -65,7 +65,7 @@ pub struct BridgePort {
     pub learning: bool,
     /// Whether frames for unknown MAC addresses are flooded to this port.
     pub flooding: bool,
-    /// Whether a frame may leave through the port that received it.
+    /// Whether a frame may leave through the same port on which it arrived.
     pub hairpin: bool,
 }
 
@@ -93,7 +93,7 @@ pub struct LinkPlan {
     /// The link's addresses. IPv6 addresses are known to be unique, so they skip duplicate address detection and are
     /// usable immediately.
     pub addresses: Vec<Cidr>,
-    /// Whether to remove all other addresses.
+    /// Whether to remove any address of the link that isn't in `addresses`.
     pub only_these_addresses: bool,
     /// The link's sysctls, as (path under `/proc/sys`, value). They are written before the link is brought up.
     pub sysctls: Vec<(String, String)>,
@@ -121,9 +121,9 @@ impl LinkPlan {
 pub struct RoutePlan {
     /// The destination, or [`Cidr::ALL_IPV4`] for the default route.
     pub destination: Cidr,
-    /// Next hop.
+    /// The address of the next hop.
     pub via: Option<IpAddr>,
-    /// Interface.
+    /// The name of the outgoing interface.
     pub dev: String,
 }
 
@@ -163,11 +163,13 @@ pub struct NetPlan {
     pub routes: Vec<RoutePlan>,
     /// Sysctls, as (path under `/proc/sys`, value).
     pub sysctls: Vec<(String, String)>,
-    /// Sysctls of optional kernel features. Any that don't exist are skipped.
+    /// Sysctls of optional kernel features. A sysctl that doesn't exist on this kernel is skipped.
     pub sysctls_if_present: Vec<(String, String)>,
-    /// Permanent neighbours by link name. A listed link's other permanent neighbours are removed.
+    /// Permanent neighbours by link name. If a link is in this map, any of its permanent neighbours that aren't listed
+    /// are removed.
     pub neighbors: BTreeMap<String, BTreeSet<Neighbor>>,
-    /// Forwarding entries by link name (bridge ports and VXLAN links). A listed link's other entries are removed.
+    /// Forwarding entries by link name (bridge ports and VXLAN links). If a link is in this map, any of its entries
+    /// that aren't listed are removed.
     pub forwarding: BTreeMap<String, BTreeSet<ForwardingEntry>>,
 }
 
@@ -190,7 +192,7 @@ pub struct ObservedLink {
     pub vxlan: Option<VxlanPlan>,
     /// The link's addresses, except the automatic IPv6 link-local ones (`fe80::/10`), which plans never include.
     pub addresses: Vec<Cidr>,
-    /// Administratively up.
+    /// Whether the link is administratively up (`ip link set up`).
     pub up: bool,
     /// Whether the link has a carrier. A veth has one when both ends are up.
     pub carrier: bool,

@@ -34,7 +34,7 @@ pub struct OverlayNetwork {
     pub subnets: Vec<Subnet>,
     /// The MTU: the underlay's MTU minus 50 bytes (70 over IPv6) and minus any encryption overhead.
     pub mtu: u32,
-    /// This node's load balancer addresses: the source of connections to virtual addresses.
+    /// This node's load balancer addresses. They are the source addresses of load-balanced connections to virtual IPs.
     pub load_balancer: Vec<Cidr>,
     /// Whether this is the ingress network, which carries traffic for published ports.
     pub ingress: bool,
@@ -57,7 +57,7 @@ pub struct Subnet {
 pub struct OverlayPort {
     /// The container's ID, which is unique on the network.
     pub endpoint: String,
-    /// A process in the container's network namespace.
+    /// The PID of a process in the container's network namespace.
     pub pid: u32,
     /// The interface name inside the container, such as `eth0`.
     pub interface: String,
@@ -112,7 +112,8 @@ impl OverlayNetwork {
         Ok(())
     }
 
-    /// Returns the name of the file that pins the namespace. Docker Engine uses the same name.
+    /// Returns the name of the file that keeps the network's namespace alive with a bind mount. Docker Engine uses the
+    /// same name.
     pub fn pin_name(&self) -> String {
         pin_name(&self.id)
     }
@@ -126,18 +127,19 @@ impl OverlayNetwork {
     }
 }
 
-/// Returns the name of the file that pins a network's namespace.
+/// Returns the name of the file that keeps a network's namespace alive with a bind mount.
 pub fn pin_name(network: &str) -> String {
     format!("1-{}", network.chars().take(10).collect::<String>())
 }
 
-/// Returns the name of the bridge end of an endpoint's veth pair: `veth` plus 11 characters, to fit the 15-byte limit.
+/// Returns the interface name for the bridge side of an endpoint's veth pair. The name is `veth` plus 11 characters, to
+/// fit the kernel's 15-byte limit.
 pub fn veth_name(endpoint: &str) -> String {
     let id: String = endpoint.chars().filter(char::is_ascii_alphanumeric).take(11).collect();
     format!("veth{id}")
 }
 
-/// Returns the name of the ingress veth pair's end in the node's namespace.
+/// Returns the interface name for the node's side of the ingress veth pair.
 pub fn ingress_veth_name(network: &str) -> String {
     format!("veth{}", network.chars().take(10).collect::<String>())
 }
@@ -223,8 +225,8 @@ pub fn namespace<'a>(
     plan
 }
 
-/// Returns the plan for a container's veth pair, to apply in the network's namespace. The peer is created in the
-/// container.
+/// Returns the plan for a container's veth pair, to apply in the network's namespace. The pair's other end is created
+/// in the container.
 pub fn veth(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     let name = veth_name(&port.endpoint);
     let peer_namespace = Namespace::Pid(port.pid);
@@ -295,7 +297,8 @@ pub fn ingress_interface(ingress: &IngressLink) -> NetPlan {
     }
 }
 
-/// Derives the bridge's MAC address from the load balancer address, which, unlike the gateway, is unique to this node.
+/// Derives the bridge's MAC address from the load balancer address. That address is unique to this node, whereas the
+/// gateway address is the same on all nodes.
 fn bridge_mac(network: &OverlayNetwork) -> Option<Mac> {
     let balancers = network.load_balancer.iter().map(|cidr| cidr.address);
     balancers.clone().find(IpAddr::is_ipv4).or_else(|| balancers.clone().next()).map(Mac::of_ip)

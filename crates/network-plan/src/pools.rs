@@ -8,7 +8,7 @@ use swarm_types::Cidr;
 const LOCAL: [(Ipv4Addr, u8, u32); 2] =
     [(Ipv4Addr::new(172, 17, 0, 0), 16, 15), (Ipv4Addr::new(192, 168, 0, 0), 20, 16)];
 
-/// Returns the first default subnet that doesn't overlap any in `in_use`, or `None` if they all do.
+/// Returns the first default subnet that doesn't overlap a subnet in `in_use`, or `None` if no default subnet is free.
 pub fn choose_local(in_use: &[Cidr]) -> Option<Cidr> {
     LOCAL.iter().flat_map(|(base, prefix, count)| subnets(*base, *prefix, *count)).find(|candidate| {
         // Ignore default routes: they overlap everything but don't mean that the addresses are in use.

@@ -1,4 +1,5 @@
-//! Checks that the steps converge to the plan from any state, even if they are interrupted and recomputed.
+//! Checks that the steps from `diff` bring a namespace from any state to the planned state, even if they are
+//! interrupted and recomputed.
 #![allow(clippy::unwrap_used)]
 
 mod plans;

@@ -1,5 +1,5 @@
-//! Limits the size of the daemon's log file. Root on a node can make the daemon log without bound, and the file is on
-//! the host's disk. A full log is truncated rather than rotated, because only the newest lines matter.
+//! Limits the size of the daemon's log file. A node's root user can make the daemon write any amount of log output, and
+//! the file is on the host's disk. A full log is truncated rather than rotated, because only the newest lines matter.
 
 use std::fs::File;
 use std::io::{self, Write};
@@ -8,7 +8,7 @@ use std::os::fd::AsFd;
 /// The size in bytes at which the file is truncated. This is about 50,000 lines.
 const MAX_BYTES: u64 = 8 << 20;
 
-/// A writer for standard error that truncates it if it is a file and grows too large.
+/// A writer for standard error. If standard error is a file, the writer truncates the file when it grows too large.
 pub struct BoundedLog {
     file: File,
     max_bytes: u64,

@@ -46,10 +46,12 @@ const LOG_FILTER: &str = "SWARMLAB_LOG";
 /// How long a restarted manager waits for a leader before it opens its API anyway. Docker's managers also wait.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The minimum Raft tick. On a busy machine, a manager can be scheduled this late and must not be considered dead.
+/// The minimum length of a Raft tick. On a busy machine, a manager may have to wait this long for the CPU, and must not
+/// be considered dead because of that.
 const MIN_TICK: Duration = Duration::from_millis(20);
 
-/// How long an idle blocking thread is kept, since each one uses memory. They mostly work on images.
+/// How long an idle thread stays in Tokio's blocking pool. The time is limited because each thread uses memory. These
+/// threads mostly process images.
 const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(2);
 
 /// The maximum number of blocking threads. A node has few disks and even fewer CPUs.
@@ -58,7 +60,8 @@ const BLOCKING_THREADS: usize = 8;
 /// The stack size of a blocking thread, which is enough to unpack an image.
 const BLOCKING_STACK_BYTES: usize = 1024 * 1024;
 
-/// When to first release unused memory. This is soon after startup, which uses the most, and then repeats periodically.
+/// The delay before unused memory is first returned to the kernel. It is short because memory usage peaks during
+/// startup. After that, memory is returned every `TRIM_INTERVAL`.
 const FIRST_TRIM_DELAY: Duration = Duration::from_secs(3);
 const TRIM_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -77,8 +80,8 @@ pub struct DaemonConfig {
     pub state_dir: PathBuf,
     /// The path of the Docker API socket.
     pub socket: PathBuf,
-    /// An inherited listening socket on which to serve the API as well. Unlike a path, it can't be replaced from inside
-    /// the node.
+    /// An inherited listening socket on which the API is also served. Unlike a socket path, it can't be replaced from
+    /// inside the node.
     #[serde(default)]
     pub listener: Option<RawFd>,
     /// The parent cgroup for containers. If `None`, resource limits are accepted but not enforced.
@@ -173,7 +176,7 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     engine.set_registries(Registries::new(config.insecure_registries.clone()));
 
     let restores = config.state_dir.join(CHECKPOINT).is_dir();
-    // Containers may mount the socket, so it must exist before they are restarted.
+    // Containers may mount the API socket, so the socket must exist before they are restarted.
     let early_listener = restores.then(|| listen(&config.socket)).transpose()?;
     if restores {
         let restored = checkpoint::restore(&runner, &config.state_dir, opened).await;
@@ -188,7 +191,8 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     };
     let (handle, running) = core::start(node).map_err(|error| error.to_string())?;
     runner.set_node(handle.clone());
-    // Don't wait after restoring a checkpoint. The caller knows whether the cluster had a leader.
+    // Don't wait for a leader after restoring a checkpoint. The process that started this daemon knows whether the
+    // cluster had one.
     handle.wait_for_leader(if restores { Duration::ZERO } else { LEADER_TIMEOUT }).await;
     let this_node = ThisNode { node: handle.clone(), networking: runner.networking().clone() };
     let api = Api::new(Arc::new(this_node), engine, config.node_name.clone(), config.state_dir.clone());
@@ -227,14 +231,15 @@ pub fn clear_network(state_dir: &Path) -> Result<(), String> {
     runtime.block_on(container_engine::clear_network(state_dir)).map_err(|error| error.to_string())
 }
 
-/// Returns the Raft tick for an election timeout, which is ten ticks with Docker's settings. Scaling the tick also
-/// scales the heartbeat interval. On a slow machine, the tick is stretched up to Docker's default, so that a busy
-/// leader isn't repeatedly considered dead.
+/// Returns the length of a Raft tick for the given election timeout, which is ten ticks with Docker's settings. Scaling
+/// the tick also scales the heartbeat interval. On a slow machine, the tick is lengthened, at most to Docker's default,
+/// so that a busy leader isn't repeatedly considered dead.
 fn tick(election_timeout_ms: u64) -> Duration {
     Duration::from_millis(election_timeout_ms / 10).saturating_mul(swarm_node::clock::calm()).clamp(MIN_TICK, TICK)
 }
 
-/// Periodically returns memory to the kernel that was used during startup or a burst of work.
+/// Periodically returns unused memory to the kernel, such as memory that was only needed during startup or a burst of
+/// work.
 async fn trim_memory() {
     let mut wait = FIRST_TRIM_DELAY;
     loop {
@@ -244,7 +249,7 @@ async fn trim_memory() {
     }
 }
 
-/// Serves the API on `listener`. Never completes if there is none.
+/// Serves the API on `listener`. Never completes if `listener` is `None`.
 async fn serve_if_any(listener: Option<UnixListener>, api: Arc<Api>) -> std::io::Result<()> {
     match listener {
         Some(listener) => serve::api(listener, api).await,

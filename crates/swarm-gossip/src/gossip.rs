@@ -17,23 +17,25 @@ use crate::wire::{
 };
 use crate::{Config, Event, Input, Output, Timings};
 
-/// The largest cluster in which an owner sends each change directly to every member. In larger clusters, a few members
-/// receive it and forward it.
+/// The largest cluster size at which a node sends each change to its records directly to every member. In larger
+/// clusters, it sends the change to a few members, which forward it.
 const MAX_DIRECT_MEMBERS: usize = 16;
 /// The number of members to which a change is sent or forwarded in a large cluster.
 const FAN_OUT: usize = 6;
-/// The maximum number of datagrams per delta. A larger delta is sent as one stream.
+/// The maximum number of datagrams for one delta (a batch of record changes). A larger delta is sent as one stream.
 const MAX_DATAGRAMS: usize = 8;
 /// The maximum number of nodes that are sent a `Hello` per round.
 const MAX_HELLOS_PER_ROUND: usize = 4;
 /// The maximum number of `Hello` replies per second. It stops two nodes that disagree from replying to each other in a
 /// tight loop.
 const MAX_REPLIES_PER_SECOND: u32 = 64;
-/// The minimum interval between identity renewals.
+/// The minimum interval between renewals of this node's identity. A node renews its identity when it is wrongly
+/// declared down.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(100);
 /// The minimum time to wait for the acknowledgement of a stream.
 const STREAM_WAIT: Duration = Duration::from_secs(1);
-/// The delay before retrying overdue members that weren't chosen in a retransmission round.
+/// A retransmission round may cover only some of the members whose acknowledgement is overdue. This is the delay before
+/// the others are retried.
 const RESEND_PAUSE: Duration = Duration::from_millis(100);
 
 /// Counters of rejected input.
@@ -59,9 +61,9 @@ pub struct Gossip {
     answered: BTreeMap<SocketAddr, NodeId>,
     choices: IdSource,
     out: VecDeque<Output>,
-    /// Owners to which an acknowledgement is due.
+    /// The nodes whose record changes this node still has to acknowledge.
     acknowledge: BTreeSet<NodeId>,
-    /// Members that were just declared down, each with the deadline for refuting it.
+    /// Members that were just declared down, each with the deadline by which it must show that it is alive.
     missing: BTreeMap<NodeId, (Timestamp, Identity)>,
     digest_at: Option<Timestamp>,
     greet_at: Option<Timestamp>,
@@ -73,7 +75,7 @@ pub struct Gossip {
 }
 
 impl Gossip {
-    /// Starts a new generation of this node.
+    /// Creates the state machine and starts a new generation (one run of the daemon) of this node.
     ///
     /// `now` should be later than the start of every earlier generation. Otherwise the node must first learn about
     /// those generations from its peers.
@@ -181,7 +183,8 @@ impl Gossip {
         local.chain(self.replicas.iter().flat_map(|(owner, replica)| replica.records().map(|record| (*owner, record))))
     }
 
-    /// Returns the other nodes that are alive or can still refute being declared down.
+    /// Returns the other nodes that are alive, or that were declared down but still have time to show that they are
+    /// alive.
     pub fn peers(&self) -> impl Iterator<Item = &NetworkPeer> {
         let missing = self.missing.values().map(|(_, identity)| identity);
         self.live.values().chain(missing).map(|identity| &identity.peer)
@@ -212,7 +215,8 @@ impl Gossip {
     fn frame(&mut self, addr: SocketAddr, Frame { from, body }: Frame) -> bool {
         let me = self.membership.me();
         if from.node() == me.node() {
-            // The frame is from another epoch of this node. If that epoch is later, move past it.
+            // The frame comes from this node's own ID in another epoch. If that epoch is later than the current one,
+            // switch to an even later epoch.
             if from.epoch > me.epoch {
                 self.renew_beyond(from.epoch);
             }
@@ -283,14 +287,14 @@ impl Gossip {
     fn up(&mut self, identity: Identity) {
         let node = identity.node();
         self.ledger.add_reader(node);
-        // Tell the member how much of its data we have, in case it doesn't know that it was considered down.
+        // Tell the member which version of its records we have, in case it doesn't know that we considered it down.
         self.acknowledge.insert(node);
         if self.digest_at.is_none() {
             let period = u64::try_from(self.timings.anti_entropy.as_nanos()).unwrap_or(u64::MAX);
             self.digest_at = Some(self.now.plus(Duration::from_nanos(self.choices.below(period))));
         }
         if let Some((_, before)) = self.missing.remove(&node) {
-            // The member refuted in time, so don't report that it was down.
+            // The member showed in time that it is alive, so don't report that it was down.
             self.live.insert(node, before);
             return self.renamed(identity);
         }
@@ -299,8 +303,9 @@ impl Gossip {
         self.live.insert(node, identity);
     }
 
-    /// Handles a member being declared down. Its endpoints are kept for a grace period, because after a partition
-    /// heals, the isolated nodes spread false reports about live members, who refute them promptly.
+    /// Handles a member being declared down. Its endpoints are kept for a grace period, because the report may be
+    /// false: after a partition heals, the previously isolated nodes report live members as down, and those members
+    /// promptly refute the reports.
     fn down(&mut self, node: NodeId) {
         self.ledger.remove_reader(node);
         self.acknowledge.remove(&node);
@@ -312,7 +317,7 @@ impl Gossip {
         }
     }
 
-    /// Removes a member and its endpoints for good, once it can no longer refute being down.
+    /// Removes a member and its endpoints, once its time to show that it is alive has run out.
     fn evict(&mut self, node: NodeId) {
         if self.missing.remove(&node).is_none() {
             return;
@@ -350,8 +355,8 @@ impl Gossip {
         }));
     }
 
-    /// Moves to an epoch later than `seen`, which peers know for this node. If that starts a new generation, all
-    /// records are sent again.
+    /// Switches this node to an epoch later than `seen`, the epoch that peers have recorded for it. If that starts a
+    /// new generation, all records are sent again.
     fn renew_beyond(&mut self, seen: Epoch) {
         if self.renewed_at.is_some_and(|at| self.now < at.plus(RENEWAL_PAUSE)) {
             return;
@@ -365,7 +370,7 @@ impl Gossip {
     /// Applies a delta from a live member. Returns `false` if it exceeds a limit.
     fn delta(&mut self, from: &Identity, delta: Delta) -> bool {
         let owner = delta.owner;
-        // Ignore a generation that the membership layer doesn't know, regardless of the sender.
+        // Ignore the delta, whoever sent it, unless its owner is a known live member in the same generation.
         if self.live.get(&owner).is_none_or(|identity| identity.epoch.generation != delta.generation) {
             return true;
         }
@@ -422,7 +427,8 @@ impl Gossip {
                 self.relay(member, remote.owner, remote.complete);
             }
         }
-        // SWIM spreads membership updates randomly and a limited number of times, so repair any that were missed.
+        // SWIM sends each membership update to random members a limited number of times, so a member can miss an
+        // update. Detect and repair that here.
         let local_digest = self.members_digest();
         let differ = members.is_some_and(|remote| remote != local_digest);
         if differ {
@@ -434,14 +440,14 @@ impl Gossip {
         }
     }
 
-    /// Processes a member's summary of this node's own records.
+    /// Processes a member's report of how far it has replicated this node's own records.
     fn handle_own_summary(&mut self, member: NodeId, remote: Summary) {
         let local_generation = self.ledger.generation();
         if remote.generation > local_generation {
             self.renew_beyond(Epoch { generation: remote.generation, renewal: 0 });
         } else if remote.generation == local_generation && !self.ledger.acknowledge(self.now, member, remote.complete) {
-            // The member claims a version that this node never issued. It is forged, or from a generation that started
-            // at the same instant.
+            // The member claims a version that this node never issued. That version is either forged, or from another
+            // generation of this node that started at the same instant.
             self.renew_beyond(Epoch { generation: local_generation.saturating_add(1), renewal: 0 });
         }
     }
@@ -520,7 +526,7 @@ impl Gossip {
         }
     }
 
-    /// Sends a member the changes to a third node's records with versions greater than `after`.
+    /// Sends `member` the changes to the records of another node, `owner`, that have versions greater than `after`.
     fn relay(&mut self, member: NodeId, owner: NodeId, after: u64) {
         let Some(replica) = self.replicas.get(&owner) else { return };
         let head = Delta {
@@ -549,7 +555,7 @@ impl Gossip {
             sizes = entries.iter().map(encoded_len).collect();
         }
         let empty = Frame { from: self.membership.me().clone(), body: Body::Delta(head.clone()) };
-        // An empty array's length takes one byte, but a longer array's can take three.
+        // The encoded length of an empty array takes one byte, but the length of a longer array can take three.
         let room = MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEADER_SIZE + 2);
         let total: usize = sizes.iter().sum();
         let splits = !head.whole && total <= MAX_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
@@ -600,11 +606,12 @@ impl Gossip {
             answered || self.live.values().any(|identity| identity.peer.addr == *addr)
         };
         let seeds = self.seeds.iter().copied().filter(|addr| !known(addr)).map(|addr| (addr, None));
-        // A live member at the same address has replaced the one that is down.
+        // Skip a member that is down if a live member now has its address.
         let replaced = |addr: &SocketAddr| self.live.values().any(|identity| identity.peer.addr == *addr);
         let down = self.membership.down().map(|identity| (identity.peer.addr, Some(identity.node())));
         let down = down.filter(|(addr, _)| !replaced(addr));
-        // If a seed is also a member that is down, the later entry wins, so its `Hello` reports that state.
+        // If an address is both a seed and a member that is down, the member's entry overwrites the seed's entry. The
+        // `Hello` then tells the member that it is considered down.
         let targets: BTreeMap<SocketAddr, Option<NodeId>> = seeds.chain(down).collect();
         self.greet_at = (!targets.is_empty()).then(|| self.now.plus(self.timings.join));
         for (addr, node) in self.choose(targets.into_iter().collect(), MAX_HELLOS_PER_ROUND) {
@@ -678,7 +685,8 @@ impl Gossip {
         } else if bytes.len() <= MAX_STREAM {
             self.out.push_back(Output::Stream { to, bytes });
         } else {
-            // Not expected to happen, because the limits on an owner's records keep a payload within `MAX_STREAM`.
+            // This isn't expected to happen, because the limits on a node's records keep every payload within
+            // `MAX_STREAM`.
             self.stats.refused += 1;
         }
     }

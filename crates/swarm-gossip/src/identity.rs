@@ -9,10 +9,11 @@ use swarm_types::{NetworkPeer, NodeId};
 
 use crate::limits;
 
-/// The position of an identity in a node's sequence of identities.
+/// Orders the successive identities of one node. A later epoch replaces an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Epoch {
-    /// The generation's start time in nanoseconds, or the last generation known to peers plus one.
+    /// Identifies one run of the node's daemon. It is the start time in nanoseconds, or one more than the last
+    /// generation that peers know.
     pub generation: u64,
     /// The number of times that the node was declared down in this generation.
     pub renewal: u32,
@@ -57,8 +58,8 @@ impl foca::Identity for Identity {
         self.peer.id
     }
 
-    /// The later epoch wins. Honest nodes never share an epoch with different addresses, but the tie-break makes all
-    /// nodes pick the same winner anyway.
+    /// Decides between two conflicting identities: the one with the later epoch wins. Correct nodes never use one epoch
+    /// with different addresses, but a tie-break makes all nodes pick the same winner even then.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.epoch, &self.peer) > (adversary.epoch, &adversary.peer)
     }

@@ -26,7 +26,7 @@ struct LocalEntry {
 pub(crate) struct Reader {
     /// The member has acknowledged all changes up to this version.
     pub acknowledged: u64,
-    /// All changes up to this version were sent to the member, or left for other members to forward.
+    /// All changes up to this version were either sent to the member directly or sent to other members to forward.
     pub sent: u64,
     /// When to retransmit if no acknowledgement arrives.
     pub resend_at: Option<Timestamp>,
@@ -172,8 +172,8 @@ impl Ledger {
         if complete >= reader.sent {
             (reader.sent, reader.resend_at, reader.wait) = (complete, None, resend);
         } else if complete != before {
-            // The version can go backwards if an old message arrives late, or if the member dropped our records because
-            // it considered this node down.
+            // The acknowledged version can decrease if an old message arrives late, or if the member dropped our
+            // records because it considered this node down.
             (reader.resend_at, reader.wait) = (Some(now.plus(resend)), resend);
         }
         if complete > before {
@@ -182,7 +182,7 @@ impl Ledger {
         true
     }
 
-    /// Returns the members that have unsent changes.
+    /// Returns the members to which some changes haven't been sent yet.
     pub(crate) fn behind(&self) -> Vec<NodeId> {
         let behind = self.readers.iter().filter(|(_, reader)| reader.sent < self.version);
         behind.map(|(member, _)| *member).collect()

@@ -53,18 +53,18 @@ pub struct Config {
 
 /// Protocol intervals and timeouts. The defaults suit a LAN.
 ///
-/// With the defaults, 60 simulated crashes were detected in 4.0 s on average (4.8 s at most) with 5 nodes, and in 4.4 s
-/// (6.1 s at most) with 20 nodes. In 12 simulated hours with 2, 3 and 5 nodes at 20% packet loss, no node was wrongly
-/// evicted.
+/// With the defaults, detecting a crash took 4.0 s on average (4.8 s at most) with 5 nodes, and 4.4 s (6.1 s at most)
+/// with 20 nodes, over 60 simulated crashes. In 12 simulated hours with 2, 3 and 5 nodes at 20% packet loss, no node
+/// was wrongly evicted.
 #[derive(Debug, Clone, Copy)]
 pub struct Timings {
     /// The interval between probes.
     pub probe_period: Duration,
     /// How long to wait for a direct reply before asking other members to probe indirectly.
     pub probe_rtt: Duration,
-    /// How long a suspected member has to refute before it is declared down.
+    /// How long a suspected member has to show that it is alive before it is declared down.
     pub suspicion: Duration,
-    /// How long a member that was declared down has to refute before its endpoints are removed.
+    /// How long a member that was declared down has to show that it is alive before its endpoints are removed.
     pub objection: Duration,
     /// The interval between gossip rounds while membership updates are pending.
     pub spread: Duration,
@@ -98,8 +98,8 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// Slows down background activity by a factor of `times`, for machines on which idle gossip alone keeps the CPU
-    /// busy. Changes are still sent just as quickly.
+    /// Slows down background activity by a factor of `times`, for machines that are so slow that idle gossip keeps the
+    /// CPU busy. Record changes are sent as quickly as before.
     pub fn calmer(self, times: u32) -> Self {
         let slower = |time: Duration| time.saturating_mul(times.max(1));
         Self {
@@ -115,7 +115,7 @@ impl Timings {
         }
     }
 
-    /// Raises each interval to at least 1 ms, so that no timer can spin.
+    /// Raises each interval to at least 1 ms, so that no timer can cause a busy loop.
     fn at_least_a_millisecond(self) -> Self {
         let least = |time: Duration| time.max(Duration::from_millis(1));
         let probe_rtt = least(self.probe_rtt);
@@ -169,7 +169,7 @@ pub enum Input {
     },
     /// Replaces the seed addresses. Each is contacted repeatedly until a member is known at that address.
     Seeds(Vec<SocketAddr>),
-    /// Announces that this node is leaving. Nothing is sent afterwards.
+    /// Tells the other members that this node is leaving. The node sends no messages after that.
     Leave,
 }
 

@@ -1,4 +1,5 @@
-//! Limits on what a node accepts from peers. They also apply to its own records, which peers would otherwise reject.
+//! Limits on what a node accepts from peers. A node applies the same limits to its own records, because peers would
+//! reject records that exceed them.
 
 use std::net::{IpAddr, SocketAddr};
 
@@ -24,7 +25,7 @@ pub const MAX_SEEDS: usize = 64;
 pub const MAX_NODE_NAME: usize = 64;
 /// The maximum length of a record ID in bytes.
 pub const MAX_ID: usize = 128;
-/// The maximum length of any other name in bytes, which is the limit for DNS names.
+/// The maximum length in bytes of any name other than a node name. This is the limit for DNS names.
 pub const MAX_NAME: usize = 255;
 
 const MAX_ADDRESSES: usize = 16;

@@ -1,7 +1,7 @@
-//! Cluster membership, using `foca`'s implementation of SWIM. This module supplies its timers and randomness.
+//! Cluster membership, using `foca`'s implementation of SWIM. This module supplies foca's timers and randomness.
 //!
-//! foca handles probing, suspicion, refutation and dissemination. It leaves finding the first member, and reconnecting
-//! after a total partition, to its user. We do both with [`crate::wire::Body::Hello`] messages.
+//! foca handles probing, suspicion, refutation and dissemination. It doesn't find the first member or reconnect after a
+//! total partition. We do both with [`crate::wire::Body::Hello`] messages.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::convert::Infallible;
@@ -24,7 +24,7 @@ const REMEMBER_DOWN: Duration = Duration::from_secs(24 * 3600);
 const TRANSMISSIONS: NonZeroU8 = NonZeroU8::new(10).expect("not zero");
 /// The number of members that are asked to probe indirectly. foca also uses it as the gossip fan-out.
 const INDIRECT_PROBES: NonZeroUsize = NonZeroUsize::new(3).expect("not zero");
-/// The maximum number of suspects that are notified per round.
+/// The maximum number of members per round that are told that they are suspected of being down.
 const MAX_WARNINGS: usize = 16;
 const MAX_PACKET: NonZeroUsize = NonZeroUsize::new(MAX_DATAGRAM - HEADER_SIZE).expect("not zero");
 
@@ -145,10 +145,11 @@ impl Membership {
             remove_down_after: Some(REMEMBER_DOWN),
             max_packet_size: MAX_PACKET,
             notify_down_members: true,
-            // Our `Hello` messages replace announcements, and also work when no live member is left.
+            // Disable foca's periodic announcements. Our `Hello` messages replace them, and also work when no live
+            // member is left.
             periodic_announce: None,
             periodic_announce_to_down_members: None,
-            // The `spread` timer replaces periodic gossip, and only runs while updates are pending.
+            // Disable foca's periodic gossip. Our `spread` timer replaces it, and only runs while updates are pending.
             periodic_gossip: None,
         };
         Self {
@@ -189,8 +190,8 @@ impl Membership {
             return false;
         }
         match self.drive(now, |foca, runtime| foca.handle_data(packet, runtime)) {
-            // This node sent the packet itself, to the previous holder of its address, on behalf of a member with a
-            // stale view.
+            // `DataFromOurselves` is harmless. A member with a stale view asked this node to contact the node that
+            // previously had this address, so this node received its own packet.
             Ok(()) | Err(foca::Error::DataFromOurselves) => true,
             Err(_) => false,
         }
@@ -205,8 +206,8 @@ impl Membership {
         known + identities.iter().filter(is_unknown).count() <= limits::MAX_NODES
     }
 
-    /// Records that a node is alive or, if `leaves` is set, leaving. Returns whether it is then a live member with
-    /// exactly this identity.
+    /// Records that a node is alive or, if `leaves` is set, that it is leaving. Returns whether the node is now a live
+    /// member with exactly this identity.
     pub(crate) fn learn(&mut self, now: Timestamp, identity: &Identity, leaves: bool) -> bool {
         if identity.node() == self.me().node() || !self.has_room_for(std::slice::from_ref(identity)) {
             return false;
@@ -226,21 +227,22 @@ impl Membership {
         self.foca.iter_membership_state().find(|member| member.id().node() == node).map(status)
     }
 
-    /// Asks a member for some of the members that it knows.
+    /// Asks a member for a partial list of the other members.
     pub(crate) fn ask_for_members(&mut self, now: Timestamp, member: &Identity) {
         let _ = self.drive(now, |foca, runtime| foca.announce(member.clone(), runtime));
     }
 
-    /// Refutes a member's suspicion of this node, both through gossip and directly to that member.
+    /// Announces that this node is alive after a member has suspected it. The announcement is gossiped and also sent
+    /// directly to that member.
     pub(crate) fn refute(&mut self, now: Timestamp, to: &Identity, incarnation: u16) {
         let suspected = Member::new(self.me().clone(), incarnation, State::Suspect);
         let _ = self.drive(now, |foca, runtime| foca.apply_many(std::iter::once(suspected), true, runtime));
-        // foca has no dedicated refutation message, but every message carries the new incarnation.
+        // foca has no dedicated message for refuting a suspicion, but every message carries the new incarnation number.
         let _ = self.drive(now, |foca, runtime| foca.announce(to.clone(), runtime));
     }
 
-    /// Notifies suspects directly. SWIM doesn't guarantee that a suspect learns of the suspicion, because the update
-    /// may use up its transmissions during a partition.
+    /// Tells suspected members directly that they are suspected. SWIM doesn't guarantee that they find out, because it
+    /// sends each update a limited number of times and a partition may swallow all of them.
     fn warn(&mut self) {
         let suspects = self.foca.iter_members().filter(|member| member.state() == State::Suspect);
         let warnings = suspects.take(MAX_WARNINGS).filter_map(|member| {
@@ -261,8 +263,8 @@ impl Membership {
         down.map(Member::id)
     }
 
-    /// Moves to an epoch later than `seen`, which peers know for this node. Returns whether that started a new
-    /// generation.
+    /// Switches this node to an epoch later than `seen`, the epoch that peers have recorded for it. Returns whether
+    /// that started a new generation.
     pub(crate) fn renew_beyond(&mut self, now: Timestamp, seen: Epoch) -> bool {
         let mut me = self.me().clone();
         let old = me.epoch;

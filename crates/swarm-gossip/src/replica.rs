@@ -14,7 +14,7 @@ use crate::wire::{Delta, Entry, Update, encoded_len};
 /// Identifies an endpoint by its network and ID.
 pub(crate) type Key = (NetworkId, String);
 
-/// The maximum number of version ranges that are tracked beyond a gap.
+/// The maximum number of version ranges that are remembered while earlier versions are still missing.
 const MAX_AHEAD: usize = 64;
 
 /// A change that is visible to the application.
@@ -60,11 +60,12 @@ pub(crate) struct Replica {
     complete: u64,
     /// Tombstones up to this version have been discarded.
     floor: u64,
-    /// Version ranges that were fully received beyond a gap, as a map from `after` to `through`.
+    /// Version ranges that were fully received while earlier versions are still missing, as a map from `after` to
+    /// `through`.
     ahead: BTreeMap<u64, u64>,
     entries: BTreeMap<Key, StoredEntry>,
     bytes: usize,
-    /// When to remove the records of earlier generations that the owner hasn't republished.
+    /// When to remove the records that the owner published before its restart and hasn't published again.
     sweep_at: Option<Timestamp>,
 }
 
@@ -110,8 +111,8 @@ impl Replica {
         self.sweep_at
     }
 
-    /// Starts a new generation of the owner. Its old records are kept until `sweep_at`, because containers outlive a
-    /// daemon restart and should stay reachable.
+    /// Switches to a new generation of the node that owns the records. The old records are kept until `sweep_at`,
+    /// because containers outlive a daemon restart and should stay reachable.
     pub(crate) fn begin_generation(&mut self, generation: u64, sweep_at: Timestamp) {
         self.entries.retain(|_, stored| stored.record.is_some());
         debug_assert!(generation > self.generation, "generations must increase");
@@ -241,7 +242,7 @@ impl Replica {
         true
     }
 
-    /// Discards tombstones up to `floor`, which the owner reports that no live member needs.
+    /// Discards tombstones up to version `floor`. The owner has reported that no live member needs them.
     pub(crate) fn forget(&mut self, floor: u64) {
         self.floor = self.floor.max(floor.min(self.complete));
         let (generation, floor) = (self.generation, self.floor);

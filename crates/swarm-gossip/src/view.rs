@@ -66,8 +66,8 @@ pub struct NameView {
     pub names: Vec<String>,
     /// The addresses that the names resolve to.
     pub addresses: Vec<IpAddr>,
-    /// The answer to a reverse lookup of the addresses, without the network's name. `None` if the addresses are virtual
-    /// IPs or belong to another entry.
+    /// The name that a reverse DNS lookup of the addresses returns, without the network's name. `None` if the addresses
+    /// are virtual IPs or belong to another entry.
     pub reverse: Option<String>,
 }
 
@@ -129,8 +129,8 @@ impl<'a> MergedService<'a> {
         Self { binding, ports: BTreeSet::new(), backends: BTreeSet::new() }
     }
 
-    /// Merges in another task's binding. Bindings can differ briefly during a service update. The one with more virtual
-    /// IPs and aliases wins, regardless of the order in which they are merged.
+    /// Merges in another task's service binding. The tasks' bindings can differ briefly during a service update. The
+    /// binding with more virtual IPs and aliases wins, regardless of the order in which they are merged.
     fn merge(&mut self, binding: &'a ServiceBinding) {
         let rank =
             |binding: &ServiceBinding| (binding.virtual_ips.len(), binding.aliases.len(), binding.virtual_ips.clone());
@@ -146,8 +146,8 @@ impl<'a> MergedService<'a> {
         names.extend(binding.aliases.iter().filter(|alias| **alias != binding.name).cloned());
         let tasks = names.iter().map(|name| format!("tasks.{name}")).collect();
         let backends: Vec<IpAddr> = backends.into_iter().collect();
-        // As in Docker, service names have no reverse entries: a task's address resolves to the task, and a virtual IP
-        // to nothing.
+        // As in Docker, a reverse DNS lookup never returns a service name. A task's address resolves to the task's
+        // name, and a virtual IP doesn't resolve.
         let addresses = if binding.virtual_ips.is_empty() { backends.clone() } else { binding.virtual_ips.clone() };
         view.names.push(NameView { names, addresses, reverse: None });
         view.names.push(NameView { names: tasks, addresses: backends.clone(), reverse: None });

@@ -76,7 +76,7 @@ pub(crate) struct Frame {
 /// The content of a [`Frame`].
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub(crate) enum Body {
-    /// Announces the sender, and reports its view of the receiver if it has one.
+    /// Announces the sender, and tells the receiver what the sender knows about the receiver's state, if anything.
     Hello {
         /// The sender's view of the receiver's state.
         you: Option<MemberStatus>,
@@ -89,11 +89,12 @@ pub(crate) enum Body {
     Delta(Delta),
     /// Summarizes the sender's replicas. A receiver that has newer changes sends them.
     Digest {
-        /// One summary per owner, up to [`MAX_SUMMARIES`].
+        /// One summary for each node whose records are covered, up to [`MAX_SUMMARIES`].
         summaries: Vec<Summary>,
-        /// A hash of the sender and its live members. Only present in a full anti-entropy round.
+        /// A hash of the sender and the members that it considers alive. Only present in a full anti-entropy round.
         members: Option<u64>,
-        /// Whether the receiver should reply with the summaries for which it is behind.
+        /// Whether the receiver should reply with its own summaries for the nodes where it has fewer changes than the
+        /// sender.
         answer: bool,
     },
 }
@@ -107,7 +108,7 @@ pub(crate) struct MemberStatus {
     /// The node's latest known epoch.
     #[serde(rename = "life")]
     pub epoch: Epoch,
-    /// The node's SWIM incarnation number. A suspect refutes by exceeding it.
+    /// The node's SWIM incarnation number. A suspected node shows that it is alive by announcing a higher number.
     pub incarnation: u16,
     /// The node's presumed state.
     pub state: MemberState,
@@ -117,7 +118,7 @@ pub(crate) struct MemberStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) enum MemberState {
     Alive,
-    /// The member will be declared down unless it refutes.
+    /// The member is suspected of having failed. It will be declared down unless it shows that it is alive.
     Suspect,
     Down,
 }

@@ -3,7 +3,7 @@
 //!
 //! Run it with `cargo bench -p swarm-node --bench agents`, optionally followed by `-- NODES`. The nodes use real
 //! certificates, connections and files, all in this process over loopback. Only the containers are fake. The manager's
-//! threads have a distinct name, which identifies their CPU time.
+//! threads have a distinct name, so that their CPU time can be measured separately.
 
 // A benchmark needs to read the clock and may panic on errors.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used, clippy::panic)]

@@ -11,7 +11,8 @@ use std::time::Duration;
 use swarm_types::Timestamp;
 use tokio::time::Instant;
 
-/// The largest clock jump that isn't reported. No timeout here is shorter than this.
+/// The largest jump of the system clock that isn't reported to callers. None of the node's timeouts is shorter than
+/// this.
 const MAX_UNREPORTED_JUMP: Duration = Duration::from_millis(50);
 
 /// Returns the current system time, which can jump at any moment.
@@ -20,9 +21,9 @@ pub fn now() -> Timestamp {
     Timestamp::from_nanos(i64::try_from(nanos).unwrap_or(i64::MAX))
 }
 
-/// Returns the factor (at least 1) by which heartbeat and failure detection timeouts are stretched.
+/// Returns the factor (at least 1) by which heartbeat and failure detection timeouts are multiplied.
 ///
-/// Set `SWARMLAB_CALM` to raise it on slow machines, such as emulated ones. All nodes must use the same value.
+/// On slow machines, such as emulated ones, set `SWARMLAB_CALM` to raise the factor. All nodes must use the same value.
 pub fn calm() -> u32 {
     std::env::var("SWARMLAB_CALM").ok().and_then(|times| times.parse().ok()).unwrap_or(1).max(1)
 }

@@ -22,7 +22,7 @@ pub type RunnerFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 /// A stream of log messages. It ends at the end of the log, unless the log is being followed.
 pub type LogStream = Pin<Box<dyn Stream<Item = LogMessage> + Send>>;
 
-/// The secrets and configs of a task, already checked against its references.
+/// The secrets and configs of a task, already checked against the references in the task's spec.
 #[derive(Debug, Clone, Default)]
 pub struct TaskInputs {
     /// The task's secrets, including their values.
@@ -60,7 +60,8 @@ pub struct RunningTask {
 /// An asynchronous change in the state of a task's container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RunnerEvent {
-    /// A health check passed for the first time since the container started, the daemon restarted, or a check failed.
+    /// A health check passed, and it is the first to pass since the container started, the daemon restarted, or a check
+    /// failed.
     Healthy,
     /// The container reached its limit of consecutive failed health checks.
     Unhealthy,
@@ -132,8 +133,8 @@ pub trait TaskRunner: Send + Sync + 'static {
     /// Streams a task's log. `node` is copied into each message.
     fn logs(&self, request: &TaskLogRequest, node: NodeId) -> LogStream;
 
-    /// Receives the node's network configuration whenever it changes, and before any task that needs it. `None` means
-    /// that the node has left the swarm.
+    /// Receives the node's network configuration. This is called whenever the configuration changes, and before any
+    /// task that needs it is prepared. `None` means that the node has left the swarm.
     fn networks(&self, facts: Option<NetworkFacts>);
 
     /// Returns the node's description, as shown by `docker node inspect`.

@@ -16,7 +16,7 @@ pub struct Account {
     pub home: PathBuf,
     /// The working directory of commands.
     pub cwd: PathBuf,
-    /// `$SWARMLAB_STATE_DIR`, for tests that do set it.
+    /// The value of `$SWARMLAB_STATE_DIR`, for the tests that set this variable.
     pub state_dir: Option<PathBuf>,
     runtime: tempfile::TempDir,
 }
@@ -31,12 +31,12 @@ impl Account {
         Self { user, cwd: home.clone(), home, state_dir: None, runtime }
     }
 
-    /// Returns the directory for sockets, in which release 0.1.0 also kept the disks.
+    /// Returns the runtime directory, which holds the sockets. Release 0.1.0 also kept the nodes' disks there.
     pub fn runtime(&self) -> PathBuf {
         self.runtime.path().join("swarmlab")
     }
 
-    /// Returns the persistent directory for disks.
+    /// Returns the persistent directory that holds the nodes' disks.
     pub fn labs(&self) -> PathBuf {
         self.home.join(".local/state/swarmlab/labs")
     }
@@ -87,7 +87,7 @@ impl Account {
         });
     }
 
-    /// Deletes the runtime directory's contents, whether or not a lab is running.
+    /// Simulates a logout by deleting the runtime directory's contents, whether or not a lab is running.
     pub fn log_out(&self) {
         fs::remove_dir_all(self.runtime()).unwrap();
     }

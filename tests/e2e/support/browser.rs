@@ -165,8 +165,8 @@ impl Browser {
         }
     }
 
-    /// Clicks the centre of the element that matches `selector` with real mouse events, so that anything covering it
-    /// gets the click. Retries if the element moves because of a layout change.
+    /// Clicks the centre of the element that matches `selector`. It uses real mouse events, so if another element
+    /// covers the target, that element gets the click. Retries if the target moves because of a layout change.
     pub fn click(&mut self, selector: &str) {
         let began = Instant::now();
         let place = format!(

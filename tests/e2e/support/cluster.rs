@@ -13,7 +13,8 @@ use super::{User, eventually, parent, processes, users};
 /// How long to wait for a condition. It's generous because test machines are busy.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
-/// A user's cluster, named `c`. The first word of each command line is the node to run it against.
+/// A user's test cluster, named `c`. The methods take command lines whose first word is the node to run the command
+/// against.
 pub struct Cluster {
     /// The user who owns the cluster.
     pub user: User,
@@ -80,28 +81,29 @@ impl Cluster {
         command
     }
 
-    /// Runs a line such as `manager1 node ls`. It's split at whitespace, except within single quotes.
+    /// Runs a `docker` command line, given as the node and the arguments (`manager1 node ls`). The line is split at
+    /// whitespace, except within single quotes.
     pub fn docker(&self, line: &str) -> CommandResult {
         let words = words(line);
         let args: Vec<&str> = words[1..].iter().map(String::as_str).collect();
         CommandResult::of(self.command(&words[0], &args).output().unwrap())
     }
 
-    /// Runs a line that must succeed, and returns its trimmed standard output.
+    /// Runs a `docker` command line that must succeed, and returns its trimmed standard output.
     pub fn ok(&self, line: &str) -> String {
         let done = self.docker(line);
         assert_eq!(done.code, Some(0), "as {}: {line}: {done:?}", self.user.name());
         done.out.trim().to_owned()
     }
 
-    /// Runs a line that must exit with `code` and print `words` to standard error.
+    /// Runs a `docker` command line that must exit with `code` and print `words` to standard error.
     pub fn refused(&self, line: &str, code: i32, words: &str) {
         let done = self.docker(line);
         let matches = done.code == Some(code) && done.err.contains(words);
         assert!(matches, "as {}: {line}: wanted exit {code} and {words:?}: {done:?}", self.user.name());
     }
 
-    /// Repeats a line until it succeeds and its output satisfies `fact`.
+    /// Repeats a `docker` command line until it succeeds and its output satisfies `fact`.
     pub fn until(&self, line: &str, fact: impl Fn(&str) -> bool) -> String {
         let deadline = Instant::now() + TIMEOUT;
         loop {
@@ -114,7 +116,7 @@ impl Cluster {
         }
     }
 
-    /// Cuts a node's power, or starts it.
+    /// Cuts a node's power or starts the node, depending on `action`.
     pub fn power(&self, node: &str, action: &str) {
         self.user.ok(&["cluster", "node", "c", node, action]);
     }
@@ -144,7 +146,7 @@ impl Cluster {
         found[0]
     }
 
-    /// Runs a line with `input` on standard input.
+    /// Runs a `docker` command line with `input` on standard input.
     pub fn feed(&self, line: &str, input: &[u8]) -> CommandResult {
         use std::io::Write as _;
         let words = words(line);

@@ -40,12 +40,12 @@ impl Learner {
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = self.user.command(args);
         command.current_dir(&self.home).env("HOME", &self.home).env("NO_COLOR", "1");
-        // The cache holds saved states, so sharing it would let one test change how another's lab starts.
+        // The cache holds saved lab states, so with a shared cache one test could change how another test's lab starts.
         command.env_remove("XDG_STATE_HOME").env_remove("XDG_RUNTIME_DIR").env_remove("XDG_CACHE_HOME");
         command
     }
 
-    /// Runs a line such as `check scale`, which must exit with `code`, and returns all its output.
+    /// Runs `swarmlab` with arguments such as `check scale`. It must exit with `code`. Returns all its output.
     pub fn says(&self, line: &str, code: i32) -> String {
         let args: Vec<&str> = line.split(' ').collect();
         let done = CommandResult::of(self.command(&args).output().unwrap());
@@ -53,7 +53,7 @@ impl Learner {
         done.out + &done.err
     }
 
-    /// Runs a line such as `node ls` against the first manager, and returns its trimmed standard output.
+    /// Runs a `docker` command such as `node ls` against the first manager, and returns its trimmed standard output.
     pub fn docker(&self, line: &str) -> String {
         let mut args = vec!["docker"];
         args.extend(line.split(' '));

@@ -65,8 +65,8 @@ impl User {
         if for_all && fs::hard_link(binary, self.binary()).is_ok() {
             return;
         }
-        // Copy in a separate process. A child that another test spawns could inherit our write descriptor, and
-        // executing a file that is open for writing fails with "Text file busy".
+        // Copy the binary in a separate process. If this process wrote the file, a child that another test spawns could
+        // inherit the write descriptor, and executing a file that is open for writing fails with "Text file busy".
         let installed = Command::new("install").args(["-m", "755"]).arg(binary).arg(self.binary()).status().unwrap();
         assert!(installed.success(), "copying the binary: {installed}");
     }
@@ -83,7 +83,7 @@ impl User {
         self.uid.map_or("the caller".into(), |uid| format!("uid {uid}"))
     }
 
-    /// Returns the UID, unless this is the current user.
+    /// Returns the user's UID, or `None` if this is the user who runs the tests.
     pub fn uid(&self) -> Option<u32> {
         self.uid
     }
@@ -110,7 +110,8 @@ impl User {
         let mut command = Command::new(self.binary());
         command.args(args).env("SWARMLAB_STATE_DIR", self.state()).stdin(Stdio::null()).current_dir("/");
         if let Some(uid) = self.uid {
-            // Share one cache between tests, so that per-build files are copied only once.
+            // Share one cache between tests, so that the files cached for each build of the binary are copied only
+            // once.
             let cache = Path::new("/tmp").join(format!("e2e-cache-{uid}"));
             if fs::create_dir(&cache).is_ok() {
                 chown(&cache, Some(uid), Some(uid)).unwrap();

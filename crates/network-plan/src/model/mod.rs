@@ -40,7 +40,7 @@ struct Link {
     kind: Kind,
     mac: Option<Mac>,
     mtu: u32,
-    /// Whether this is a bridge whose MTU was never set, and so tracks the smallest MTU of its ports.
+    /// Whether this link is a bridge whose MTU was never set. Such a bridge uses the smallest MTU of its ports.
     follows_ports: bool,
     master: Option<String>,
     port: BridgePort,
@@ -166,7 +166,7 @@ impl ModelNamespace {
         }
     }
 
-    /// Adds the peer end of a veth pair that another namespace's plan creates.
+    /// Adds this namespace's end of a veth pair. The pair itself is created by another namespace's plan.
     pub fn appear_far_end(&mut self, name: &str, mac: Option<Mac>, mtu: u32) -> Result<(), String> {
         if self.links.contains_key(name) {
             return Err(format!("link {name} already exists"));
@@ -237,8 +237,8 @@ impl ModelNamespace {
         }
     }
 
-    /// Returns the port through which `bridge` forwards frames for `mac`. `None` means they are dropped, because
-    /// flooding is off.
+    /// Returns the port through which `bridge` forwards frames for `mac`. `None` means that the frames are dropped,
+    /// because flooding is off.
     pub fn port_of(&self, bridge: &str, mac: Mac) -> Option<&str> {
         match &self.links.get(bridge)?.kind {
             Kind::Bridge(table) => table.get(&mac).map(String::as_str),
@@ -265,7 +265,7 @@ impl ModelNamespace {
         known.map(|(ip, mac)| Neighbor { ip: *ip, mac: *mac }).collect()
     }
 
-    /// Returns a link's forwarding entries, from both its bridge's FDB and its own.
+    /// Returns a link's forwarding entries, from both the bridge's forwarding database (FDB) and the link's own FDB.
     pub fn forwarding(&self, name: &str) -> BTreeSet<ForwardingEntry> {
         let Some(link) = self.links.get(name) else { return BTreeSet::new() };
         let mut entries = BTreeSet::new();
@@ -304,7 +304,7 @@ impl ModelNamespace {
             return Err(format!("link {} already exists", plan.name));
         }
         let (kind, mtu) = match &plan.kind {
-            // This kind of link needs no request to the kernel.
+            // A link of this kind is never created by the plan, so no request is sent to the kernel.
             LinkKind::Existing => return Ok(()),
             LinkKind::Bridge => (Kind::Bridge(BTreeMap::new()), DEFAULT_MTU),
             LinkKind::Veth { .. } => (Kind::Other, plan.mtu.unwrap_or(DEFAULT_MTU)),
@@ -327,7 +327,7 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// Adjusts a bridge's MTU to its ports, like `br_mtu_auto_adjust`.
+    /// Sets a bridge's MTU to the smallest MTU of its ports, like the kernel's `br_mtu_auto_adjust`.
     fn follow_ports(&mut self, bridge: &str) {
         let ports = self.links.values().filter(|link| link.master.as_deref() == Some(bridge));
         let smallest = ports.map(|link| link.mtu).min().unwrap_or(DEFAULT_MTU);
@@ -361,8 +361,8 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// Removes an address. Removing a primary IPv4 address also removes its secondaries, unless the
-    /// `promote_secondaries` sysctl is set (`__inet_del_ifa`).
+    /// Removes an address. Removing a primary IPv4 address also removes the secondary addresses in its subnet, unless
+    /// the `promote_secondaries` sysctl is set (`__inet_del_ifa`).
     fn remove_address(&mut self, name: &str, cidr: Cidr) -> Result<(), String> {
         let promotes =
             |scope: &str| self.settings.get(&format!("net/ipv4/conf/{scope}/promote_secondaries")) == Some("1");
@@ -387,8 +387,8 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// Adds or removes an FDB entry. Adding replaces any entry for the same MAC address. Removing ignores an entry that
-    /// points elsewhere.
+    /// Adds or removes a forwarding database (FDB) entry. A new entry replaces any entry for the same MAC address. A
+    /// removal does nothing if the existing entry has a different target.
     fn change_forwarding(&mut self, name: &str, entry: &ForwardingEntry, add: bool) -> Result<(), String> {
         match entry.to {
             ForwardTo::Remote(remote) => {

@@ -24,7 +24,7 @@ const PER_NAMESPACE: [(&str, &str); 5] = [
 #[derive(Debug, Clone)]
 pub(super) struct Settings {
     values: BTreeMap<String, String>,
-    /// Sysctls that were written explicitly, and so no longer track the default.
+    /// The sysctls that were written explicitly. Later changes to the default value don't affect them.
     explicit: BTreeSet<String>,
 }
 
@@ -51,7 +51,8 @@ impl Settings {
         let held = self.values.get_mut(wanted).ok_or_else(|| format!("sysctl {wanted} does not exist"))?;
         value.clone_into(held);
         self.explicit.insert(wanted.to_owned());
-        // An IPv4 default propagates to existing links (`devinet_copy_dflt_conf`). An IPv6 default doesn't.
+        // Changing an IPv4 default also changes existing links (`devinet_copy_dflt_conf`). Changing an IPv6 default
+        // doesn't.
         if let Some(name) = wanted.strip_prefix("net/ipv4/conf/default/") {
             let is_link_key = |key: &String| {
                 let rest = key.strip_prefix("net/ipv4/conf/").and_then(|rest| rest.split_once('/'));

@@ -39,7 +39,8 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
     Some(Table { name: TABLE.into(), sets: Vec::new(), chains })
 }
 
-/// Returns whether a fault treats incoming and outgoing packets identically, which requires that it names no peer.
+/// Returns whether a fault treats incoming and outgoing packets identically. Only a fault without a peer address can do
+/// so.
 fn is_symmetric(fault: &FaultRule) -> bool {
     match fault {
         FaultRule::Drop { peer, direction, .. } => peer.is_none() && *direction == Direction::Both,
@@ -47,7 +48,8 @@ fn is_symmetric(fault: &FaultRule) -> bool {
     }
 }
 
-/// Returns the match lists for one direction. A packet that satisfies any of them is dropped.
+/// Returns the lists of conditions for one direction. A packet is dropped if it satisfies all conditions in any one
+/// list.
 fn drop_matches(fault: &FaultRule, side: Side) -> Vec<Vec<Match>> {
     let end = match side {
         Side::In => End::Source,

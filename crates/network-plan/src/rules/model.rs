@@ -66,7 +66,8 @@ pub struct BridgeRules {
 pub struct PublishedPort {
     /// The transport protocol.
     pub protocol: Protocol,
-    /// The host address to publish on. `None` or the unspecified address means every address in the family of `to`.
+    /// The host address on which the port is published. `None` or the unspecified address (`0.0.0.0`, `::`) means every
+    /// host address of the same IP version as `to`.
     pub host_ip: Option<IpAddr>,
     /// The port on the node.
     pub host_port: u16,

@@ -23,8 +23,8 @@ const INGRESS: &str = "ingress-ports";
 
 /// Returns the table that implements `rules`, or `None` if no table is needed.
 ///
-/// If two containers publish the same port, the first in sort order wins. A port published on an address of a different
-/// family than the container's can't be translated, so it is skipped.
+/// If two containers publish the same port, the first in sort order wins. A published port is skipped if its host
+/// address and the container's address have different IP versions, because NAT can't translate between them.
 pub fn table(rules: &NodeRules) -> Option<Table> {
     let ingress = rules.ingress.as_ref().filter(|ingress| !ingress.ports.is_empty() && !ingress.to.is_empty());
     if rules.bridges.is_empty() && rules.published.is_empty() && ingress.is_none() {
@@ -121,8 +121,8 @@ fn members<const N: usize>(name: &str, key: [Kind; N], elements: impl IntoIterat
     Set { name: name.into(), key: key.into(), mapped: Mapped::Nothing, elements }
 }
 
-/// Returns the name of the map of published ports: those bound to one address if `per_address` is set, otherwise the
-/// wildcard ones.
+/// Returns the name of an nftables map of published ports. With `per_address`, it is the map of ports that are bound to
+/// one address. Otherwise it is the map of ports that are bound to all addresses.
 fn published_map(family: Family, per_address: bool) -> &'static str {
     match (family, per_address) {
         (Family::V4, false) => "published-ports",
@@ -211,8 +211,8 @@ fn untracked() -> Rule {
 }
 
 /// Returns the forwarding rules. They accept established connections, isolate internal bridges, and let new connections
-/// reach a container only through a published port. Docker implements the last two with isolation chains and the policy
-/// of its `FORWARD` chain.
+/// reach a container only through a published port. Docker enforces those two restrictions with isolation chains and
+/// the policy of its `FORWARD` chain.
 fn forward(has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let interface_in = |side, set: &str| Match::Member(vec![Field::Interface(side)], set.into());
     let mut rules = vec![Rule::new([Match::Established], Action::Accept)];
@@ -231,8 +231,9 @@ fn forward(has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     rules
 }
 
-/// Returns the SNAT rules. Connections from the node's loopback and hairpin connections are always masqueraded, because
-/// their replies would otherwise bypass NAT. Other connections are masqueraded if the bridge has `masquerade` set.
+/// Returns the SNAT rules. Two kinds of connection are always masqueraded, because their replies would otherwise bypass
+/// NAT: connections from the node's loopback address, and hairpin connections. Other connections are masqueraded if the
+/// bridge has `masquerade` set.
 fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let mut rules = Vec::new();
     if has(BRIDGES) {

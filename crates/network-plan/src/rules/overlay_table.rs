@@ -20,9 +20,10 @@ const MAX_NAME_LENGTH: usize = 63;
 
 /// Returns the table that implements `rules`, or `None` if no table is needed.
 ///
-/// If two services claim the same virtual IP or published port, one with backends wins, and then the first by name.
-/// This happens when a removed service's address is reassigned before its last tasks have exited. A service refuses
-/// connections of an address family in which it has no backend, or in which the node has no load balancer address.
+/// Two services can claim the same virtual IP or published port when a removed service's address is reassigned before
+/// its last tasks have exited. A service with backends then takes precedence, and ties are broken by name. A service
+/// refuses IPv4 or IPv6 connections if it has no backend of that IP version, or if the node has no load balancer
+/// address of that version.
 pub fn table(rules: &OverlayRules) -> Option<Table> {
     let mut services: Vec<&VirtualService> = rules.services.iter().collect();
     services.sort_by_key(|service| (service.backends.is_empty(), *service));
@@ -225,8 +226,8 @@ fn refused(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
         .collect()
 }
 
-/// Returns the SNAT rules. The source is the load balancer address in the destination's subnet, or else the first one
-/// of the same family.
+/// Returns the SNAT rules. The new source address is the load balancer address in the destination's subnet. If there is
+/// none, it is the first load balancer address of the same IP version.
 fn postrouting(rules: &OverlayRules) -> Vec<Rule> {
     let mut found = Vec::new();
     for family in Family::ALL {

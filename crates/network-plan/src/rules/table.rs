@@ -38,7 +38,7 @@ impl Family {
     }
 }
 
-/// The data type of a field.
+/// The data type of a packet field.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Kind {
     /// An address.
@@ -51,7 +51,7 @@ pub enum Kind {
     Interface,
 }
 
-/// A value of a field.
+/// A value of a packet field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Datum {
     /// An address.
@@ -175,7 +175,7 @@ pub enum Side {
 /// A field of a packet, to look up in a set.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Field {
-    /// An address. Packets of the other family don't match.
+    /// An IP address of the given family (IPv4 or IPv6). Packets of the other family don't match.
     Address(Family, End),
     /// The transport protocol.
     Protocol,
@@ -202,11 +202,11 @@ pub enum Match {
     Member(Vec<Field>, String),
     /// Matches established connections and related packets, such as ICMP errors.
     Established,
-    /// Matches connections that were DNATed.
+    /// Matches connections whose destination was rewritten by DNAT.
     Translated,
     /// Matches packets addressed to this namespace.
     LocalDestination,
-    /// Matches at random, on average this many times per [`CHANCES`] packets.
+    /// Matches packets at random, with a probability of this value divided by [`CHANCES`].
     Chance(u32),
 }
 
@@ -230,7 +230,8 @@ pub enum Action {
     Return,
     /// Runs another chain, then continues in this one.
     Jump(String),
-    /// Goes to the chain that a verdict map gives for the fields. Does nothing if the map has no entry.
+    /// Looks up the packet's fields in the named verdict map and goes to the resulting chain. Does nothing if the map
+    /// has no entry.
     Choose(Vec<Field>, String),
     /// Rewrites the source to the output interface's address.
     Masquerade,
@@ -238,8 +239,8 @@ pub enum Action {
     Source(IpAddr),
     /// Rewrites the destination to this address (DNAT).
     Destination(IpAddr),
-    /// Rewrites the destination to the address and port that a map gives for the fields. Does nothing if the map has no
-    /// entry.
+    /// Looks up the packet's fields in the named map and rewrites the destination to the resulting address and port.
+    /// Does nothing if the map has no entry.
     Translate(Family, Vec<Field>, String),
     /// Balances new connections round-robin across these addresses, which must be of one family. Also rewrites the
     /// destination port if one is given.

@@ -34,12 +34,13 @@ pub fn any_address() -> impl Strategy<Value = Cidr> {
     ]
 }
 
-/// Properties common to all kinds of link, including the index of its bridge. An out-of-range index means no bridge.
+/// The properties that all kinds of link have, including the index of the link's bridge. An out-of-range index means
+/// that the link has no bridge.
 type Basics = (Option<Mac>, Vec<Cidr>, bool, bool, usize, BridgePort);
 
 fn basics() -> impl Strategy<Value = Basics> {
-    // Keep these distinct from the MAC addresses in FDB entries, because a bridge adds its own entry for each port's
-    // address.
+    // The links' MAC addresses must differ from those in the generated forwarding entries, because a bridge adds its
+    // own entry for each port's address.
     let mac = (1..6_u8).prop_map(|n| Mac([2, 0x42, 10, 0, 1, n]));
     let port = any::<[bool; 4]>();
     let port =

@@ -33,7 +33,7 @@ pub async fn api(listener: UnixListener, api: Arc<Api>) -> std::io::Result<()> {
     }
 }
 
-/// Pauses after a transient `accept` error, such as running out of file descriptors, and returns any other error.
+/// Pauses if the `accept` error is transient, such as running out of file descriptors. Any other error is returned.
 async fn wait_or_fail(error: std::io::Error) -> std::io::Result<()> {
     let transient = matches!(
         error.raw_os_error(),

@@ -1,9 +1,9 @@
-//! Lets a copy of a running node's disk boot with the same tasks in the same containers, instead of recovering as it
-//! would from a power failure.
+//! Checkpoints let a node boot from a copy of a running node's disk and keep the same tasks in the same containers.
+//! Without a checkpoint, the node would recover as it does from a power failure.
 //!
 //! A checkpoint is a directory in the state directory. It holds the tasks' secret and config files, which otherwise
-//! exist only in memory, so it's meant for clusters without real secrets. A daemon that finds one restarts the
-//! previously running containers before its agent can report them as failed. Their processes start over.
+//! exist only in memory, so it's meant for clusters without real secrets. A daemon that finds a checkpoint restarts the
+//! previously running containers before its agent can report them as failed. The containers' processes start over.
 
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::Path;
@@ -14,7 +14,7 @@ use container_runtime::{ContainerId, HealthStatus, State, Status};
 
 use super::{EngineTasks, files};
 
-/// The checkpoint's name in the state directory.
+/// The name of the checkpoint directory within the state directory.
 pub const CHECKPOINT: &str = "checkpoint";
 
 /// Writes a checkpoint. It must run in the daemon's mount namespace.
@@ -24,7 +24,8 @@ pub fn write(state_dir: &Path) -> io::Result<()> {
     files::folder(state_dir).filter(|files| files.exists()).map_or(Ok(()), |files| copy_into(&files, &checkpoint))
 }
 
-/// Restarts the containers that the runtime found dead after `opened`, and deletes the checkpoint.
+/// Restarts the containers that were running at the checkpoint, and deletes the checkpoint. These are the containers
+/// that the runtime has marked as exited since the time `opened`.
 pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) -> io::Result<()> {
     let checkpoint = state_dir.join(CHECKPOINT);
     tasks.files.as_deref().map_or(Ok(()), |files| copy_into(&checkpoint, files))?;
@@ -46,7 +47,8 @@ async fn restart(tasks: &EngineTasks, id: ContainerId, has_health_check: bool) {
         return;
     };
     let networking = tasks.networking().clone();
-    // The agent already considers the task running, so it won't add the container to the load balancer.
+    // Add the container to the load balancer here. The agent won't do it, because it already considers the task
+    // running.
     tokio::spawn(async move {
         let is_healthy = |state: &State| state.health.as_ref().is_some_and(|now| now.status == HealthStatus::Healthy);
         if state.wait_for(|state| !has_health_check || is_healthy(state)).await.is_ok() {

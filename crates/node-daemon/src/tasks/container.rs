@@ -15,8 +15,8 @@ use swarm_types::{GenericResource, Mount, MountKind, PortConfig, PublishMode, Ta
 
 use super::{failed, refused};
 
-/// Builds the container request for a task. `lab_node` is the node's name, which is only passed to the lab's own images
-/// so that they can report where they run.
+/// Builds the container request for a task. `lab_node` is the node's name. It is only passed to containers of
+/// swarmlab's own images, so that they can report which node they run on.
 pub(super) fn container(
     task: &Task,
     context: &TaskContext,
@@ -87,8 +87,8 @@ pub(super) fn container(
     })
 }
 
-/// Returns Docker's error for an invalid task mount, which is checked before the container is created. `docker run`
-/// words these errors differently.
+/// Returns Docker's error message if a task's mount is invalid. Mounts are checked before the container is created.
+/// `docker run` uses different messages for the same errors.
 fn mount_error(Mount { kind, source, target, .. }: &Mount) -> Option<String> {
     let is_path = source.starts_with('/');
     Some(match kind {

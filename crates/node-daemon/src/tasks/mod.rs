@@ -1,7 +1,7 @@
 //! Runs the swarm's tasks as containers on the engine.
 //!
-//! A task's container has the task's name and Docker's `com.docker.swarm.*` labels. Its record stores the task ID, so
-//! that it can be found after a daemon restart. The agent decides when a task runs.
+//! A task's container has the task's name and Docker's `com.docker.swarm.*` labels. The container's metadata includes
+//! the task ID, so that the container can be found after a daemon restart. The agent decides when a task runs.
 
 mod attachments;
 pub mod checkpoint;
@@ -61,7 +61,7 @@ impl EngineTasks {
         let folders = Folders {
             state_dir: state_dir.to_owned(),
             netns_dir: PathBuf::from(NETNS_DIR),
-            // This lets users on the node enter the network namespaces.
+            // Create the network namespaces in the node's user namespace, so that users on the node can enter them.
             users: runtime.host().map(Host::users),
         };
         let networks =
@@ -188,7 +188,7 @@ impl TaskRunner for EngineTasks {
                 self.networking().leave_network(&container, attachment.network).await;
             }
             let Some(id) = self.container(task) else { return Stopped::NothingRan };
-            // Stop routing new connections to the task. Existing ones have the grace period to finish.
+            // Stop routing new connections to the task. Existing connections can finish during the stop grace period.
             self.networking().serve(id.as_str(), false).await;
             match self.engine.stop(&id, None, Some(grace)).await {
                 Ok(true) => Stopped::Ended,
@@ -241,8 +241,8 @@ impl TaskRunner for EngineTasks {
         let sender = send.clone();
         let healthy = move |task: TaskId, container: &str| {
             let (serving, sender) = (networking.serve(container, true), sender.clone());
-            // Wait in the background. The reconciler can be busy for seconds, and other tasks' exits must be reported
-            // immediately.
+            // Wait in the background, because the network reconciler can be busy for seconds and the exits of other
+            // tasks must be reported immediately.
             tokio::spawn(async move {
                 serving.await;
                 let _ = sender.send((task, RunnerEvent::Healthy));

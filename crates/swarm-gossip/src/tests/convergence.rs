@@ -1,4 +1,4 @@
-//! Checks that records reach all nodes quickly, and despite packet loss.
+//! Checks that records reach all nodes quickly, and that they arrive even with packet loss.
 
 use std::time::Duration;
 
@@ -132,10 +132,10 @@ fn an_idle_cluster_sends_little_traffic() {
     assert!(bytes <= 5 * 60 * 1500, "{bytes} bytes");
 }
 
-/// The maximum packet delay in a random history.
+/// The maximum packet delay in a randomly generated scenario.
 const MAX_DELAY: Duration = ms(80);
 
-/// One step of a random history.
+/// One step of a randomly generated scenario.
 #[derive(Debug, Clone)]
 enum Step {
     Publish(usize, u8, u32),
@@ -175,7 +175,8 @@ fn take(net: &mut Net, step: &Step) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
-    /// After loss, duplication, reordering, crashes and partitions stop, every node holds exactly the owners' records.
+    /// Once the faults (loss, duplication, reordering, crashes and partitions) stop, every node ends up with exactly
+    /// the records that their owners have.
     #[test]
     fn all_converge_after_healing(
         seed: u64,
@@ -202,7 +203,7 @@ proptest! {
         prop_assert_eq!(removals, net.seen.iter().map(|seen| seen.removals).collect::<Vec<_>>());
     }
 
-    /// With only loss, duplication and reordering, a removed endpoint never reappears.
+    /// If the only faults are loss, duplication and reordering, a removed endpoint never reappears.
     #[test]
     fn removed_records_never_reappear(seed: u64, loss in 0..30u64) {
         let mut net = Net::joined(4, seed);

@@ -161,8 +161,8 @@ fn nodes_that_missed_membership_updates_find_each_other() {
     net.crash(2);
     net.until(secs(10), "the first two", Net::all_up);
     net.run(secs(3));
-    // Node 0 uses up its transmissions about the new node while node 1 is partitioned. The new node doesn't hear about
-    // node 1 either, because that update stopped circulating long ago.
+    // While node 1 is partitioned, node 0 gossips about the new node as many times as it is allowed to. The new node
+    // doesn't hear about node 1 either, because the update about node 1 stopped circulating long ago.
     net.partition(&[1]);
     net.start(2);
     net.run(ms(1500));
@@ -189,8 +189,8 @@ fn a_new_node_at_the_same_address_replaces_the_old_one() {
         net.run(secs(5));
         for n in 0..4 {
             assert!(sees_all(&net, n) && net.records_on(n).is_empty(), "seed {seed}, node {n}");
-            // Packets for the old node reach the new one, including some that it sent itself. They must not count as
-            // malformed.
+            // Packets for the old node reach the new node, including some that the new node sent itself. They must not
+            // count as malformed.
             assert_eq!(net.node(n).stats().malformed, 0, "seed {seed}, node {n}");
         }
     }

@@ -261,7 +261,7 @@ impl Net {
         }
     }
 
-    /// Runs until `done`, and fails after `limit`. Returns how long it took.
+    /// Runs the network until `done` returns `true`, and returns how long that took. Panics after `limit`.
     pub fn until(&mut self, limit: Duration, what: &str, done: impl Fn(&Self) -> bool) -> Duration {
         let start = self.now;
         let end = self.now.plus(limit);

@@ -1,7 +1,7 @@
 //! Passes the agent's commands to the task runner.
 //!
-//! Each task has a lane, which runs its commands in order, except that a stop cancels a pending prepare or start.
-//! Container events are reported in lifecycle order.
+//! Each task has its own command queue, called a lane. A lane runs its commands in order, except that a stop command
+//! cancels a pending prepare or start command. Container events are reported in lifecycle order.
 
 use std::collections::BTreeMap;
 use std::future::Future;
@@ -30,7 +30,7 @@ struct Lane {
 }
 
 impl Lanes {
-    /// Creates an empty set of lanes. Results are converted with `wrap` and sent to `mailbox`.
+    /// Creates an empty set of per-task command queues. Results are converted with `wrap` and sent to `mailbox`.
     pub fn new<M: Send + 'static>(
         runner: Arc<dyn TaskRunner>,
         mailbox: mpsc::Sender<M>,
@@ -57,7 +57,7 @@ impl Lanes {
             tokio::spawn(run(task, self.runner.clone(), next, event_receiver, self.report.clone()));
             Lane { commands, events }
         });
-        // This can't fail, because the lane runs as long as its sender exists.
+        // This can't fail, because the queue's receiver keeps running as long as the sender exists.
         let _ = lane.commands.send(command);
     }
 
@@ -68,7 +68,7 @@ impl Lanes {
         }
     }
 
-    /// Closes a task's lane once its container has been removed.
+    /// Closes a task's command queue once the task's container has been removed.
     pub fn removed(&mut self, task: TaskId) {
         self.lanes.remove(&task);
     }
@@ -156,7 +156,8 @@ async fn unless_stopped<T>(
                 *next = Some(command);
                 None
             }
-            // Other commands wait. The agent sends no further ones until it has a response.
+            // Any other command waits until `work` has finished. The agent sends no more commands until it has a
+            // response.
             Some(command) => {
                 let result = work.await;
                 *next = Some(command);

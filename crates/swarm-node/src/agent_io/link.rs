@@ -15,8 +15,8 @@ use crate::runner::{LogMessage, TaskLogRequest, TaskRunner};
 use crate::transport::wire::{Answer, ManagerFrame, Request};
 use crate::transport::{Connection, Sending, TransportError, dial};
 
-/// The maximum number of messages queued for the manager. Agents send little, so a full queue means the manager is
-/// gone.
+/// The maximum number of messages queued for the manager. Agents send few messages, so a full queue means that the
+/// manager is unreachable.
 const QUEUE: usize = 256;
 
 /// How long a closing link may take to flush its queue.
@@ -139,7 +139,7 @@ async fn run<M>(
 
 async fn send(mut sending: Sending, mut messages: mpsc::Receiver<AgentMessage>) {
     while let Some(message) = messages.recv().await {
-        // The receiving half reports the lost connection.
+        // A failed send isn't reported here, because the connection's receiving half reports the lost connection.
         if sending.send(&message).await.is_err() {
             return;
         }

@@ -1,6 +1,6 @@
 //! Splits and builds DER elements without interpreting them.
 
-/// The maximum size of a length field, in bytes. No certificate needs four.
+/// The maximum size of a DER length field, in bytes. No certificate is large enough to need four bytes.
 const MAX_LENGTH_BYTES: usize = 3;
 
 /// The tag of a `SEQUENCE`.

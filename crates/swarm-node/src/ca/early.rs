@@ -1,8 +1,8 @@
 //! Certificate verifiers that ignore the start of the validity period.
 //!
 //! Clocks can jump back by hours, for example when a laptop corrects its time zone offset a few minutes after booting.
-//! All nodes on it would then reject each other until the clock caught up, as Docker's nodes do. No certificate is
-//! issued for future use, so skipping this check costs nothing. Expiry is still enforced.
+//! All nodes on that laptop would then reject each other's certificates until the clock caught up, as Docker's nodes
+//! do. No certificate is issued for future use, so skipping this check costs nothing. Expiry is still enforced.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -77,7 +77,8 @@ pub fn cross_request(root: &Root) -> Result<Value, CaError> {
     }))
 }
 
-/// Tries each CA in turn. Returns the first certificate, in PEM format, or the last error.
+/// Sends the signing request to each CA in turn. Returns the first certificate issued, in PEM format, or the last
+/// error.
 pub async fn sign(urls: &[String], tls: &Arc<ClientConfig>, request: &Value) -> Result<String, String> {
     let mut last = "no external CA URLs".to_owned();
     for url in urls {

@@ -46,8 +46,8 @@ pub fn read_root(given: &GivenRoot, now: Timestamp) -> Result<Root, String> {
     }
     let root = Root { certificate: pem("CERTIFICATE", &found[0]), key };
     if !root.key.0.is_empty() {
-        // Issue a trial certificate to check that nodes would accept it. They wouldn't if, for example, the issuer name
-        // were encoded differently.
+        // Issue a trial certificate to check that nodes would accept certificates from this root. They wouldn't if, for
+        // example, the issuer name were encoded differently than in the root.
         let (new, node) = (NewKey::create().map_err(text)?, NodeId::from_bits(1));
         let (request, _) = read_request(&new.request).map_err(text)?;
         let cluster = ClusterId::from_bits(1);
@@ -111,7 +111,8 @@ fn read_key(text: &str, public: &[u8]) -> Result<SecretString, String> {
         PrivateKeyDer::Pkcs1(key) => wrapped(key.secret_pkcs1_der()),
         _ => return Err(UNREADABLE.into()),
     };
-    // A key that was wrapped with the certificate's algorithm fails to parse if it is of a different type.
+    // The key was wrapped with the certificate's algorithm identifier, so a parse error means that the key is of a
+    // different type.
     let mismatch = "certificate key mismatch";
     let is_wrapped = !matches!(key, PrivateKeyDer::Pkcs8(_));
     let key = KeyPair::try_from(pkcs8.as_slice()).map_err(|_| if is_wrapped { mismatch } else { UNREADABLE })?;
@@ -122,8 +123,8 @@ fn read_key(text: &str, public: &[u8]) -> Result<SecretString, String> {
 }
 
 impl Root {
-    /// Checks that `cross_signed` is this root's certificate signed by the `older` root, so that it chains from one to
-    /// the other.
+    /// Checks that `cross_signed` is this root's certificate signed by the `older` root, so that it links this root to
+    /// the older one.
     pub fn is_signed_as(&self, cross_signed: &str, older: &str, now: Timestamp) -> Result<(), CaError> {
         let failed = CaError::new("check the cross-signed root certificate");
         let (root, found, older) =

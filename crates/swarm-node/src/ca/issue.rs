@@ -51,7 +51,8 @@ impl Root {
         root_public_key(&self.certificate)
     }
 
-    /// Builds the rotation to this root. `replaces` is the digest of the current root, which has signed `cross_signed`.
+    /// Builds the state of a CA rotation that makes this root the swarm's new root. `replaces` is the digest of the
+    /// current root, which has signed `cross_signed`.
     pub fn replacing(self, replaces: String, cross_signed: String) -> Result<RootRotation, CaError> {
         Ok(RootRotation {
             cross_signed,
@@ -60,7 +61,7 @@ impl Root {
             replaces,
             certificate: self.certificate,
             key: self.key,
-            // The leader generates the tokens.
+            // The join tokens are left empty here, because the leader generates them.
             join_tokens: JoinTokens::default(),
         })
     }
@@ -139,8 +140,8 @@ pub fn issue_node_certificate(
 
 fn root_params(now: Timestamp) -> Result<CertificateParams, CaError> {
     let mut params = params(now, ROOT_EXPIRY)?;
-    // Encode the name as Go does. CFSSL copies it into the certificates that it signs, where it must match byte for
-    // byte.
+    // Encode the name as Go does. CFSSL copies the name into the certificates that it signs, and that copy must match
+    // the root's name byte for byte.
     let name = "swarm-ca".try_into().map_err(|error| CaError::new("encode the root's name")(&error))?;
     params.distinguished_name.push(DnType::CommonName, DnValue::PrintableString(name));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));

@@ -82,7 +82,7 @@ fn nodes_authenticate_each_other_during_a_rotation() {
     let cross_signed = old.re_sign(&new.certificate).unwrap();
     let rotation = new.replacing(old.digest().unwrap(), cross_signed).unwrap();
     let new = Root { certificate: rotation.certificate.clone(), key: rotation.key.clone() };
-    // These are the stages that a node goes through during a rotation.
+    // These credentials are the stages that a node goes through during a root CA rotation.
     let before = credentials(&old, 1, NodeRole::Manager, now());
     let issued = credentials(&new, 2, NodeRole::Manager, now());
     let (certificate, key) = certificate(&new, 2, NodeRole::Manager, now());

@@ -20,7 +20,7 @@ use super::{CaError, CertificateFacts};
 /// A node's TLS credentials: its certificate, its key and the root that it trusts.
 #[derive(Debug, Clone)]
 pub struct Credentials {
-    /// The node's certificate in PEM format, optionally followed by its issuer's certificate cross-signed by the
+    /// The node's certificate in PEM format. It may be followed by the issuer's certificate, cross-signed by the
     /// previous root.
     pub certificate: String,
     /// The parsed contents of the certificate.
@@ -98,7 +98,7 @@ impl Credentials {
     }
 }
 
-/// Verifies a node's PEM certificate chain in the same way as a node that trusts `root`.
+/// Verifies a PEM node certificate chain with the same checks that a node that trusts `root` would apply.
 pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<CertificateFacts, CaError> {
     let failed = CaError::new("check the node's certificate");
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
@@ -166,8 +166,8 @@ fn servers(roots: Arc<RootCertStore>) -> Result<Arc<dyn ServerCertVerifier>, CaE
 fn provider() -> Arc<CryptoProvider> {
     let mut provider = rustls::crypto::ring::default_provider();
     provider.signature_verification_algorithms.all = super::verified::algorithms();
-    // Like Go's TLS, prefer ChaCha20 on CPUs without AES instructions, such as the emulated one in the book's pages. It
-    // is several times faster there.
+    // Like Go's TLS, prefer ChaCha20 on CPUs without AES instructions, such as the CPU that the online book emulates in
+    // the browser. On those CPUs, it is several times faster than AES.
     if !has_aes() {
         provider
             .cipher_suites

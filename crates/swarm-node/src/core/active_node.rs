@@ -45,7 +45,7 @@ pub(super) struct ActiveNode {
     link_number: u64,
     /// What the managers reported about this node in the latest session.
     pub facts: Option<Box<SessionFacts>>,
-    /// The agent's networks. `None` until a session has delivered them.
+    /// The networks that the managers have sent to the agent. `None` until they have arrived in a session.
     networks: Option<Vec<Arc<Network>>>,
     /// The listener on the swarm port. Only managers and nodes being promoted have one.
     pub listener: Option<Listener>,
@@ -58,9 +58,10 @@ pub(super) struct ActiveNode {
     left: bool,
     /// The pending init or join request, answered once the node is active.
     activation_reply: Option<Reply<NodeId>>,
-    /// When the pending request times out. The join itself continues in the background.
+    /// When the pending init or join request times out. The join itself continues in the background.
     activation_deadline: Option<Timestamp>,
-    /// Whether to keep the swarm's state if the pending request fails, because the state predates the request.
+    /// Whether to keep the swarm state if the pending init or join request fails. It is kept if it existed before the
+    /// request.
     keep: bool,
     /// Tasks that read Raft messages from other managers. Dropping them closes the connections.
     pub raft_readers: JoinSet<()>,
@@ -69,12 +70,14 @@ pub(super) struct ActiveNode {
 /// The state of a manager's attempt to join the Raft group.
 #[derive(Debug, Default)]
 pub(super) struct GroupJoin {
-    /// When to send the next request.
+    /// When to send the next request to join the Raft group.
     pub at: Option<Timestamp>,
     pub in_flight: bool,
-    /// The address of a manager that has forced a new cluster. If set, the request goes there.
+    /// The address of a manager on which `docker swarm init --force-new-cluster` was run. If set, the join request is
+    /// sent to that manager.
     pub new_cluster_addr: Option<String>,
-    /// Whether the new cluster failed to add this manager, so that the next attempt returns to the old group.
+    /// Whether the cluster created by `--force-new-cluster` failed to add this manager. If so, the next attempt tries
+    /// the old Raft group again.
     pub rejoin_old_group: bool,
 }
 
@@ -92,7 +95,7 @@ pub(super) enum Turn {
     Quiet,
     /// The node has left the swarm. Holds the reply to the leave request.
     Left(Option<Reply<()>>),
-    /// The pending init or join failed: the reply to send, and the reason.
+    /// The pending init or join failed. Holds the channel for the reply, and the error.
     NotEntered(Reply<NodeId>, NodeError),
 }
 
@@ -143,7 +146,7 @@ impl ActiveNode {
         Ok(active)
     }
 
-    /// Answers the pending init or join once the node is active.
+    /// Stores the reply channel of an init or join request. The request is answered once the node is active.
     pub fn set_entering(&mut self, reply: Reply<NodeId>, until: Timestamp) {
         self.activation_reply = Some(reply);
         self.activation_deadline = Some(until);
@@ -209,7 +212,7 @@ impl ActiveNode {
         if self.managing.take().is_some() {
             info!("this node is no longer a manager");
         }
-        // An error that stopped the manager doesn't affect a worker.
+        // Clear any error that stopped the manager, because it doesn't affect the node as a worker.
         self.error = None;
         self.group_join = GroupJoin::default();
         self.listener = None;
@@ -243,7 +246,8 @@ impl ActiveNode {
         }
     }
 
-    /// Stops the manager after a fatal error. `docker info` shows the reason, and a restart tries again.
+    /// Stops the manager after a fatal error. `docker info` shows the reason, and restarting the daemon starts the
+    /// manager again.
     pub fn fail(&mut self, reason: String) {
         error!("{reason}");
         self.drop_manager(self.context.now());
@@ -438,8 +442,8 @@ impl ActiveNode {
         Turn::Quiet
     }
 
-    /// Persists the settings that the next start needs before it can read the Raft log: the Raft configuration and the
-    /// autolock key.
+    /// Persists the Raft configuration and the autolock key. At its next start, the daemon needs both before it can
+    /// read the Raft log.
     fn persist_settings(&mut self) {
         let managing = self.managing.as_ref();
         let Some(cluster) = managing.and_then(|managing| managing.manager.store().cluster()) else { return };
@@ -561,8 +565,8 @@ impl ActiveNode {
         self.publish_networks();
     }
 
-    /// Passes the node's network configuration to the runner, once both the session facts and the networks have
-    /// arrived.
+    /// Passes the node's network configuration to the task runner, once the managers have sent both the session details
+    /// (`facts`) and the networks.
     fn publish_networks(&self) {
         let (Some(facts), Some(networks)) = (&self.facts, &self.networks) else { return };
         let address = self.identity.advertise_addr.ip();
@@ -596,7 +600,8 @@ impl ActiveNode {
         }
     }
 
-    /// Returns the warning that refuses `docker swarm leave` without `--force`, if there is one.
+    /// Returns the warning with which `docker swarm leave` fails unless `--force` is given, or `None` if the node may
+    /// leave without it.
     pub fn leave_warning(&self) -> Option<NodeError> {
         let managing = self.managing.as_ref();
         let counts = managing.filter(|managing| managing.manager.leader().is_some()).map(|managing| {

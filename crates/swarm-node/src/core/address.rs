@@ -9,7 +9,8 @@ use nix::net::if_::InterfaceFlags;
 use super::{NodeError, NodeErrorKind};
 use crate::transport::SWARM_PORT;
 
-/// Parses a listen address. An empty host means `default`, or all interfaces if there is no default.
+/// Parses a listen address. If the host part is empty, uses the `default` address, or all interfaces if `default` is
+/// `None`.
 pub(super) fn listen_addr(text: &str, default: Option<IpAddr>) -> Result<SocketAddr, NodeError> {
     let default = default.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED));
     if text.is_empty() {
@@ -63,7 +64,7 @@ pub(super) fn data_path_addr(text: &str) -> Result<Option<IpAddr>, NodeError> {
     }
 }
 
-/// Returns the system's IPv4 address, or an error unless there is exactly one.
+/// Returns the system's only IPv4 address. Fails if the system has none or several.
 pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
     let mut found: Vec<(String, IpAddr)> = Vec::new();
     for (name, ips) in interfaces() {

@@ -1,7 +1,7 @@
-//! `docker swarm init --force-new-cluster` on a manager.
+//! Implements `docker swarm init --force-new-cluster` on a manager.
 //!
 //! The manager keeps its state and becomes the only member of its Raft group. When one of the former members sends it a
-//! Raft message, the message is refused and the sender rejoins the new group, as in Docker Engine.
+//! Raft message, the message is refused and the sender joins the new group, as in Docker Engine.
 
 use swarm_types::{ClusterSpec, ManagerPeer, NodeId, Timestamp};
 use tracing::{info, warn};
@@ -77,7 +77,7 @@ impl ActiveNode {
         if loss.refusal != Some(messages::left_behind()) {
             return managing.manager.unreachable(loss.to);
         }
-        // Ignore a refusal from a link that belongs to an earlier membership.
+        // Ignore a refusal of messages that this manager sent under an earlier Raft ID.
         if managing.manager.raft_id() != loss.from {
             return;
         }

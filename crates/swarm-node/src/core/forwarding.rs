@@ -16,8 +16,8 @@ use super::{LoopEvent, NodeError, NodeErrorKind, messages};
 use crate::transport::wire::{MAX_HOPS, Request};
 use crate::transport::{TransportError, dial};
 
-/// The delay before retrying a request that didn't reach the leader. The leader may have died, with its successor not
-/// yet elected.
+/// The delay before retrying a request that didn't reach the leader. The leader may have died, and a new one may not
+/// have been elected yet.
 const LEADER_RETRY: Duration = Duration::from_millis(300);
 
 /// How long a request is retried. This is Docker's timeout for requests to the managers.
@@ -60,7 +60,7 @@ impl ActiveNode {
         }
     }
 
-    /// Generates the secrets that the request needs for a rotation or for enabling autolock.
+    /// Generates the new secrets that the request needs if it rotates a join token or key, or enables autolock.
     fn generate_secrets(&self, request: &mut ControlRequest) -> Result<(), NodeError> {
         if let ControlRequest::UpdateCluster { spec, rotate, fresh: fresh @ None, .. } = request
             && self.managing.is_some()
@@ -135,7 +135,8 @@ impl ActiveNode {
         });
     }
 
-    /// Sends a worker's request about itself to the first manager that responds, which forwards it to the leader.
+    /// Sends a request that a worker makes on its own behalf to the first manager that responds. That manager forwards
+    /// it to the leader.
     fn forward_to_managers(&self, request: ControlRequest, reply: Reply<ControlResponse>) {
         let config = self.credentials.borrow().client.clone();
         let managers = self.agent.managers().to_vec();

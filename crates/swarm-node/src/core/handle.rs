@@ -13,7 +13,8 @@ use crate::runner::LogMessage;
 /// this many connections at once. Further senders then wait.
 const COMMAND_QUEUE: usize = 256;
 
-/// The number of events that a slow `docker events` reader can lag behind before it loses some.
+/// The number of events that are buffered for a slow `docker events` reader. A reader that falls further behind loses
+/// events.
 const EVENT_QUEUE: usize = 1024;
 
 /// A handle to the node's event loop. Cloning is cheap.
@@ -122,7 +123,8 @@ impl NodeHandle {
 
     /// Unlocks a locked manager with its unlock key (`SWMKEY-1-...`).
     ///
-    /// Returns once the manager knows the leader, or after a few seconds, because other managers may still be locked.
+    /// Returns once the manager knows the leader. It waits at most a few seconds, because no leader can be elected
+    /// while too many other managers are still locked.
     pub async fn swarm_unlock(&self, key: SecretString) -> Result<(), NodeError> {
         self.ask(|reply| Command::Unlock(key, reply)).await?;
         self.wait_for_leader(LEADER_TIMEOUT).await;
@@ -145,8 +147,8 @@ impl NodeHandle {
         answer.await.ok().flatten()
     }
 
-    /// Waits up to `timeout` for a restarted manager to find a leader, without which it can't serve swarm requests.
-    /// Returns immediately on other nodes.
+    /// Waits up to `timeout` for a restarted manager to find a leader, which it needs to serve swarm requests. Returns
+    /// immediately if the node isn't a manager.
     pub async fn wait_for_leader(&self, timeout: Duration) {
         let elected = async {
             loop {

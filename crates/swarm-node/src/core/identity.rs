@@ -12,7 +12,8 @@ use crate::storage::{CheckedFile, Repair, SealKey, StorageError};
 /// The version of the file format.
 const FORMAT_VERSION: u32 = 1;
 
-/// The associated data for the encrypted keys, which prevents them from being decrypted in another context.
+/// The associated data (AAD) with which the keys are encrypted. It prevents them from being decrypted in another
+/// context.
 const ASSOCIATED_DATA: &[u8] = b"identity";
 
 /// A node's identity.
@@ -109,8 +110,8 @@ impl Identity {
 
     /// Writes the identity after the unlock key was set, rotated or removed.
     ///
-    /// It writes twice to replace the backup copy too, which must neither expose the keys nor require the old unlock
-    /// key.
+    /// The file is written twice, so that its backup copy is replaced too. The backup must neither expose the keys nor
+    /// require the old unlock key.
     pub fn store_lock(&self, dir: &Path) -> Result<(), StorageError> {
         self.store(dir)?;
         self.store(dir)

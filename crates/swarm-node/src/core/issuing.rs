@@ -32,8 +32,8 @@ struct Granted {
 /// The root CA that signs a certificate.
 struct Signer {
     root: Root,
-    /// During a rotation, the new root cross-signed by the old one. It is appended to each certificate for nodes that
-    /// only trust the old root.
+    /// During a root CA rotation, the new root certificate cross-signed by the old root. It is appended to each issued
+    /// certificate, so that nodes that only trust the old root accept that certificate.
     cross_signed: String,
     /// The root certificates that nodes currently trust.
     trusted: String,
@@ -57,7 +57,8 @@ pub(crate) struct Signed {
 }
 
 impl Signer {
-    /// Chooses the signer. During a rotation, the new root signs and its cross-signed certificate goes with the result.
+    /// Chooses the root CA that signs. During a rotation, the new root signs, and its cross-signed certificate is
+    /// appended to the issued certificate.
     fn of(ca: &RootCa) -> Self {
         let trusted = ca.certificate.clone();
         match &ca.rotation {
@@ -150,7 +151,8 @@ pub(super) fn current_root(ca: &RootCa) -> Root {
     Root { certificate: ca.certificate.clone(), key: ca.key.clone() }
 }
 
-/// Returns the URLs of the external CAs that sign for `root`. A CA that doesn't name a root signs for the current one.
+/// Returns the URLs of the external CAs that sign for `root`. An external CA whose configuration names no root
+/// certificate signs for the swarm's current root.
 pub(super) fn authorities(external: &[ExternalCa], root: &str, current: &str) -> Vec<String> {
     let Ok(wanted) = root_digest(root) else { return Vec::new() };
     let signs = |authority: &&ExternalCa| {

@@ -202,7 +202,7 @@ impl Core {
         self.joining.is_some() || self.active.is_some() || self.locked.is_some() || self.broken.is_some()
     }
 
-    /// Applies the port that the node was started with, unless the user specified one.
+    /// Sets the port of `listen` to the node's configured swarm port, unless the user specified a port.
     fn default_port(&self, listen: &mut SocketAddr, text: &str) {
         let port = self.context.options.port;
         if port != SWARM_PORT && !text.ends_with(&format!(":{SWARM_PORT}")) && listen.port() == SWARM_PORT {

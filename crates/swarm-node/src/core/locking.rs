@@ -2,7 +2,7 @@
 //!
 //! After a restart, the manager waits for that key, so the disk alone isn't enough to read the swarm's secrets or to
 //! impersonate the manager. The `identity` module does the encryption. The unlock key is part of the cluster object,
-//! and each manager re-encrypts its keys when it changes.
+//! and each manager re-encrypts its keys when the unlock key changes.
 
 use swarm_manager::ca::parse_unlock_key;
 use swarm_types::SecretString;

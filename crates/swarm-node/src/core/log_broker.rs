@@ -1,4 +1,5 @@
-//! The leader's log broker, which opens a stream for each task that a reader asks for and merges their lines.
+//! The leader's log broker. When a client reads logs, the broker opens one stream for each requested task and merges
+//! the lines of all streams.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,7 +15,7 @@ use crate::runner::{LogMessage, TaskLogRequest};
 use crate::transport::Connection;
 use crate::transport::wire::ManagerFrame;
 
-/// How long a node has to connect after it was asked for a log.
+/// How long a node has to connect to the leader after it was asked for a task's log.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The number of lines buffered for a slow reader before the senders block.
@@ -37,7 +38,7 @@ struct Reader {
 }
 
 impl LogBroker {
-    /// Adds a reader. Call `open_streams` to open its logs.
+    /// Adds a client that reads logs. Call `open_streams` afterwards to open the logs that it requested.
     pub fn add(&mut self, request: LogRequest) -> mpsc::Receiver<LogMessage> {
         let (lines, receiver) = mpsc::channel(QUEUE);
         self.next += 1;
@@ -46,7 +47,8 @@ impl LogBroker {
         receiver
     }
 
-    /// Records whether a store event may affect a reader.
+    /// Takes note of a store event. If a task has changed while clients are reading logs, there may be new logs to
+    /// open.
     pub fn applied(&mut self, event: &Event) {
         self.changed |= !self.readers.is_empty() && matches!(event.object(), Object::Task(_));
     }
@@ -87,7 +89,7 @@ impl LogBroker {
                 }
             }
         }
-        // Drop readers that don't follow, so that their channel closes when the last stream ends.
+        // Drop the readers that didn't ask to follow the logs, so that their channels close when the last stream ends.
         self.readers.retain(|_, reader| reader.request.options.follow);
         frames
     }
@@ -129,7 +131,7 @@ pub(super) async fn relay_lines(mut connection: Connection, lines: mpsc::Sender<
     }
 }
 
-/// Runs `work`, or returns `None` if the reader goes away first.
+/// Runs `work`. Returns `None` if the client that reads the logs disconnects first.
 async fn until_closed<T>(lines: &mpsc::Sender<LogMessage>, work: impl Future<Output = T>) -> Option<T> {
     tokio::select! {
         result = work => Some(result),

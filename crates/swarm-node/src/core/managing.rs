@@ -30,12 +30,13 @@ const SESSION_QUEUE: usize = 64;
 /// A running manager and its I/O.
 pub(super) struct RunningManager {
     pub manager: Manager,
-    /// Distinguishes this writer's results from those of an earlier writer.
+    /// Distinguishes the results of the current Raft log writer from those of an earlier writer.
     pub generation: u64,
     writer: RaftWriter,
     credentials: watch::Receiver<Arc<Credentials>>,
     links: BTreeMap<u64, RaftLink>,
-    /// The members that the leader listed when this manager joined, for use until its own log has them.
+    /// The Raft members that the leader listed when this manager joined. They are used until this manager's own Raft
+    /// log contains them.
     known_members: BTreeMap<u64, ManagerPeer>,
     sessions: BTreeMap<NodeId, Session>,
     next_connection: u64,
@@ -44,7 +45,7 @@ pub(super) struct RunningManager {
     node: NodeId,
     /// The last known leader.
     pub leader: watch::Sender<Option<NodeId>>,
-    /// An idle connection for forwarding reads to the leader.
+    /// An idle connection for forwarding read-only requests to the leader.
     pub spare: Spare,
 }
 
@@ -59,7 +60,8 @@ struct Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.tasks[0].abort();
-        // The writer task flushes its queue, which may say why the session ended, and then exits on its own.
+        // The writer task isn't aborted. It sends its queued messages, which may say why the session ended, and then
+        // exits.
     }
 }
 
@@ -70,9 +72,9 @@ pub(super) enum Waiting {
     Group(RaftSpec, Reply<Joined>),
 }
 
-/// An event that the node must handle for the manager.
+/// What the node has to do after one of the manager's outputs was processed.
 pub(super) enum Event {
-    /// The output has been handled.
+    /// The manager's output has been fully handled, so there is nothing to do.
     Done,
     ToOwnAgent(Box<DispatcherMessage>),
     /// This manager was removed from the Raft group.
@@ -80,7 +82,7 @@ pub(super) enum Event {
 }
 
 impl RunningManager {
-    /// Starts a manager from its Raft log. `book` lists members that the log may not contain yet.
+    /// Starts a manager from its Raft log. `known_members` lists members that the log may not contain yet.
     pub fn restore(
         context: &Context,
         identity: &Identity,
@@ -119,7 +121,7 @@ impl RunningManager {
         })
     }
 
-    /// Publishes the current leader, so that forwarded requests stop waiting for a former one.
+    /// Publishes the current leader, so that forwarded requests stop waiting for a former leader.
     pub fn publish_leader(&self) {
         let leader = self.manager.leader().map(|peer| peer.node_id);
         self.leader.send_if_modified(|published| std::mem::replace(published, leader) != leader);
@@ -133,7 +135,7 @@ impl RunningManager {
     }
 
     /// Rewrites the Raft log so that this manager is the only member, keeping the stored objects and applying `spec`.
-    /// No manager may be running on the log.
+    /// The log must not be in use by a running manager.
     pub fn write_state_of_one(
         context: &Context,
         identity: &Identity,
@@ -156,14 +158,14 @@ impl RunningManager {
         log.write_state(&single_member_state).map_err(|error| error.to_string())
     }
 
-    /// Returns whether a node may send Raft messages. A new member doesn't know the group yet, so it accepts any node
-    /// with a manager certificate.
+    /// Returns whether Raft messages from `node` are accepted. A manager that has just joined doesn't know the group's
+    /// members yet, so it accepts any node with a manager certificate.
     pub fn is_member(&self, node: NodeId) -> bool {
         let members = self.manager.members();
         members.is_empty() || members.values().chain(self.known_members.values()).any(|member| member.node_id == node)
     }
 
-    /// Returns whether the certificate's node is still part of the swarm.
+    /// Returns whether the node named in the peer's certificate is still part of the swarm.
     pub fn knows(&self, peer: &Peer) -> bool {
         let store = self.manager.store();
         match store.cluster() {

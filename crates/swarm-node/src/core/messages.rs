@@ -67,7 +67,7 @@ pub fn wrong_unlock_key() -> NodeError {
     NodeError::new(NodeErrorKind::InvalidArgument, "swarm could not be unlocked: invalid key provided")
 }
 
-/// `--force-new-cluster` can't enable autolock, because the new key would never be shown to the user.
+/// `--force-new-cluster` can't enable autolock, because the new unlock key would never be shown to the user.
 pub fn lock_later() -> NodeError {
     NodeError::new(
         NodeErrorKind::InvalidArgument,
@@ -126,7 +126,7 @@ pub fn former_manager(what: &str) -> NodeError {
     NodeError::new(NodeErrorKind::FailedPrecondition, message)
 }
 
-/// A Raft message came from a member of the group that `--force-new-cluster` replaced.
+/// A Raft message came from a member of the old Raft group, which `--force-new-cluster` has replaced.
 ///
 /// The sender recognizes this error by its text, so the text is part of the wire protocol.
 pub fn left_behind() -> NodeError {
@@ -145,7 +145,8 @@ pub fn no_state() -> NodeError {
     )
 }
 
-/// `dir` has a Raft log but not the keys to decrypt it. Continuing would replace it with an empty swarm.
+/// `dir` has a Raft log but not the keys to decrypt it. Continuing would replace the log with the state of an empty
+/// swarm.
 pub fn half_a_backup(dir: &Path) -> NodeError {
     NodeError::new(
         NodeErrorKind::FailedPrecondition,

@@ -180,7 +180,7 @@ pub(crate) enum LoopEvent {
     Agent { connection: u64, node: NodeId, message: AgentMessage },
     /// Another node's agent disconnected.
     AgentGone { connection: u64, node: NodeId },
-    /// An event on the local agent's link, with the link's number.
+    /// An event on the local agent's connection to a manager, with the number that identifies the connection.
     Link(u64, LinkEvent),
     /// An event from a task's container.
     Runtime(TaskId, RuntimeEvent),
@@ -246,8 +246,8 @@ impl Core {
         Ok(())
     }
 
-    /// Returns whether a node without an identity has a Raft log, left by an incomplete backup or by a crash during
-    /// init. The log is kept until the node creates or joins a swarm.
+    /// Returns whether the node has a Raft log but no identity file. An incomplete backup or a crash during `swarm
+    /// init` can cause this. The log is kept until the node creates or joins a swarm.
     fn has_log_without_identity(&self) -> bool {
         RaftLog::exists(&self.context.dir.join("raft"))
     }
@@ -431,7 +431,8 @@ fn seed() -> u64 {
     let mut bytes = [0; 8];
     match ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut bytes) {
         Ok(()) => u64::from_le_bytes(bytes),
-        // Without entropy, TLS fails anyway. The clock at least gives each node a different seed.
+        // The system's random number generator failed, so TLS will fail too. Using the clock at least gives each node a
+        // different seed.
         Err(_) => u64::from_le_bytes(crate::clock::now().as_nanos().to_le_bytes()),
     }
 }
@@ -441,5 +442,5 @@ fn random_id<K>() -> swarm_types::Id<K> {
     swarm_types::Id::from_bits((u128::from(seed()) << 64) | u128::from(seed()))
 }
 
-/// How long the caller waits for a join before it continues in the background, as in Docker.
+/// How long `docker swarm join` waits. After that, the join continues in the background, as in Docker.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(20);

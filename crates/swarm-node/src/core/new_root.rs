@@ -20,16 +20,16 @@ struct RootChange {
     current: RootCa,
     external: Vec<ExternalCa>,
     given: Option<GivenRoot>,
-    /// Whether to rotate even if no new root was given.
+    /// Whether to rotate the root CA even if the user supplied no new root certificate.
     force: bool,
     credentials: Arc<Credentials>,
 }
 
 impl ActiveNode {
-    /// Resolves the root CA of a request before it goes to the leader. Returns the request if it doesn't affect the
-    /// root.
+    /// Determines the new root CA that a request asks for, before the request goes to the leader. Returns the request
+    /// itself if it doesn't affect the root CA.
     ///
-    /// Resolving may involve external CAs, so it runs in the background and resubmits the request when it is done.
+    /// The decision may involve external CAs, so it runs in the background and then resubmits the request.
     pub(super) fn decide_root(&self, now: Timestamp, mut pending: PendingRequest) -> Option<PendingRequest> {
         let root_change = self.root_change(&mut pending.request);
         let Some(root_change) = root_change else { return Some(pending) };

@@ -17,8 +17,8 @@ use crate::transport::{TransportError, dial};
 /// The delay before a new manager retries joining the Raft group.
 const GROUP_RETRY: Duration = Duration::from_secs(2);
 
-/// The delay before a manager that is missing from the member list asks to join. Usually it has just been added and the
-/// list is stale.
+/// The delay before a manager that is missing from the member list asks to join the Raft group. Usually the manager has
+/// just been added, and the list is stale.
 const GROUP_RECHECK: Duration = Duration::from_secs(5);
 
 /// The leader's response to a join request.
@@ -33,8 +33,8 @@ pub(crate) struct GroupChecked {
 }
 
 impl ActiveNode {
-    /// Adds a manager to the Raft group after checking that it accepts connections. An unreachable member could cost
-    /// the group its quorum.
+    /// Checks that a manager accepts connections, and then adds it to the Raft group. Adding an unreachable member
+    /// could make the group lose its quorum.
     pub fn add_to_group(&mut self, node: NodeId, addr: String, hops: u8, reply: Reply<Joined>) {
         match self.route(hops) {
             Err(refusal) => drop(reply.send(Err(refusal))),
@@ -86,8 +86,8 @@ impl ActiveNode {
         self.role() == NodeRole::Manager && roles == Some([NodeRole::Manager; 2])
     }
 
-    /// Returns whether the managers list this node under a different Raft ID, or not at all. This happens if it was
-    /// demoted and promoted again while offline, and no peer would respond to its old ID.
+    /// Returns whether the managers list this node under a different Raft ID, or not at all. This happens if the node
+    /// was demoted and promoted again while it was offline. No peer would then respond to its old Raft ID.
     fn has_other_raft_id(&self) -> bool {
         let (Some(facts), Some(own_raft_id)) = (&self.facts, self.identity.raft_id) else { return false };
         let raft_id = facts.node.manager_status.as_ref().map(|status| status.raft_id);

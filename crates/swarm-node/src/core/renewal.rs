@@ -38,8 +38,9 @@ impl ActiveNode {
         self.renewal.running = true;
         let key = new.key;
         let request = IssueRequest { request: new.request, token: None, availability: Default::default(), node: None };
-        // Only the leader handles its own request. Any other manager may just have been demoted, in which case it can't
-        // forward requests and may not know the leader. A direct request under its own identity still works.
+        // Only the leader handles its own renewal request locally. Any other manager may just have been demoted, in
+        // which case it can't forward requests and may not know the leader. It can still send the request directly,
+        // under its own identity.
         let route = self.route(0);
         if matches!(route, Ok(Route::Here)) {
             let (reply, answer) = oneshot::channel();
@@ -87,7 +88,8 @@ impl ActiveNode {
         let mut identity = self.identity.clone();
         identity.certificate = issued.certificate;
         identity.key = key;
-        // Prefer the root from the session, which may have announced a new one while this request was in flight.
+        // Prefer the root certificate from the agent's session, because the managers may have announced a new root
+        // while this request was in flight.
         let session_root =
             self.facts.as_ref().filter(|_| self.agent.in_session()).map(|facts| facts.trust_root.clone());
         identity.root = session_root.filter(|root| !root.is_empty()).unwrap_or(issued.root);

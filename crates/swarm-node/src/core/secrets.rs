@@ -24,7 +24,7 @@ pub(super) fn fresh_secrets() -> Result<FreshSecrets, NodeError> {
     })
 }
 
-/// Returns the error for a failure of `draw`.
+/// Returns the error to report when `random_bytes` fails.
 pub(super) fn no_random() -> NodeError {
     NodeError::new(NodeErrorKind::Internal, "the system's random number generator failed")
 }

@@ -21,7 +21,8 @@ impl ActiveNode {
             info!("refused node {} at {addr}: it was removed from the swarm", peer.node);
             return refuse(connection, messages::removed_node());
         }
-        // Raft requests are exempt, because they are checked against the member list.
+        // Refuse manager-only requests from a demoted manager. Raft requests are exempt, because they are checked
+        // against the member list.
         if let (Some(peer), Some(managing)) = (&peer, &self.managing)
             && matches!(request, Request::Control(_) | Request::Logs(_) | Request::Issue(_))
             && managing.demoted(peer)
@@ -82,8 +83,8 @@ impl ActiveNode {
     }
 }
 
-/// Returns a reply channel that sends its response over `connection`. The connection is then passed to `reuse` for
-/// reuse, or closed.
+/// Returns a reply channel whose response is sent over `connection`. Afterwards, the connection is passed to `reuse`,
+/// or closed if `reuse` is `None`.
 fn reply_over<T: serde::Serialize + Send + Sync + 'static>(
     mut connection: Connection,
     reuse: Option<oneshot::Sender<Connection>>,

@@ -20,12 +20,12 @@ use crate::clock::Clock;
 const BATCH: usize = 256;
 /// The maximum number of batches handled while a timer is overdue.
 const MAX_OVERDUE_BATCHES: u32 = 8;
-/// How long a send waits for the socket.
+/// How long to wait for the socket to accept an outgoing datagram.
 const SEND_TIMEOUT: Duration = Duration::from_millis(100);
 /// The minimum interval between warnings of the same kind.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// A request from a handle to the task.
+/// A request from a `GossipHandle` to the gossip task.
 #[derive(Debug)]
 pub(super) enum Command {
     Input(Input),
@@ -53,7 +53,8 @@ impl WarningLimiter {
 /// The state owned by the gossip task.
 pub(super) struct Driver {
     pub gossip: Gossip,
-    /// This clock never follows the system clock, because members only compare their own timestamps.
+    /// This clock is never resynchronized with the system clock, because a member never compares its timestamps with
+    /// another member's.
     pub clock: Clock,
     pub udp: UdpSocket,
     pub streams: Streams,
@@ -145,7 +146,7 @@ impl Driver {
                 let could_seal = self.keys.can_seal();
                 self.keys = Keyring::new(&keys);
                 if !could_seal && self.keys.can_seal() {
-                    // Retry the seeds, because nothing could be sent to them without a key.
+                    // Contact the seed addresses again, because nothing could be sent to them before there was a key.
                     self.gossip.handle(self.clock.now(), Input::Seeds(state.seeds.clone()));
                 }
             }
@@ -184,7 +185,7 @@ impl Driver {
 
     fn unopened(&self, from: SocketAddr, state: &mut LoopState) {
         let count = self.unopened.fetch_add(1, Ordering::Relaxed) + 1;
-        // Failures are expected until the keys have arrived.
+        // Decryption failures are expected until the keys have arrived.
         if self.keys.can_seal() && state.unopened.is_due() {
             tracing::warn!(%from, count, "dropped gossip that none of this swarm's keys can decrypt");
         }

@@ -65,7 +65,7 @@ impl GossipHandle {
         keys: Vec<EncryptionKey>,
     ) -> io::Result<(Self, mpsc::UnboundedReceiver<Event>)> {
         let (udp, tcp) = bind(listen, port).await?;
-        // Forcing the size needs privileges. Without them, the system's limit applies.
+        // Forcing the buffer size requires privileges. Without them, the system's size limit applies.
         let _ = setsockopt(&udp.as_fd(), sockopt::RcvBufForce, &BUFFER)
             .or_else(|_| setsockopt(&udp.as_fd(), sockopt::RcvBuf, &BUFFER));
         if me.addr.port() == 0 {
@@ -124,7 +124,8 @@ impl GossipHandle {
         self.command(Command::Input(Input::Seeds(seeds)));
     }
 
-    /// Replaces the keys. Any `networking:gossip` key can decrypt, and the second newest (or the only one) encrypts.
+    /// Replaces the keys. All `networking:gossip` keys are used for decryption. The second newest key (or the only one)
+    /// is used for encryption.
     pub fn keys(&self, keys: Vec<EncryptionKey>) {
         self.command(Command::Keys(keys));
     }

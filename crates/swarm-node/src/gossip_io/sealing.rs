@@ -23,7 +23,8 @@ pub(super) const OVERHEAD: usize = HEAD + 16;
 /// The maximum number of keys kept. Managers distribute three.
 const MAX_KEYS: usize = 8;
 
-/// The transport of a payload. A payload sealed for one transport can't be opened on the other.
+/// How a payload is sent. A payload that was encrypted for one transport can't be decrypted when it arrives on the
+/// other.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[repr(u8)]
 pub(super) enum Transport {
@@ -48,8 +49,8 @@ impl hkdf::KeyType for Length {
     }
 }
 
-/// Derives a key ID, which reveals nothing about the key, and the encryption key. Deriving them allows secrets of any
-/// length (managers generate 16 bytes, as in SwarmKit) and makes the key specific to gossip.
+/// Derives the encryption key and a key ID from a secret. The ID reveals nothing about the key. Key derivation allows
+/// secrets of any length (managers generate 16 bytes, as in SwarmKit) and makes the key specific to gossip.
 fn derive(secret: &[u8]) -> Option<(KeyId, LessSafeKey)> {
     let root = hkdf::Salt::new(hkdf::HKDF_SHA256, b"swarmlab gossip 2").extract(secret);
     let (mut id, mut key) = ([0; KEY_ID], [0; 32]);

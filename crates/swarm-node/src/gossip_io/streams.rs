@@ -28,7 +28,8 @@ const CHUNK: u64 = 64 << 10;
 /// The delay after a failed `accept`, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 
-/// Accepts connections and sends their payloads, still encrypted, to `arrived` until it is closed.
+/// Accepts connections and sends their payloads, still encrypted, to the `arrived` channel until that channel is
+/// closed.
 pub(super) async fn listen(listener: TcpListener, arrived: mpsc::Sender<(SocketAddr, Vec<u8>)>) {
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {

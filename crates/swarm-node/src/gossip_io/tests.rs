@@ -127,7 +127,7 @@ async fn a_settled_record_has_reached_all_nodes() {
         }
         assert_eq!(node.records.len(), 1);
     }
-    // If the peers are unreachable, the wait ends at the limit.
+    // If the peers are unreachable, the wait for their acknowledgements ends at the time limit.
     let silent: Vec<GossipHandle> = nodes.drain(1..).map(|node| node.handle).collect();
     drop(silent);
     nodes[0].handle.withdraw(NETWORK, "a".into());

@@ -41,7 +41,7 @@ impl NetworkFacts {
     }
 }
 
-/// The file that stores the facts. It contains keys, so only its owner may read it.
+/// The file that stores the [`NetworkFacts`]. It contains keys, so only its owner may read it.
 pub(super) struct FactsFile(CheckedFile);
 
 impl FactsFile {
@@ -49,8 +49,8 @@ impl FactsFile {
         Self(CheckedFile::new(dir.join("swarm-networks")))
     }
 
-    /// Reads the stored facts. An unreadable file counts as missing, because the managers send the facts again in the
-    /// next session.
+    /// Reads the stored network configuration. An unreadable file counts as missing, because the managers send the
+    /// configuration again in the next session.
     pub fn read(&self) -> Option<NetworkFacts> {
         let bytes = match self.0.read() {
             Ok((bytes, _)) => bytes?,

@@ -72,9 +72,9 @@ impl Networking {
         Self { commands }
     }
 
-    /// Applies new facts from the managers. `None` means that the node has left the swarm.
+    /// Applies a new network configuration from the managers. `None` means that the node has left the swarm.
     pub fn facts(&self, facts: Option<NetworkFacts>) {
-        // The reconciler runs until the process exits.
+        // Sending can't fail, because the reconciler runs until the process exits.
         let _ = self.commands.send(Command::Facts(facts.map(Box::new)));
     }
 

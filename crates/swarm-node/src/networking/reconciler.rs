@@ -39,12 +39,12 @@ const RESTART_GRACE: Duration = Duration::from_secs(2);
 /// The interval between full reconciliations, which restore links or rules that were removed by hand.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The longest that a stopping task waits for the other nodes to acknowledge it. Docker always waits this long. It
-/// usually takes milliseconds, unless a node is busy or dead.
+/// The maximum time that a stopping task waits for the other nodes to acknowledge its removal from the load balancer.
+/// Docker always waits this long. The acknowledgements usually take milliseconds, unless a node is busy or dead.
 const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The additional time for all nodes, including this one, to update their kernels. The task must keep serving while
-/// connections can still be routed to it.
+/// How much longer a stopping task waits, so that all nodes (including this one) can update their kernel state. The
+/// task must keep serving while connections can still be routed to it.
 const DRAIN_DELAY: Duration = Duration::from_millis(500);
 
 /// A request to the reconciler.
@@ -151,8 +151,8 @@ impl NetworkReconciler {
 
     /// Removes the namespaces of networks that this node no longer participates in.
     ///
-    /// A daemon that crashes before it removes a deleted network leaves such a namespace behind. This first runs at the
-    /// first audit, when running containers have long since been recovered.
+    /// A daemon that crashes before it removes a deleted network leaves such a namespace behind. The cleanup doesn't
+    /// run until the first full reconciliation (`audit`), by which time the running containers have been recovered.
     async fn sweep(&mut self) -> Result<(), overlay_network::NetError> {
         let (Some(facts), Some(driver)) = (&self.facts, &mut self.driver) else { return Ok(()) };
         let known = facts.networks.iter().map(|network| network.id);
@@ -199,7 +199,7 @@ impl NetworkReconciler {
         self.apply_facts(facts).await;
     }
 
-    /// Applies initial or updated facts.
+    /// Applies the initial or an updated network configuration from the managers.
     async fn apply_facts(&mut self, facts: Box<NetworkFacts>) {
         if self.driver.is_none() {
             let config = OverlayConfig {
@@ -344,7 +344,8 @@ impl NetworkReconciler {
             }
             attached.insert(attachment.network);
         }
-        // Record a partial join too, because `leave` only undoes what is recorded here.
+        // Record the attachments that succeeded even if others failed, because `leave` only undoes what is recorded
+        // here.
         joining.attachments.retain(|(attachment, _)| attached.contains(&attachment.network));
         if joined.is_ok() || !joining.attachments.is_empty() {
             self.local.insert(joining.container.clone(), joining);
@@ -432,7 +433,7 @@ impl NetworkReconciler {
         }
     }
 
-    /// Reconciles all dirty networks.
+    /// Reconciles all networks that are marked as `dirty`.
     async fn reconcile(&mut self) {
         self.retry = self.gossip.is_none() && self.facts.is_some();
         if self.retry

@@ -56,7 +56,8 @@ impl CheckedFile {
             Err(None) if !previous.exists() => Ok((None, Vec::new())),
             Err(found) => {
                 let reason = found.as_deref().unwrap_or("is missing");
-                // Don't move the file aside, or the next start would find no state and delete the other files.
+                // Don't move the corrupt file aside. If it were missing, the next start would find no state and delete
+                // the other files.
                 let Ok(content) = self.read_one(&previous)? else {
                     let reason = format!(
                         "{reason}, and there is no usable backup: restore the whole directory, or leave the swarm"
@@ -115,7 +116,8 @@ fn format_of(first_word: &str) -> Option<u32> {
     first_word.strip_prefix(MAGIC)?.parse().ok()
 }
 
-/// Rejects a file in a newer format. Treating it as corrupt and falling back to its backup would lose data.
+/// Fails if the file has a newer format version. Treating such a file as corrupt and falling back to its backup would
+/// lose data.
 pub(super) fn refuse_newer(path: &Path, bytes: &[u8]) -> Result<(), StorageError> {
     let word = bytes.split(u8::is_ascii_whitespace).next().and_then(|word| std::str::from_utf8(word).ok());
     if word.and_then(format_of) > Some(FORMAT) { Err(StorageError::newer(path)) } else { Ok(()) }

@@ -271,7 +271,7 @@ struct Replay {
     snapshot: (u64, u64),
     /// The highest index that the next entry may have.
     next: Option<u64>,
-    /// Whether records are missing at this point.
+    /// Whether log records are missing at the current position of the replay.
     gap: bool,
     stopped: bool,
 }
@@ -305,7 +305,8 @@ impl Replay {
 
     fn record(&mut self, record: Record) {
         match record {
-            // Apply the hard state even after a gap, so that the node never votes twice in a term.
+            // Apply the hard state (term, vote and commit index) even if earlier records are missing, so that the node
+            // never votes twice in a term.
             Record::HardState(hard_state) => self.hard_state = hard_state,
             Record::Reset { index } => {
                 self.entries.clear();

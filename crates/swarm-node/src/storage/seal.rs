@@ -1,5 +1,5 @@
-//! Encrypts records with ChaCha20-Poly1305. Without the node's key, a record on disk can't be read or substituted for
-//! another.
+//! Encrypts records with ChaCha20-Poly1305. Without the node's key, an attacker can't read a record on disk or swap it
+//! for another record.
 
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use ring::rand::{SecureRandom, SystemRandom};

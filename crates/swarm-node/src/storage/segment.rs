@@ -30,7 +30,7 @@ pub(super) enum Record {
     Entry(PersistedEntry),
     /// The term, vote and commit index.
     HardState(PersistedHardState),
-    /// Discards all previous entries. The next entry follows `index`.
+    /// Discards all previous entries. The next entry has the index `index + 1`.
     Reset { index: u64 },
 }
 

@@ -63,7 +63,7 @@ pub(super) fn path_of(dir: &Path, index: u64) -> PathBuf {
     dir.join(format!("snapshot-{index:016x}"))
 }
 
-/// Returns a snapshot's associated data, which prevents it from being substituted for another.
+/// Returns the associated data for encrypting a snapshot. It prevents one snapshot from being substituted for another.
 fn label(index: u64) -> [u8; 16] {
     let mut label = *b"snapshot\0\0\0\0\0\0\0\0";
     label[8..].copy_from_slice(&index.to_le_bytes());

@@ -18,7 +18,7 @@ const STACK_BYTES: usize = 256 * 1024;
 /// The result of a write.
 #[derive(Debug)]
 pub enum Written {
-    /// All writes up to this number are on disk.
+    /// All writes up to this sequence number are on disk.
     Through(u64),
     /// A write failed, and the thread has stopped.
     Failed(StorageError),

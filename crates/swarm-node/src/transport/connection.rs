@@ -25,7 +25,7 @@ const PREFIX: usize = 4;
 /// The maximum initial allocation for a frame. Beyond this, a declared length uses no memory until the bytes arrive.
 const CHUNK: usize = 64 * 1024;
 
-/// How long a peer may go without acknowledging before it is considered dead.
+/// How long sent data may remain unacknowledged before the peer is considered dead.
 const DEAD_AFTER: Duration = Duration::from_secs(10);
 
 /// The timeout for connecting and completing the TLS handshake.
@@ -190,7 +190,7 @@ pub(super) fn tune(stream: &TcpStream) {
     let _ = stream.set_nodelay(true);
     let fd = stream.as_fd();
     let seconds = u32::try_from(DEAD_AFTER.as_secs()).unwrap_or(10);
-    // These are best effort. Without them, a dead peer is only detected later.
+    // These socket options are best effort. Without them, it just takes longer to detect a dead peer.
     let _ = setsockopt(&fd, sockopt::KeepAlive, &true);
     let _ = setsockopt(&fd, sockopt::TcpKeepIdle, &(seconds / 2));
     let _ = setsockopt(&fd, sockopt::TcpKeepInterval, &(seconds / 5));

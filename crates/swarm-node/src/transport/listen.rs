@@ -18,15 +18,15 @@ use super::connection::{Connection, HANDSHAKE_TIMEOUT, MAX_FRAME, tune};
 use super::wire::{Answer, Hello, MAX_HOPS, Request, VERSION};
 use crate::ca::{CertificateFacts, Credentials, Peer};
 
-/// The maximum number of connections that haven't sent their first request yet. A client that opens more can only delay
-/// others until its handshakes time out.
+/// The maximum number of connections that haven't sent their first request yet. A client that opens more connections
+/// can delay other clients, but only until its handshakes time out.
 const MAX_HANDSHAKES: usize = 128;
 
 /// The maximum request size from an unauthenticated client. A token and a CSR take about one kilobyte.
 const MAX_ANONYMOUS_REQUEST: usize = 16 * 1024;
 
-/// The maximum request size from a node. It fits a forwarded 1000 KiB config, whose encoding takes up to two bytes per
-/// byte.
+/// The maximum request size from a node. It is large enough for a forwarded 1000 KiB config, which can double in size
+/// when it is encoded.
 const MAX_NODE_REQUEST: usize = 8 * 1024 * 1024;
 
 /// How long a connection can be reused after its handshake. The peer must then reconnect, which verifies its
@@ -122,7 +122,8 @@ async fn accept<M: Send + 'static>(
                 let _ = mailbox.send(convert(Incoming { peer, addr, hops, request, connection, again })).await;
                 let Ok(connection) = answered.await else { return };
                 received = timeout_at(end, receive_request(connection, peer, addr, &current)).await;
-                // After a credentials change, the root that signed the peer's certificate may no longer be trusted.
+                // Stop reusing the connection if it is too old or this node's credentials have changed. After such a
+                // change, the root that signed the peer's certificate may no longer be trusted.
                 if Instant::now() >= end || !Arc::ptr_eq(&current, &credentials.borrow()) {
                     return;
                 }

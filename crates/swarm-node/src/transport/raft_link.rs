@@ -121,7 +121,8 @@ async fn connect(
     connection.hello(Request::Raft { from: loss.from }, 0).await?;
     let (sending, mut receiving) = connection.split();
     let (loss, lost) = (loss.clone(), lost.clone());
-    // The peer only ever sends a refusal. Reading also detects a close and processes TLS messages.
+    // The only message that the peer ever sends is a refusal. Reading also detects a closed connection and processes
+    // TLS messages.
     tokio::spawn(async move {
         if let Ok(Err(refusal)) = receiving.receive::<Answer<()>>().await {
             debug!("Raft connection to {} refused: {refusal}", loss.addr);

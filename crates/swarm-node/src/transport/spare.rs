@@ -1,7 +1,8 @@
-//! Keeps an idle connection to the leader for the next read, because a handshake costs many times as much as a read.
+//! Keeps an idle connection to the leader for the next read-only request, because a TLS handshake costs far more than
+//! such a request.
 //!
-//! Only reads may use it. If the connection turns out to be dead, the request may or may not have arrived, and only a
-//! read is safe to retry.
+//! Only read-only requests may use the connection. If it turns out to be dead, the request may or may not have arrived,
+//! and only a read is safe to retry.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
@@ -35,10 +36,10 @@ impl Spare {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner) = Some(idle);
     }
 
-    /// Sends a read over the idle connection, if there is one for `addr` and `config`.
+    /// Sends a read-only request over the idle connection, if there is one for `addr` and `config`.
     ///
-    /// Returns `None` if there is none or it fails. The caller should then open a new connection, which reveals any
-    /// real error.
+    /// Returns `None` if there is no such connection or the request fails. The caller should then open a new
+    /// connection, which reveals any real error.
     pub async fn ask<T: DeserializeOwned>(
         &self,
         addr: &str,

@@ -132,7 +132,7 @@ impl Request {
                 (None, Some(_)) => manager,
             },
             Self::Session | Self::LogStream { .. } => peer.is_some(),
-            // Any node may send these for itself, and managers may forward them for other nodes.
+            // Any node may send these requests on its own behalf, and managers may forward them for other nodes.
             Self::Control(request) if request.own_node().is_some() => {
                 manager || peer.is_some_and(|peer| request.own_node() == Some(peer.node))
             }

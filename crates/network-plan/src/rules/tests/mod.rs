@@ -255,7 +255,7 @@ mod properties {
     use super::*;
 
     fn any_address() -> impl Strategy<Value = IpAddr> {
-        // Use few addresses, so that collisions are likely.
+        // Use only a few different addresses, so that collisions are likely.
         prop_oneof![
             (0..8_u8).prop_map(|n| IpAddr::from([10, 0, 0, n])),
             (0..8_u16).prop_map(|n| IpAddr::from([0xfd00, 0, 0, 0, 0, 0, 0, n])),

@@ -92,7 +92,8 @@ async fn a_backup_without_its_keys_does_not_become_an_empty_swarm() {
     let backup = only(&backup_of_a_new_swarm().await, |path| !path.starts_with("identity"));
     let message = refusal(&backup).await;
     assert!(message.contains("swarm/identity is missing"), "{message}");
-    // A crash during `swarm init` leaves the same files, and they must not block the next init.
+    // A crash during `swarm init` leaves the same files as this incomplete backup, and they must not block the next
+    // init.
     restored(&backup).init().await;
 }
 
@@ -120,7 +121,8 @@ async fn the_log_of_one_swarm_with_the_keys_of_another_is_refused() {
 
 #[tokio::test]
 async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demotion() {
-    // A new leader wouldn't know what the third manager had acknowledged, and would simply send the entries again.
+    // Use a long election timeout to keep the same leader. A new leader wouldn't know what the third manager had
+    // acknowledged, and would simply send the entries again.
     let mut options = init_options();
     options.spec.raft.election_tick = 50;
     let mut managers = three_managers_with(options).await;
@@ -128,8 +130,8 @@ async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demot
     let backup = read(stopped.dir.path());
     let third = stopped.start();
     let id = third.handle.swarm_info().await.node_id.unwrap();
-    // The loss can be noticed only if the leader has the third manager's acknowledgement. With the second manager
-    // stopped, the secret can't be committed without it.
+    // The leader only notices that the third manager has lost entries if that manager acknowledged them earlier. Stop
+    // the second manager, so that the secret can't be committed without the third manager's acknowledgement.
     let second = managers.remove(1).stop().await;
     create_secret(&managers[0], &third).await;
     let second = second.start();

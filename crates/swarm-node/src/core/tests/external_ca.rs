@@ -33,7 +33,8 @@ async fn an_external_ca_signs_for_a_root_without_a_local_key() {
     assert!(authority.has_signed_for(&id.to_string()));
     manager.wait_for_nodes("both nodes", all_ready(2)).await;
 
-    // The manager verifies what the CA signs, and doesn't sign on its own if the CA refuses.
+    // The manager verifies the certificates that the CA returns, and doesn't sign a certificate itself if the CA
+    // refuses.
     for (behavior, fragment) in
         [(Behavior::WrongRole, "for a different node, role or swarm"), (Behavior::Refusing, "not today")]
     {

@@ -131,7 +131,8 @@ async fn a_demoted_manager_becomes_a_worker_immediately() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    // The node must not wait for the 30 seconds that it takes the group to miss it.
+    // The node must become a worker well before the 30 seconds after which it would be considered missing from the Raft
+    // group.
     timeout(Duration::from_secs(10), is_worker).await.unwrap();
 }
 
