@@ -104,9 +104,9 @@ fn invalid_faults_are_rejected_and_change_nothing() {
     let user = users().pop().unwrap();
     up(&user);
     refused(&user, "partition nod1", "no node `nod1` in this cluster; did you mean `node1`");
-    refused(&user, "partition node1,node2,node3", "no node on the other side");
+    refused(&user, "partition node1,node2,node3", "but the other side is empty");
     refused(&user, "partition node1 --from node2,node1", "node1 cannot be on both sides");
-    refused(&user, "loss node1 0", "above 0 and up to 100");
+    refused(&user, "loss node1 0", "greater than 0 and at most 100");
     refused(&user, "loss node1 5 --peer node1", "--peer must be a node other than");
     refused(&user, "block node1 --port 80/tpc", "tcp");
     refused(&user, "delay node1 10 --jitter 20", "a jitter of 20 ms is more than the delay");

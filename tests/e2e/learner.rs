@@ -557,8 +557,8 @@ fn invalid_host_commands_are_reported_with_file_and_line() {
     let text = fs::read_to_string(&chapter).unwrap();
     for (from, to, expected) in [
         ("fault partition worker1", "fault partiton worker1", "unrecognized subcommand 'partiton'"),
-        ("fault partition worker1", "fault partition worker2", "the node `worker2` of"),
-        ("curl -s localhost", "curl -s example.org", "only a port of this machine can be requested"),
+        ("fault partition worker1", "fault partition worker2", "unknown node `worker2` in"),
+        ("curl -s localhost", "curl -s example.org", "the URL must use plain HTTP and point to localhost"),
         ("lab$ curl -s", "lab$ wget -q", "wget"),
     ] {
         fs::write(&chapter, text.replace(from, to)).unwrap();

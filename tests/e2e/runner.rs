@@ -75,7 +75,10 @@ fn unknown_names_get_suggestions() {
     };
     run(&["run", "chaptr-1"], "no chapter `chaptr-1`; did you mean `chapter-1`");
     run(&["run", "99"], "no chapter `99`");
-    run(&["run", "chapter-1", "--step", "nonesuch-at-all"], "no step `nonesuch-at-all` in chapter-1; there are `");
+    run(
+        &["run", "chapter-1", "--step", "nonesuch-at-all"],
+        "no step `nonesuch-at-all` in chapter-1; the choices are `",
+    );
     run(&["run", "chapter-1", "--engine", "dokcerd"], "dokcerd");
     run(&["run", "all", "--step", "a"], "--step requires a single chapter");
     run(&["verify", "x"], "no chapter `x`");

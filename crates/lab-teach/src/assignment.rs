@@ -107,7 +107,7 @@ pub fn write_handouts(
 /// Like [`lab::suggestion`], but doesn't list the candidates if the class is large.
 pub fn roster_suggestion(name: &str, known: &[&str]) -> String {
     if known.len() > 12 && lab::nearest(name, known.iter().copied()).is_empty() {
-        return format!(" among the {} students in the roster and the submissions", known.len());
+        return format!(" among the {} known students", known.len());
     }
     lab::suggestion(name, known)
 }

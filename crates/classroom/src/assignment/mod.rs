@@ -71,7 +71,7 @@ pub struct Assignment {
     pub keep: Keep,
     /// Whether students may ask for hints.
     pub hints: bool,
-    /// The penalty per hint, as a percentage of the exercise's points.
+    /// The penalty per hint, as a percentage of the points earned in the exercise.
     pub hint_costs: u32,
     /// Whether students can run the non-hidden checks in their own labs.
     pub show_checks: bool,
