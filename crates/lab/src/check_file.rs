@@ -141,7 +141,11 @@ fn feedback(table: &Table<'_, '_>, expect: &mut Option<Predicate>, sink: &mut Si
     feedback.unit = table.text("unit", sink);
     let Some(values) = table.table("values", sink) else { return };
     if values.entries().count() > limits::VALUES {
-        sink.report(values.line, format!("{} is too long", values.name), format!("at most {} values", limits::VALUES));
+        sink.report(
+            values.line,
+            format!("{} has too many entries", values.name),
+            format!("at most {} values", limits::VALUES),
+        );
         return;
     }
     feedback.values = values.entries().filter_map(|(key, _)| Some((key.to_owned(), values.text(key, sink)?))).collect();

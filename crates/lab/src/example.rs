@@ -101,7 +101,9 @@ impl Example {
                 failed.then(|| "this correct answer fails the checks".to_owned())
             }
             ExampleKind::Mutant { correct_because } => (!failed && correct_because.is_none()).then(|| {
-                "this altered solution passes; add a check, or explain in [[step.survivor]] why it's correct".to_owned()
+                "this altered solution still passes; add a check that rejects it, or explain in [[step.survivor]] \
+                 why it's correct"
+                    .to_owned()
             }),
             ExampleKind::Wrong { fails, say } => {
                 let check = |number: &usize| checks.get(number - 1);
@@ -187,8 +189,14 @@ pub(crate) fn read(
     }
     for table in step.tables("survivor", limits::EXAMPLES, sink) {
         table.only(SURVIVOR_KEYS, sink);
-        let mutant = required(&table, "mutant", "a mutant name as `verify --mutate` prints it", sink);
-        examples.survivors.extend(mutant.zip(required(&table, "reason", "why this mutant is a correct answer", sink)));
+        let mutant =
+            required(&table, "mutant", "the name of an altered solution, as printed by `verify --mutate`", sink);
+        examples.survivors.extend(mutant.zip(required(
+            &table,
+            "reason",
+            "the reason why this altered solution is still correct",
+            sink,
+        )));
     }
     examples
 }

@@ -176,7 +176,7 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
         (CheckKind::File { .. }, Observation::File(content)) => {
             Seen::Value(content.as_ref().map(|c| Value::String(c.trim_end().to_owned())))
         }
-        (_, other) => Seen::Trouble(format!("the observation doesn't match the kind of check: {other:?}")),
+        (_, other) => Seen::Trouble(format!("the data collected for this check is of the wrong kind: {other:?}")),
     }
 }
 
@@ -233,7 +233,7 @@ fn collect_runs(times: u32, runs: impl Iterator<Item = Seen>, lines: bool) -> Se
     if count == times {
         Seen::Value(Some(Value::Array(values)))
     } else {
-        Seen::Trouble(format!("the command ran {count} of {times} times"))
+        Seen::Trouble(format!("the check's command ran {count} times instead of {times}"))
     }
 }
 

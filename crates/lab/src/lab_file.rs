@@ -266,7 +266,7 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 sink.report(
                     line,
                     format!("`{key}` isn't allowed in the demo `{id}`"),
-                    "this key only in an exercise; remove it, or set `kind = \"exercise\"`",
+                    "no such key in a demo; remove the key, or set `kind = \"exercise\"`",
                 );
             }
         }
@@ -276,7 +276,7 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 sink.report(
                     line,
                     format!("`{key}` isn't allowed in the exercise `{id}`"),
-                    "this key only in a demo, because an exercise has no recorded commands",
+                    "no such key in an exercise, which has no recorded commands; remove the key",
                 );
             }
             let required = [
@@ -295,7 +295,7 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
             if all_always {
                 sink.report(
                     table.line,
-                    format!("every check of the exercise `{id}` has `always`"),
+                    format!("every check of the exercise `{id}` sets the `always` key"),
                     "at least one check without `always`, which fails until the exercise is solved",
                 );
             }

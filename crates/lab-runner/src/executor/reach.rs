@@ -50,13 +50,13 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         }
         if let Some(command) = machine_command(line) {
             return Some(format!(
-                "`docker {command}` acts on a machine, but only a manager's API is accessible on a remote swarm"
+                "`docker {command}` needs access to a node, but only a manager's API is accessible on a remote swarm"
             ));
         }
         let mut programs = line.split(['|', ';', '&', '(', '\n']).filter_map(|part| part.split_whitespace().next());
         if let Some(program) = programs.find(|program| NETWORK_TOOLS.contains(program)) {
             return Some(format!(
-                "`{program}` uses a machine's network, but only a manager's API is accessible on a remote swarm"
+                "`{program}` needs access to a node's network, but only a manager's API is accessible on a remote swarm"
             ));
         }
         if line.contains("--mount") && !line.contains("type=tmpfs") {

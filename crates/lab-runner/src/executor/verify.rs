@@ -85,7 +85,8 @@ impl EarlyPassDetector {
                 self.begun.insert(step.id.clone());
             }
             let reason = if !self.begun.contains(&step.id) {
-                (step.id == current.id).then(|| "the exercise's [[step.given]] checks fail when it starts".to_owned())
+                (step.id == current.id)
+                    .then(|| "the exercise's starting state wasn't reached: a [[step.given]] check fails".to_owned())
             } else if !self.reported.contains(&step.id) && passes(executor, step) {
                 let when =
                     if current.number == 1 { "on a fresh lab".to_owned() } else { format!("before `{}`", current.id) };
