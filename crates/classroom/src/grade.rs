@@ -233,7 +233,7 @@ fn unanswered(exercise: &Exercise, hints: u32) -> ExerciseGrade {
 fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost: u32) -> ExerciseGrade {
     let mut grade = ExerciseGrade { answered: true, ..unanswered(exercise, hints) };
     let mut trouble = match replay {
-        None => Some("the answer was not replayed".to_owned()),
+        None => Some("the commands in this answer were not run".to_owned()),
         Some(replay) => replay.trouble.clone(),
     };
     let (mut passed, mut all, mut has_real_pass, mut skipped) = (0u64, 0u64, false, None);

@@ -170,7 +170,7 @@ impl Roster {
                 ));
             } else if roster.students.len() == limits::STUDENTS {
                 let text = format!("more than {} students", limits::STUDENTS);
-                found.push(Diagnostic::new(file, row.line, text, "a smaller roster; split the class"));
+                found.push(Diagnostic::new(file, row.line, text, "a smaller roster; split the class into groups"));
                 break;
             } else {
                 lines.insert(student.id.to_lowercase(), row.line);

@@ -186,12 +186,12 @@ fn parse_submission(
     let by_claim = claimed.as_ref().and_then(|id| roster.find(id).or_else(|| roster.named_in(id)));
     if let (Some(named), Some(claimed)) = (named, by_claim.filter(|student| Some(*student) != named)) {
         let what =
-            format!("the submission's name identifies the student `{}`, but the sheet says `{}`", named.id, claimed.id);
+            format!("the file or folder name identifies the student `{}`, but the sheet says `{}`", named.id, claimed.id);
         notes.push(Diagnostic::new(
             &name,
             1,
             what,
-            "the same student in both places; the student in the submission's name gets the grade",
+            "the same student in both places; the grade goes to the student in the file or folder name",
         ));
     }
     let student = named.or(by_claim).cloned().unwrap_or_else(|| {

@@ -214,7 +214,7 @@ fn sheet_problems_are_reported_with_their_line() {
     );
     assert_eq!(
         read("- Edition: old\n```console {step=open}\nmanager1$ a\n```\n").1,
-        ["1: this sheet is from another edition of the assignment, `old`, so its exercises may differ"]
+        ["1: this sheet is for another version of the assignment, edition `old`, so its exercises may differ"]
     );
     let (sheet, message) = read(
         "```console {step=opne}\nmanager1$ a\n```\n```console {step=open}\nmanager1$ b “x”\n```\n```console {step=open}\n$ c\n```\n",

@@ -149,7 +149,7 @@ fn bad_input_is_reported_and_does_not_block_other_grades() {
         (file("zed.md", b"```console {step=open}\nmanager1$ a\n```"), "zed.md:1: `zed` is not in the roster"),
         (
             file("bob.md", b"- Student: ada\n```console {step=open}\nmanager1$ a\n```"),
-            "bob.md:1: the submission's name identifies the student `bob`, but the sheet says `ada`",
+            "bob.md:1: the file or folder name identifies the student `bob`, but the sheet says `ada`",
         ),
         (RawSubmission { name: "bob".into(), submitted: None, content: link }, "bob:1: `sheet.md` is a link"),
     ];

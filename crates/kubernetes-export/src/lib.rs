@@ -210,7 +210,7 @@ impl Export {
                     name,
                     &format!(
                         "the variable {key} uses a Swarm template, which Kubernetes doesn't expand; \
-                         its downward API provides some of the same values"
+                         the Kubernetes downward API provides some of the same values"
                     ),
                 );
             }
@@ -248,7 +248,7 @@ impl Export {
             ("logging", "logging was not converted, because Kubernetes configures logging for the whole cluster"),
             ("extra_hosts", "extra_hosts was not converted; use hostAliases instead"),
             ("ulimits", "ulimits was not converted; in Kubernetes, ulimits can only be set on the node"),
-            ("sysctls", "sysctls was not converted; use securityContext.sysctls, and allow them on the node"),
+            ("sysctls", "sysctls was not converted; use securityContext.sysctls, and allow the sysctls on the node"),
         ] {
             if !service[field].is_null() {
                 self.note(name, message);

@@ -82,7 +82,7 @@ pub fn write_handouts(
         None if assignment.choices.is_empty() => vec![None],
         None if class.roster.students.is_empty() => {
             return Err(CliError::usage(
-                "this assignment has a variant for each student, but roster.csv lists no students; \
+                "each student gets their own version of this assignment, but roster.csv lists no students; \
                  add the students to roster.csv first",
             ));
         }

@@ -157,7 +157,7 @@ impl Assignment {
                         path,
                         line,
                         format!("{what} is visible to students here"),
-                        "a handout that gives nothing away; change either this text or the solution",
+                        "no solutions, hidden checks or secrets in the handout; change this text or what it reveals",
                     ));
                 }
             }

@@ -98,7 +98,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         match plans.iter().find(|other| other.id == plan.id) {
             Some(first) => {
                 let text = format!("duplicate exercise `{}` (first defined on line {})", plan.id, first.line);
-                sink.report(plan.line, text, "a unique `id`, which answer sheets refer to");
+                sink.report(plan.line, text, "a unique `id`, because answer sheets refer to exercises by id");
             }
             None => plans.push(plan),
         }

@@ -89,7 +89,7 @@ fn needs_attention(class: &ClassGrades) -> Markup {
     });
     let other_variant = per_student(&|grade| {
         let owners = grade.fits.iter().take(5).map(|id| link(id));
-        (!grade.fits.is_empty()).then(|| html! { "the answers match the variant given to " (commas(owners)) })
+        (!grade.fits.is_empty()).then(|| html! { "the answers use the names and numbers assigned to " (commas(owners)) })
     });
     let similar = class.alike.iter().map(|alike| {
         let [first, second] = &alike.students;
@@ -114,7 +114,7 @@ fn needs_attention(class: &ClassGrades) -> Markup {
     let mut lists = vec![
         ("Technical problem: grade these again", failed),
         ("Not readable: ask for a resubmission", unreadable),
-        ("Written for another student's variant", other_variant),
+        ("Written for another student's version of the exercises", other_variant),
         ("Suspiciously similar", similar.collect()),
         ("Stuck: several failed attempts", stuck.collect()),
         ("Late", late),

@@ -123,7 +123,7 @@ impl FromStr for Invitation {
             bare.split_once('/').ok_or_else(|| format!("the class address is incomplete: {example}"))?;
         let known = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | ':' | '-' | '[' | ']' | '%');
         if address.is_empty() || address.len() > limits::ADDRESS || !address.chars().all(known) {
-            return Err(format!("the host before the `/` is missing or invalid: {example}"));
+            return Err(format!("the host name or IP address before the `/` is missing or invalid: {example}"));
         }
         let code = code.trim_end_matches('/').parse().map_err(|why| format!("{why}: {example}"))?;
         // An IPv6 address contains colons even without a port.

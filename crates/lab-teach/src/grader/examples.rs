@@ -79,7 +79,7 @@ pub fn run(
 fn difference(first: &[CheckReport], second: &[CheckReport]) -> Option<String> {
     let (first, second) = first.iter().zip(second).find(|(first, second)| first.status != second.status)?;
     Some(format!(
-        "two replays of the same answer gave different results for the check `{}`: {} and {}",
+        "running the same answer twice gave different results for the check `{}`: {} and {}",
         first.id, first.seen, second.seen
     ))
 }

@@ -87,7 +87,7 @@ pub fn grade(
     let editions: Result<Vec<Edition>, _> =
         counted.iter().map(|submission| assignment.edition_of(&submission.student.id)).collect();
     let editions = editions.map_err(to_error)?;
-    let io = CliError::io("cannot create the replay cache");
+    let io = CliError::io("cannot create the grading cache");
     let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
     // Each answer is stored under its cache key, so identical answers are replayed once. Exercises late in a chapter
     // take longest, so they are replayed first.
@@ -137,7 +137,7 @@ pub fn grade(
         });
         progress.end();
         if let Some(error) = cache_error {
-            eprintln!("swarmlab: {}: cannot write to the replay cache: {error}", options.cache_dir.display());
+            eprintln!("swarmlab: {}: cannot write to the grading cache: {error}", options.cache_dir.display());
         }
     }
     let variants = assignment.variants(roster);

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use versioned_file::{FileFormat, replace};
 
-const FORMAT: FileFormat = FileFormat { name: "the cached replay", version: 1, max_bytes: 64 << 20 };
+const FORMAT: FileFormat = FileFormat { name: "the cached grading result", version: 1, max_bytes: 64 << 20 };
 
 /// A directory of cached replays.
 pub struct ReplayCache {
@@ -46,7 +46,7 @@ impl ReplayCache {
     pub fn put(&self, key: &str, replay: &Replay) -> io::Result<()> {
         if let Err(error) = FORMAT.read::<File<Replay>>(&self.path(key)) {
             return Err(io::Error::other(
-                error.with_remedy("delete the file; until you do, this answer is replayed on every grading run"),
+                error.with_remedy("delete the file; until you do, this answer's commands run again each time you grade"),
             ));
         }
         let file = File { format_version: FORMAT.version, replay };

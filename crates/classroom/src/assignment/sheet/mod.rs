@@ -90,13 +90,13 @@ impl Sheet {
         let other = sheet.edition.as_ref().filter(|edition| **edition != assignment.edition);
         if let Some(other) = other.filter(|_| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id)) {
             let what = format!(
-                "this sheet is from another edition of the assignment, `{}`, so its exercises may differ",
+                "this sheet is for another version of the assignment, edition `{}`, so its exercises may differ",
                 cut(other, 60)
             );
             report(
                 line_of(text, "edition"),
                 what,
-                &format!("the edition `{}`, which is used for grading", assignment.edition),
+                &format!("a sheet for edition `{}`, the version that is being graded", assignment.edition),
             );
         }
         if answers.is_empty() {
