@@ -77,7 +77,7 @@ pub fn watch() {
             std::process::exit(EXIT_INTERRUPTED);
         });
         if let Err(error) = watcher {
-            eprintln!("swarmlab: Ctrl-C won't shut down the cluster cleanly: {error}");
+            eprintln!("swarmlab: couldn't set up Ctrl-C handling, so pressing Ctrl-C won't shut down the cluster cleanly: {error}");
         }
     });
 }

@@ -130,13 +130,13 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         "overlayfs" => Finding::missing(
             "overlayfs",
             format!("couldn't mount an overlay file system in the state directory: {why}"),
-            "run `sudo modprobe overlay`. Without root, you need Linux 5.11 or newer. The state directory can't be on \
+            "run `sudo modprobe overlay`. Without root privileges, you need Linux 5.11 or newer. The state directory can't be on \
              overlayfs or a network file system: set SWARMLAB_STATE_DIR to a directory on a local disk or tmpfs",
         ),
         "proc" | "sysfs" | "devpts" => Finding::missing(
             static_id(name),
             format!("couldn't mount a new instance of this file system: {why}"),
-            "this happens inside containers that hide parts of /proc or /sys: run swarmlab on the host, or start the \
+            "this happens inside containers that hide parts of /proc or /sys: run swarmlab outside the container, or start the \
              container with --privileged (Docker: also --security-opt systempaths=unconfined)",
         ),
         "bridge" => Finding::missing("bridge", seen, load("bridge", "CONFIG_BRIDGE")),
@@ -223,7 +223,7 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
             id,
             "AppArmor restricts unprivileged user namespaces (Ubuntu 23.10 and newer)",
             format!(
-                "to allow them for swarmlab only: echo 'abi <abi/4.0>, include <tunables/global> profile swarmlab {binary} \
+                "to allow user namespaces for swarmlab only: echo 'abi <abi/4.0>, include <tunables/global> profile swarmlab {binary} \
                  flags=(unconfined) {{ userns, }}' | sudo tee /etc/apparmor.d/swarmlab && sudo apparmor_parser -r \
                  /etc/apparmor.d/swarmlab; or for all programs: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
             ),
@@ -232,7 +232,7 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
     Finding::missing(
         id,
         seen.to_owned(),
-        "no known sysctl disables namespaces, so a container or a security policy forbids them: run swarmlab outside \
+        "the known sysctl settings allow namespaces, so a container or a security policy must be blocking them: run swarmlab outside \
          of the container, start the container with --privileged, or run swarmlab as root",
     )
 }
@@ -277,7 +277,7 @@ fn limits() -> Finding {
     }
     Finding::note(
         "cgroups",
-        "without root, memory and CPU limits are accepted but not enforced: a lab can use all of this machine's memory",
+        "without root privileges, memory and CPU limits are accepted but not enforced: a lab can use all of this machine's memory",
         "no action is needed for your own labs; run as root to enforce limits or to run untrusted commands",
     )
 }
@@ -298,7 +298,7 @@ fn users() -> Finding {
         if ranges { "newuidmap is not installed" } else { "no subordinate ID range in /etc/subuid and /etc/subgid" };
     Finding::note(
         "user-ids",
-        format!("{missing}: every user in a container maps to root"),
+        format!("{missing}: every user in a container is mapped to the container's root user"),
         "the labs don't need this; to enable other users anyway: sudo apt-get install uidmap && sudo usermod --add-subuids \
          100000-165535 --add-subgids 100000-165535 $USER",
     )

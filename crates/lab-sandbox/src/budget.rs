@@ -71,7 +71,7 @@ impl Budget {
                 return Err(SandboxError::Refused(format!(
                     "can't limit the lab's {what} on this machine: {}",
                     if groups.is_empty() {
-                        "setting limits requires root, so run this command as root"
+                        "setting limits requires root privileges, so run this command as root"
                     } else {
                         "the cgroup controller isn't available"
                     }

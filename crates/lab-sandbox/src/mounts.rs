@@ -65,7 +65,7 @@ pub fn bind_read_only(source: &Path, target: &Path) -> Result<(), SandboxError> 
 /// Makes a mount recursively read-only. A non-empty `propagation`, such as `MS_SLAVE`, also sets its propagation type.
 pub fn make_read_only(target: &Path, propagation: MsFlags) -> Result<(), SandboxError> {
     let path = std::ffi::CString::new(target.as_os_str().as_encoded_bytes())
-        .map_err(|error| io_error("use the mount path")(io::Error::other(error)))?;
+        .map_err(|error| io_error("convert the mount path to a C string")(io::Error::other(error)))?;
     let attributes = nix::libc::mount_attr {
         attr_set: nix::libc::MOUNT_ATTR_RDONLY,
         attr_clr: 0,

@@ -79,7 +79,7 @@ fn prepare(
     } else {
         host = Some(Host::start(spec, node)?);
     }
-    ready.write_all(&[NETWORK_READY]).map_err(io_error("request the node's network"))?;
+    ready.write_all(&[NETWORK_READY]).map_err(io_error("ask the sandbox to set up the node's network"))?;
     await_go(&go)?;
     drop(go);
     node_root::enter(spec, node, if spec.trusted { Part::Whole } else { Part::Daemon })?;
@@ -243,7 +243,7 @@ impl Program<'_> {
             None => files.iter().map(AsRawFd::as_raw_fd).collect(),
         };
         if stdio.len() < 3 {
-            return Err(SandboxError::Remote("a program needs stdin, stdout and stderr".into()));
+            return Err(SandboxError::Remote("a request to run a program must include stdin, stdout and stderr".into()));
         }
         let (mut failure, failure_write) = process::pipe()?;
         let (mut number, number_write) = process::pipe()?;

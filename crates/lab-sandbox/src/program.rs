@@ -31,7 +31,7 @@ pub fn put(dir: &Path) -> PathBuf {
     match install(cache().as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
-            tracing::warn!(%error, "couldn't erase the book from the nodes' copy of swarmlab, so its solutions are readable there");
+            tracing::warn!(%error, "couldn't erase the embedded workbook from the nodes' copy of swarmlab, so the exercise solutions can be read on the nodes");
             let _ = fs::remove_file(&here);
             PathBuf::from("/proc/self/exe")
         }

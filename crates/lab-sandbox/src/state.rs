@@ -192,7 +192,7 @@ pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
 /// Takes the lock that serializes creating state directories and removing stale ones, so that a new directory isn't
 /// removed before it is locked.
 pub fn serialize(base: &Path) -> Result<Flock<File>, SandboxError> {
-    let file = File::create(base.join(".lock")).map_err(io_error("open the lock file for all sandboxes"))?;
+    let file = File::create(base.join(".lock")).map_err(io_error("open the lock file that all sandboxes share"))?;
     Flock::lock(file, FlockArg::LockExclusive)
         .map_err(|(_, errno)| io_error("lock the directory that holds all sandboxes")(errno))
 }

@@ -88,7 +88,7 @@ impl Users {
         }
         for path in folders.into_iter().chain(cgroup::delegated(groups)) {
             chown(&path, Some(first), Some(first))
-                .map_err(io_error(format!("change the owner of {} to the sandbox's root", path.display())))?;
+                .map_err(io_error(format!("change the owner of {} to the sandbox's root user", path.display())))?;
         }
         Ok(())
     }
@@ -118,7 +118,7 @@ impl Users {
             // Changing users clears the dumpable flag, which locks the process out of its own `/proc` files.
             nix::sys::prctl::set_dumpable(true)
         };
-        switch_ids().map_err(io_error("become the sandbox's root"))
+        switch_ids().map_err(io_error("switch to the sandbox's root user"))
     }
 }
 

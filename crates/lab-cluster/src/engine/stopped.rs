@@ -91,7 +91,7 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
 /// stays usable where it is.
 pub fn move_to_persistent(store: &DiskStore) {
     if let Err(error) = store.sweep() {
-        tracing::warn!(%error, "leftover disks could not be deleted");
+        tracing::warn!(%error, "couldn't delete the disks that earlier labs left behind");
     }
     // Skip a lab whose saved state is damaged or from a newer swarmlab. The problem is reported when the lab is
     // resumed.

@@ -27,7 +27,7 @@ pub enum TargetError {
     Net(#[from] overlay_network::NetError),
     #[error("couldn't inspect the network: {0}")]
     InspectNetwork(ApiError),
-    #[error("{0} has no namespace on this node: none of its tasks runs here")]
+    #[error("{0} has no namespace on this node, because no task on this node uses that network")]
     NoNamespace(String),
     #[error("{0} has no network namespace or bridge of its own, so there is nothing to show")]
     UnsupportedDriver(String),

@@ -128,7 +128,7 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
         // Docker has no error code for overlapping subnets, so check the message.
         if why.contains("overlaps") {
             return SandboxError::Refused(format!(
-                "{why}: is another lab running on this Docker Engine? Only one lab can run at a time; run `docker network ls` to see its name"
+                "{why}: is another lab running on this Docker Engine? Only one lab can run at a time; run `docker network ls` to see the other lab's name"
             ));
         }
         docker_error("create a network", &why)

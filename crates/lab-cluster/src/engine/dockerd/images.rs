@@ -114,7 +114,7 @@ pub fn archive() -> Result<Vec<u8>, SandboxError> {
     if let Ok(bytes) = fs::read(&path) {
         return Ok(bytes);
     }
-    let bytes = build().map_err(failed("pack the lab images from this machine's programs".into()))?;
+    let bytes = build().map_err(failed("build the lab images from this machine's programs".into()))?;
     // Ignore errors: if the archive isn't cached, the next call just builds it again.
     if fs::create_dir_all(&folder).is_ok() {
         for entry in fs::read_dir(&folder).into_iter().flatten().flatten() {

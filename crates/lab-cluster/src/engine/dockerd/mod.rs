@@ -59,7 +59,7 @@ impl Engine for Dockerd {
         let [Some(_), Some(_), Some(_), Some(docker)] = found else {
             return Err(EngineError::Machine(vec![missing(
                 "at least one of these programs isn't installed: dockerd, containerd, runc, docker",
-                "sudo apt-get install docker.io (its service can stay disabled), or use --engine embedded",
+                "sudo apt-get install docker.io (you don't need to enable docker.service), or use --engine embedded",
             )]));
         };
         if !state::privileged() {

@@ -56,7 +56,7 @@ impl Engine for Remote {
                     }
                     let owner = match kind.run(&object) {
                         Some(run) => {
-                            format!("It belongs to another lab run that was killed or is still running ({LABEL}={run})")
+                            format!("It belongs to another lab, which was killed or is still running ({LABEL}={run})")
                         }
                         None => "It doesn't belong to the lab, so it wasn't changed".to_owned(),
                     };
