@@ -47,7 +47,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     match &args.action {
         Action::Build { dest, online } => {
             if let Some(machine) = online.as_ref().filter(|machine| !online::is_machine(machine)) {
-                let why = "no machine image found; run `book/online/make` in the swarmlab sources, and pass the \
+                let why = "no machine image found; run `book/online/make` in a swarmlab checkout, and pass the \
                      path that it prints to --online";
                 return Err(CliError::usage(format!("{}: {why}", machine.display())));
             }

@@ -90,7 +90,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
                 say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
                 say!(
-                    "Earlier steps set up this exercise. Run `swarmlab reset {}` to have them done for you.",
+                    "This exercise depends on earlier steps. Run `swarmlab reset {}` to have them done for you.",
                     step.number
                 );
                 return Ok(report::exit_code(status));
@@ -153,6 +153,6 @@ fn credit_step(active: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Re
     };
     say!("\nThese checks pass only because the exercise isn't set up yet. It requires:");
     say!("  {missing}");
-    say!("Earlier steps set up this exercise. Run `swarmlab reset {}` to have them done for you.", step.number);
+    say!("This exercise depends on earlier steps. Run `swarmlab reset {}` to have them done for you.", step.number);
     Ok(false)
 }

@@ -79,7 +79,7 @@ fn swarm(args: &Args) -> Result<(String, Vec<Docker>), CliError> {
             }
             None => {
                 let message = "no swarm to show, because no lab is open; name a cluster from `swarmlab cluster ls`, or \
-                     pass a manager with --host";
+                     pass a manager's address with --host";
                 return Err(CliError::usage(message));
             }
         },

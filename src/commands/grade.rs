@@ -125,7 +125,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     interrupt::set_exit_message("run the same command again to resume");
     if !args.trusted && !lab_sandbox::state::privileged() {
         return Err(CliError::usage(
-            "grading needs root to limit each answer's memory and disk use, because a bad answer could otherwise \
+            "grading needs root privileges to limit each answer's memory and disk use, because a bad answer could otherwise \
              exhaust this machine's resources; run this with sudo, or add --trusted if you trust the students",
         ));
     }
@@ -272,7 +272,7 @@ fn summary(grades: &ClassGrades, out: &Path) {
     if of(Standing::Trouble).next().is_some() {
         say!(
             "\nSome answers weren't graded because of problems with this machine. Run the same command again to \
-         replay only those answers."
+         grade only those answers."
         );
     }
 }

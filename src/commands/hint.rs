@@ -40,7 +40,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let failure = step.checks.iter().find_map(|check| active.observe_once(&*cluster, check).hint);
     match failure {
         Some(failure) => say!("\n{failure}"),
-        None => say!("\nAll checks pass right now. Run `swarmlab check {}`.", step.number),
+        None => say!("\nAll checks pass right now. Run `swarmlab check {}` to mark the step as done.", step.number),
     }
     if step.hints.is_empty() {
         if step.kind == lab::StepKind::Demo {

@@ -56,7 +56,7 @@ pub const HELP: [(&str, &[HelpEntry]); 4] = [
             ("n  p", "next step, previous step"),
             ("o", "choose from a list of all steps"),
             ("h", "show a hint; press again for more"),
-            ("S", "run its solution (counts as skipped)"),
+            ("S", "solve the step (counts as skipped)"),
             ("R", "reset the step to try it again"),
         ],
     ),

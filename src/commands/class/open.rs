@@ -70,7 +70,7 @@ fn announce(opened: &Opened, format: Format) {
                 say!("If students can't reach {first}, try this machine's other addresses: {others}.");
             }
             say!(
-                "Anyone who has the page's address can see every student, so keep it private. Press Ctrl-C to \
+                "Anyone who has your page's URL can see all students' progress, so keep it private. Press Ctrl-C to \
              close the class."
             );
         }

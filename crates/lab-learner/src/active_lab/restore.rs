@@ -166,7 +166,7 @@ fn replay(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     let (completed, rest) = steps.split_at(started.saturating_sub(1));
     finish(active, completed)?;
     Err(CliError::usage(format!(
-        "{} failed during the replay: {reason}\nThe lab stopped at that step. Run `swarmlab start {} --fresh` to start over.",
+        "{} failed while swarmlab was running it to prepare the lab: {reason}\nThe lab stopped at that step. Run `swarmlab start {} --fresh` to start over.",
         rest.first().map(super::heading).unwrap_or_default(),
         active.lab.id,
     )))
@@ -192,7 +192,7 @@ pub fn reset_step(active: &mut ActiveLab, step: &Step, consent: Consent) -> Resu
     if undo(active, step)? {
         return active.report(ProgressEvent::Prepared(Some(step)));
     }
-    eprintln!("{} can't be undone in place, so the cluster has to be rebuilt.", super::heading(step));
+    eprintln!("{} can't be undone on the running cluster, so the cluster has to be rebuilt.", super::heading(step));
     rebuild_before(active, step, consent)
 }
 

@@ -109,7 +109,7 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
         );
     }
     if !assignment.show_checks {
-        say!("\nThis assignment doesn't show whether an exercise is solved, so your answers weren't replayed.");
+        say!("\nThis assignment doesn't show whether an exercise is solved, so your answers weren't tested.");
     }
     let empty = choices.iter().filter(|choice| choice.candidates[0].commands.is_empty()).count();
     if empty > 0 {
@@ -157,7 +157,7 @@ fn choose<'h>(
     }
     if homework.class.assignment.show_checks && options.replay {
         interrupt::watch();
-        interrupt::set_exit_message("nothing was packed; run `swarmlab submit --no-replay` to skip the replay");
+        interrupt::set_exit_message("nothing was packed; run `swarmlab submit --no-replay` to pack without testing your answers");
         let mut files = classroom::Files::new();
         for (path, content) in folder::submission_files(&homework.folder, &homework.class.assignment.id)?.iter() {
             if path != sheet::FILE {

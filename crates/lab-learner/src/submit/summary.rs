@@ -57,11 +57,12 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     if print_replay(choice, replay) {
         if !solved {
             say!(
-                "  `swarmlab check` hasn't passed for this exercise in your lab, but your grade depends on the replay."
+                "  You don't need to pass `swarmlab check` in your lab: your answer just passed on a fresh cluster, \
+                 which is how it will be graded."
             );
         }
     } else if solved && replay.checks.iter().any(|check| check.status == Status::Fail) {
-        say!("  Your lab counted this exercise as solved, but your grade depends on the replay of your answer.");
+        say!("  Your lab counted this exercise as solved, but your answer fails on a fresh cluster, where it is graded.");
         say!("  {}", difference(answer.origin, work, replay, !gaps.is_empty()));
         say!("  Fix the answer in sheet.md, or run `swarmlab start {id} --fresh` and solve the exercise again.");
     }
@@ -73,7 +74,7 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     let skipped = replay.checks.iter().all(|check| check.status == Status::Skip);
     if let Some(reason) = replay.trouble.as_ref().or(replay.checks.first().filter(|_| skipped).map(|check| &check.seen))
     {
-        say!("  Replay: not possible on this machine ({reason}). This doesn't affect your grade.");
+        say!("  Replay: this machine can't test your answer ({reason}). This doesn't affect your grade.");
         return false;
     }
     let failed: Vec<_> = replay.checks.iter().filter(|check| check.status == Status::Fail).collect();

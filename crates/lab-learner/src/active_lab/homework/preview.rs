@@ -34,7 +34,7 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
         return Ok(());
     }
     eprintln!(
-        "Replaying {} on fresh machines, the same way that your teacher will ...",
+        "Replaying {}: running your commands again on a fresh cluster, as your teacher will for grading ...",
         lab_runner::report::count(todo.len(), "answer")
     );
     let engine = engine::by_name(engine)?;
