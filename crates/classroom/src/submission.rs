@@ -185,8 +185,10 @@ fn parse_submission(
     let named = roster.named_in(&name);
     let by_claim = claimed.as_ref().and_then(|id| roster.find(id).or_else(|| roster.named_in(id)));
     if let (Some(named), Some(claimed)) = (named, by_claim.filter(|student| Some(*student) != named)) {
-        let what =
-            format!("the file or folder name identifies the student `{}`, but the sheet says `{}`", named.id, claimed.id);
+        let what = format!(
+            "the file or folder name identifies the student `{}`, but the sheet says `{}`",
+            named.id, claimed.id
+        );
         notes.push(Diagnostic::new(
             &name,
             1,

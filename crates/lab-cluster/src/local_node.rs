@@ -48,7 +48,9 @@ pub struct Options {
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)]
 pub enum NodeError {
-    #[error("running a node requires root privileges, because it creates bridges and mounts on this machine; run it with `sudo`")]
+    #[error(
+        "running a node requires root privileges, because it creates bridges and mounts on this machine; run it with `sudo`"
+    )]
     NotRoot,
     #[error("{0:?} is not a valid hostname; use letters, digits and `-`, as in `--name laptop7`")]
     InvalidName(String),

@@ -243,7 +243,9 @@ impl Program<'_> {
             None => files.iter().map(AsRawFd::as_raw_fd).collect(),
         };
         if stdio.len() < 3 {
-            return Err(SandboxError::Remote("a request to run a program must include stdin, stdout and stderr".into()));
+            return Err(SandboxError::Remote(
+                "a request to run a program must include stdin, stdout and stderr".into(),
+            ));
         }
         let (mut failure, failure_write) = process::pipe()?;
         let (mut number, number_write) = process::pipe()?;

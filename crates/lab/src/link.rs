@@ -86,8 +86,11 @@ fn build_step(
             let last = console.len().saturating_sub(1);
             let exits = config.exits.unwrap_or_default();
             if exits.len() > 1 && exits.len() != console.len() {
-                let text =
-                    format!("`exit` of [[step]] `{id}` lists {} codes for {} commands", exits.len(), console.len());
+                let text = format!(
+                    "`exit` of [[step]] `{id}` lists {} codes, but needs one per command ({})",
+                    exits.len(),
+                    console.len()
+                );
                 found.push(Diagnostic::new(
                     lab_path,
                     config.line,

@@ -115,7 +115,7 @@ fn every_error_is_reported_with_file_line_and_expectation() {
             &["l/lab.toml:32: step `scale` needs `scale`, which is part of a dependency cycle"],
         ),
         ("exit = 1", "exit = 300", &["l/lab.toml:26: `exit` in [[step]] `refused` is the number 300"]),
-        ("exit = 1", "exit = [1, 0]", &["`exit` of [[step]] `refused` lists 2 codes for 1 commands"]),
+        ("exit = 1", "exit = [1, 0]", &["`exit` of [[step]] `refused` lists 2 codes, but needs one per command (1)"]),
         ("points = 2", "points = -1", &["l/lab.toml:33: `points`"]),
         ("timeout = \"60s\"", "timeout = 60", &["l/lab.toml:34: `timeout`", "a quoted duration"]),
         ("timeout = \"60s\"", "timeout = \"60h\"", &["at most 10m"]),

@@ -89,7 +89,8 @@ fn needs_attention(class: &ClassGrades) -> Markup {
     });
     let other_variant = per_student(&|grade| {
         let owners = grade.fits.iter().take(5).map(|id| link(id));
-        (!grade.fits.is_empty()).then(|| html! { "the answers use the names and numbers assigned to " (commas(owners)) })
+        (!grade.fits.is_empty())
+            .then(|| html! { "the answers use the names and numbers assigned to " (commas(owners)) })
     });
     let similar = class.alike.iter().map(|alike| {
         let [first, second] = &alike.students;

@@ -157,7 +157,9 @@ fn choose<'h>(
     }
     if homework.class.assignment.show_checks && options.replay {
         interrupt::watch();
-        interrupt::set_exit_message("nothing was packed; run `swarmlab submit --no-replay` to pack without testing your answers");
+        interrupt::set_exit_message(
+            "nothing was packed; run `swarmlab submit --no-replay` to pack without testing your answers",
+        );
         let mut files = classroom::Files::new();
         for (path, content) in folder::submission_files(&homework.folder, &homework.class.assignment.id)?.iter() {
             if path != sheet::FILE {

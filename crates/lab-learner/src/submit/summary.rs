@@ -62,7 +62,9 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
             );
         }
     } else if solved && replay.checks.iter().any(|check| check.status == Status::Fail) {
-        say!("  Your lab counted this exercise as solved, but your answer fails on a fresh cluster, where it is graded.");
+        say!(
+            "  Your lab counted this exercise as solved, but your answer fails on a fresh cluster, where it is graded."
+        );
         say!("  {}", difference(answer.origin, work, replay, !gaps.is_empty()));
         say!("  Fix the answer in sheet.md, or run `swarmlab start {id} --fresh` and solve the exercise again.");
     }

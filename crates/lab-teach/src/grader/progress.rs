@@ -80,7 +80,11 @@ impl Progress {
         if let Some(bar) = &self.bar {
             bar.finish_and_clear();
         }
-        eprintln!("  Ran {} answer(s) in {:.0} s. Average time per answer:", self.done, self.began.elapsed().as_secs_f32());
+        eprintln!(
+            "  Ran {} answer(s) in {:.0} s. Average time per answer:",
+            self.done,
+            self.began.elapsed().as_secs_f32()
+        );
         let width = self.took.keys().map(String::len).max().unwrap_or(0);
         for (exercise, (count, took)) in &self.took {
             let average = |sum: Duration| (sum / (*count).max(1)).as_secs_f32();
