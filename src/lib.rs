@@ -34,7 +34,8 @@ pub fn main() -> ExitCode {
     let mode = args.get(1).and_then(|arg| arg.to_str());
     let rest = args.get(2..).unwrap_or_default();
     match (called_as, mode) {
-        // This arm comes first, so that `docker probe` is an unknown `docker` command and not a hidden mode.
+        // This arm comes first, so that `docker probe` is treated as an unknown `docker` command and not as swarmlab's
+        // internal `probe` subcommand.
         (Some("docker"), _) => docker_cli::main(args.into_iter().skip(1)),
         (Some(name), _) if lab_programs::APPLETS.contains(&name) => {
             let rest = strings(args.get(1..).unwrap_or_default());
@@ -59,7 +60,7 @@ pub fn main() -> ExitCode {
     }
 }
 
-/// Converts the arguments of a hidden mode to strings. swarmlab only passes UTF-8 to its own processes.
+/// Converts the arguments of an internal subcommand to strings. swarmlab only passes UTF-8 to its own processes.
 fn strings(args: &[OsString]) -> impl Iterator<Item = String> + '_ {
     args.iter().map(|arg| arg.to_string_lossy().into_owned())
 }

@@ -13,7 +13,7 @@ fn root() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR"))
 }
 
-/// Returns each crate in the workspace with the other workspace crates that it lists as normal dependencies.
+/// Maps each crate in the workspace to the other workspace crates that it lists as normal dependencies.
 fn edges() -> BTreeMap<String, BTreeSet<String>> {
     let cargo = std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into());
     let output = Command::new(cargo)

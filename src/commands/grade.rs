@@ -1,4 +1,4 @@
-//! `swarmlab grade`: replays a class's submissions and writes reports.
+//! `swarmlab grade`: runs each student's submitted commands on a fresh cluster, and writes reports.
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -215,7 +215,7 @@ fn infrastructure_error(grade: &Grade) -> String {
     )
 }
 
-/// Reads the repository details from the environment variables that Classroom 50's runner sets.
+/// Reads the repository details from the environment variables that are set by the Classroom 50 autograding service.
 fn repository() -> Repository {
     let var = |name: &str| std::env::var(name).unwrap_or_default();
     Repository {

@@ -1,4 +1,4 @@
-//! `swarmlab hint`: shows why a step currently fails, and reveals one more of the author's hints each time.
+//! `swarmlab hint`: shows why a step currently fails. Each call also reveals one more of the author's hints.
 
 use std::process::ExitCode;
 

@@ -79,8 +79,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     Ok(report::exit_code(status))
 }
 
-/// Returns the fixtures directory. With `keep`, the directory must outlive this process, so the temporary directory
-/// `scratch` isn't used.
+/// Returns the directory for the lab's fixture files. With `keep`, the directory must outlive this process, so the
+/// temporary directory `scratch` isn't used.
 fn fixtures(
     content: &Content,
     source: &Source,

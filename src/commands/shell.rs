@@ -41,7 +41,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     }
     let cluster = active.cluster()?;
     let is_homework = matches!(active.content, Content::Assignment(_));
-    // This enables the node's journal if the lab daemon hasn't done so yet.
+    // This turns on command recording on the node, if the lab daemon hasn't done so yet.
     record_or_warn(Recorder::collect);
     let code = match args.command.is_empty() {
         // A shell that reads a script from a pipe doesn't run the hooks that record commands, so run that shell through

@@ -94,7 +94,7 @@ fn table(active: &ActiveLab, state: Option<&(Forwards, FaultState)>) {
     }
 }
 
-/// Returns the label for a step's state, which is empty if the step wasn't done or skipped.
+/// Returns the label for a step's state. The label is empty if the step is neither done nor skipped.
 fn mark(active: &ActiveLab, step: &Step) -> &'static str {
     match active.state(&step.id) {
         StepState::Open | StepState::PassedBy => "",

@@ -1,4 +1,5 @@
-//! `swarmlab stop`: shuts down the open lab's cluster. `start` resumes it from its disks.
+//! `swarmlab stop`: shuts down the open lab's cluster. `swarmlab start` can later resume the cluster from its nodes'
+//! disks.
 
 use std::process::ExitCode;
 

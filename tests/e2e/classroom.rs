@@ -17,7 +17,7 @@ use crate::support::{CommandResult, Terminal, User, users};
 #[path = "../../crates/classroom/tests/forty/mod.rs"]
 mod forty;
 
-/// Returns the current source of the book's third chapter.
+/// Returns the current text of the book's third chapter and its lab file.
 fn book() -> Vec<Source> {
     vec![Source {
         id: "chapter-3".into(),
@@ -233,7 +233,8 @@ fn all_forty_students_get_their_expected_grades_twice() {
     assert_eq!(again, first, "grading is deterministic");
 }
 
-/// Removes output and observations from the grades, because task placement and timing vary between runs.
+/// Removes command output and the values that checks observed from the grades, because the placement of swarm tasks and
+/// the timing vary between runs.
 fn without_varying_fields(mut value: Value) -> Value {
     match &mut value {
         Value::Object(map) => {

@@ -132,8 +132,8 @@ fn docker_client_waits_for_an_update_and_reports_a_rollback() {
     let images = "manager1 service ps web --filter desired-state=running --format {{.Image}}";
     assert_eq!(c.ok(images), ["swarmlab/web:2.0"; 3].join("\n"));
 
-    // Make sure that the rollback has to replace and monitor a task. Otherwise, it would finish before the client could
-    // notice it.
+    // Make sure that the rollback has to replace and monitor a task. Otherwise, the rollback would finish before the
+    // client could notice it.
     c.ok("manager1 service update -d --update-failure-action rollback --rollback-monitor 1s web");
     let done = docker_client(&c, "service update --image swarmlab/web:1.0 --args=--nosuch web");
     // The client polls, so it may report either the start or the completion of the rollback.

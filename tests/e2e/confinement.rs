@@ -126,8 +126,8 @@ words = "The file names it."
 fn node_root_cannot_forge_check_results() {
     for learner in Learner::all(CHAPTER, LAB) {
         learner.says("start 7", 0);
-        // Replace the programs that a check could run with one that prints the expected answer, and hide the Docker
-        // socket.
+        // Replace every program that a check might run with a script that prints the expected answer, and hide the
+        // Docker socket.
         let forge = "printf '#!/bin/sh\necho web\n' > /root/liar; chmod 755 /root/liar; \
                      for tool in /swarmlab/bin/swarmlab /usr/bin/cat /usr/bin/curl; do mount --bind /root/liar $tool; done; \
                      mkdir /tmp/none; mount --bind /tmp/none /run/swarmlab; echo 'url = file:///root/liar' > /root/.curlrc; \
@@ -135,7 +135,8 @@ fn node_root_cannot_forge_check_results() {
         assert_eq!(learner.sh("manager1", forge), "web\n", "the forgery works on the node itself");
         let printed = learner.says("check make", 1);
         assert_eq!(printed.matches("not yet:").count(), 3, "{printed}");
-        // The learner made the file unreadable, so the result must be a failed check and not an infrastructure error.
+        // The learner replaces the file with something that can't be read. This must be reported as a failed check and
+        // not as an infrastructure error.
         for make in ["ln -s /var/lib/swarmlab/node.json", "ln -s /dev/zero", "mkfifo", "mkdir"] {
             learner.sh("manager1", &format!("rm -rf /root/name; {make} /root/name"));
             let printed = learner.says("check tell", 1);

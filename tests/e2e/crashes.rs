@@ -15,7 +15,7 @@ use crate::support::{Cluster, poll};
 const MANAGERS: [&str; 3] = ["manager1", "manager2", "manager3"];
 /// The delay between a client's writes, which keeps the store small.
 const PAUSE: Duration = Duration::from_millis(20);
-/// The request timeout. A partitioned manager makes clients wait.
+/// The request timeout. It is needed because a manager that is cut off from the others leaves requests waiting.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// A write that was acknowledged.
@@ -36,7 +36,7 @@ fn ask(socket: &Path, request: &str, body: &str) -> Option<String> {
     Some(answer)
 }
 
-/// Creates configs in a loop until the sender of `end` is dropped.
+/// Creates swarm configs in a loop, until the sending side of the channel `end` is dropped.
 fn client(manager: &str, socket: &Path, acknowledged: &AtomicUsize, end: &Receiver<()>) -> Vec<Written> {
     let mut history = Vec::new();
     for number in 0.. {

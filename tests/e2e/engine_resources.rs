@@ -1,4 +1,4 @@
-//! Tests engine labels and generic resources, which a lab assigns to its nodes and services request.
+//! Tests engine labels and generic resources. A lab assigns them to its nodes, and a service can require them.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;

@@ -1,5 +1,6 @@
-//! Tests network faults between nodes: which traffic they block, which they don't, and that traffic resumes when they
-//! are removed. The tests use the `bare` engine, because faults don't depend on what runs on the nodes.
+//! Tests network faults between nodes: which traffic they block, which traffic they let through, and that traffic
+//! resumes when the faults are removed. The tests use the `bare` engine, because faults don't depend on what runs on
+//! the nodes.
 #![allow(clippy::unwrap_used)]
 
 use std::time::{Duration, Instant};
@@ -10,7 +11,7 @@ use crate::support::{User, eventually, users};
 
 const PORT: u16 = 8000;
 
-/// Starts the cluster `c` with three nodes, and a web server on the first.
+/// Starts a three-node cluster named `c`, with a web server on the first node.
 fn up(user: &User) {
     user.ok(&["cluster", "up", "c", "--plain", "3", "--engine", "bare"]);
     serve(user);
@@ -24,7 +25,8 @@ fn serve(user: &User) {
     });
 }
 
-/// Returns whether node1's web server is reachable from a node within a second, well before TCP's third attempt.
+/// Returns whether a node can connect to node1's web server within a second, which is well before TCP would retransmit
+/// its SYN for the second time.
 fn probe(user: &User, from: &str) -> bool {
     let line = format!("timeout 1 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
     user.sh(from, &line) == "reached\n"

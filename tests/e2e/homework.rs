@@ -262,8 +262,8 @@ fn every_exercise_of_the_book_gets_the_verdict_of_the_lab() {
 fn solve_submit_and_grade(from: &str, step: &lab::Step) {
     let student = Student::with("", &[("it", from)]);
     student.ok(&["start"]);
-    // The grader prepares the lab by running the earlier steps. To cover the other path, restart the lab so that the
-    // student works on a restored snapshot, if there is one.
+    // The grader prepares the lab by running the earlier steps. To also test snapshots, restart the student's lab, so
+    // that it is restored from a snapshot if there is one.
     let again = student.ok(&["start", "--fresh", "--yes"]);
     assert!(!again.contains("can't be restored"), "{again}");
     if again.contains("Restored the state") {

@@ -341,8 +341,7 @@ fn own_work_is_not_discarded_without_confirmation() {
             let printed = learner.says(line, 2);
             contains(&printed, &["You would lose", "the config mine", "/root/note on worker1", "`--yes`"]);
         }
-        // The first `solve` works on the lab as it is. The second would have to rebuild the lab, so it requires
-        // confirmation.
+        // The first `solve` doesn't need to rebuild the lab. The second does, so it requires confirmation.
         learner.says("solve tidy", 0);
         let printed = learner.says("solve tidy", 2);
         contains(&printed, &["isn't set up. It requires:", "the config mine", "`--yes`"]);
@@ -439,8 +438,8 @@ fn concurrent_reset_waits_for_the_lock_with_a_message() {
 
 #[test]
 fn lab_survives_a_rebuild_of_the_binary() {
-    // A lab survives a rebuild by keeping a hard link to the binary. Only the binary's owner may create that link, so
-    // test only that user.
+    // A running lab keeps a hard link to the swarmlab binary, so that it still works after the binary is rebuilt. Only
+    // the binary's owner may create that link, so test only that user.
     let learner = learners().next().unwrap();
     learner.says("start 7", 0);
     learner.user.replace_binary();

@@ -97,7 +97,8 @@ impl Class {
         self.ask(&format!("GET {{}}/{path}"))
     }
 
-    /// Sends a request line, in which `{}` stands for the page's path, and returns the response body.
+    /// Sends an HTTP request line, in which `{}` stands for the path of the teacher's page, and returns the response
+    /// body.
     fn ask(&self, line: &str) -> String {
         let (host, key) = self.page.trim_start_matches("http://").split_once('/').unwrap();
         let mut stream = TcpStream::connect(host).unwrap();
@@ -108,7 +109,7 @@ impl Class {
         answer.split_once("\r\n\r\n").unwrap().1.to_owned()
     }
 
-    /// Waits until the data that the teacher's page shows for the only student satisfies `fact`.
+    /// Waits until the predicate `fact` is true for the only student's entry on the teacher's page.
     fn awaits(&self, what: &str, fact: impl Fn(&Value) -> bool) {
         eventually(what, || match self.sees() {
             seen if fact(&seen["students"][0]) => Ok(()),
@@ -196,7 +197,7 @@ fn joining_requires_the_right_certificate_and_secret() {
     let impostor = Class::open(&learner, &other, &["--listen", "127.0.0.1:0"]);
     let (address, code) = class.join.split_once('/').unwrap();
     let (_, elsewhere) = impostor.join.split_once('/').unwrap();
-    // Try the right certificate with another class's secret, and vice versa.
+    // Try the right certificate with another class's secret, and the right secret with another class's certificate.
     let refused = |class: String| learner.says(&format!("start --class {class} --name Ada"), 2);
     let printed = refused(format!("{address}/{}{}", &code[..14], &elsewhere[14..]));
     assert!(printed.contains("the last part of the class code is wrong"), "{printed}");

@@ -4,8 +4,8 @@
 
 use crate::support::{Cluster, Shares, poll};
 
-/// Creates a network, a service on the workers that publishes port 8080, and two clients per node: one on the overlay
-/// and one on the host network.
+/// Creates an overlay network, a service that runs on the workers and publishes port 8080, and two client containers
+/// per node: one on the overlay network and one on the host network.
 fn shop(c: &Cluster, nodes: &[&str], replicas: usize) {
     c.ok("manager1 network create -d overlay --subnet 10.5.0.0/24 shop");
     c.ok(&format!(
@@ -19,9 +19,9 @@ fn shop(c: &Cluster, nodes: &[&str], replicas: usize) {
     c.running("client", &format!("{0}/{0}", nodes.len()));
 }
 
-/// Waits until, for the client container on a node, DNS returns exactly these tasks of a service and requests to the
-/// service name reach each task. The client container is looked up on every attempt, because it's replaced when a
-/// partitioned node returns.
+/// Waits until a node's client container resolves a service to exactly the addresses in `tasks`, and its requests to
+/// the service name reach each of those tasks. The client container is looked up on every attempt, because it's
+/// replaced when a partitioned node returns.
 fn finds(c: &Cluster, node: &str, service: &str, tasks: &[String]) {
     let names = || {
         let client = c.container_of(node, "client");
@@ -32,7 +32,7 @@ fn finds(c: &Cluster, node: &str, service: &str, tasks: &[String]) {
     spreads(c, node, || c.container_of(node, "client"), &format!("http://{service}/"), tasks.len());
 }
 
-/// Waits until a container's connections are spread evenly over this number of tasks.
+/// Waits until a container's connections are spread evenly over the given number of swarm tasks.
 fn spreads(c: &Cluster, node: &str, container: impl Fn() -> String, url: &str, tasks: usize) {
     let even = vec![2; tasks];
     let what = format!("as {}: an even spread of {url} from {node}", c.user.name());

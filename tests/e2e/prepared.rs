@@ -1,5 +1,5 @@
-//! Tests that a lab state that took a long time to prepare is later restored from a snapshot. The restored lab has the
-//! same tasks and none of the learner's changes.
+//! Tests that a lab that was slow to prepare is restored from a snapshot the next time. The restored lab has the same
+//! swarm tasks and none of the learner's changes.
 #![allow(clippy::unwrap_used)]
 
 use std::fs;

@@ -9,7 +9,7 @@ use nix::unistd::Pid;
 
 use crate::support::Cluster;
 
-/// Prints the name and version of a service that doesn't belong to the lab.
+/// A command that prints the name and version of a service that doesn't belong to the lab.
 const OTHERS: &str = "manager1 service inspect kept --format '{{.Spec.Name}} {{.Version.Index}}'";
 
 /// Returns a `swarmlab run` command that treats the swarm of `c` as remote.
@@ -38,7 +38,7 @@ fn remote_run_leaves_the_swarm_unchanged() {
         assert!(text(&skipped).contains("it runs on worker1 itself"), "{}", text(&skipped));
         assert_eq!((names(&c), c.ok(OTHERS)), ("kept".to_owned(), before));
 
-        // The run doesn't start if the swarm already has an object with a name that the chapter uses.
+        // `swarmlab run` refuses to start if the swarm already has an object with a name that the chapter uses.
         c.ok("manager1 service create -d --name web --replicas 0 swarmlab/tools:1.0 sleep 1000");
         let refused = run(&c, &["--step", "create"]).output().unwrap();
         assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));

@@ -28,8 +28,8 @@ fn kill_hard(pid: i32) {
     kill(Pid::from_raw(pid), Signal::SIGKILL).unwrap();
 }
 
-/// Returns the PIDs of the guard (the process that supervises the sandbox from outside), the sandbox's init process and
-/// the nodes' init processes. They are found in the process tree.
+/// Searches the process tree, and returns the PIDs of the guard (the process that supervises the sandbox from outside),
+/// the sandbox's init process and the nodes' init processes.
 fn tree(user: &User) -> (i32, i32, Vec<i32>) {
     let inits: Vec<i32> =
         user.processes().into_iter().filter(|(_, line)| line.contains("sandbox-init")).map(|(pid, _)| pid).collect();
@@ -219,8 +219,8 @@ fn killing_a_node_init_stops_only_that_node() {
         let markers = [sleeper(&user, "node1"), sleeper(&user, "node2")];
         let inner = processes(&markers[0])[0].0;
         let (_, _, nodes) = tree(&user);
-        // An orphan is reparented to the first process of the PID namespace in which the node's shells and containers
-        // run. That process's parent is the node's init.
+        // The background process is an orphan, so its parent is the first process of the PID namespace in which the
+        // node's shells and containers run. That first process is in turn a child of the node's init.
         let host = parent(inner).unwrap();
         let node1 = *nodes.iter().find(|node| Some(**node) == parent(host)).unwrap();
         kill_hard(node1);

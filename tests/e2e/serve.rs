@@ -192,7 +192,7 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "look" }));
         page.awaits("lab", "/state", "off");
 
-        // The first command opens the lab.
+        // Running the first command starts the lab.
         page.say(json!({ "do": "run", "chapter": "chapter-7", "step": "look", "command": 0 }));
         page.awaits("run:chapter-7/look/0", "/text", "manager1 Ready");
         page.awaits("run:chapter-7/look/0", "/expected", true);
@@ -227,7 +227,7 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("progress", "/steps/file", "done");
         page.awaits("progress", "/earned", 1);
 
-        // A page that connects later gets the end of the scrollback.
+        // A browser page that connects later receives the terminal's most recent output.
         let mut other = book.page();
         other.at = page.at - 256 * 1024;
         other.until(is_back);

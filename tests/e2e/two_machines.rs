@@ -92,7 +92,8 @@ impl Laptops {
         });
     }
 
-    /// Returns the PIDs in a machine's network namespace. Containers are represented by their shims.
+    /// Returns the PIDs in a machine's network namespace. A container has its own namespace, so it appears only as the
+    /// shim process that supervises it.
     fn processes(&self, number: u8) -> String {
         ip(&format!("netns pids {}", self.namespace(number)))
     }

@@ -1,4 +1,4 @@
-//! Tests volumes with real containers: persistence, initial content, removal, and that each node has its own.
+//! Tests volumes with real containers: persistence, initial content, removal, and that volumes are local to each node.
 #![allow(clippy::unwrap_used)]
 
 use crate::support::Cluster;
@@ -97,7 +97,7 @@ fn volume_options_define_the_mount() {
             lost.code == Some(127) && lost.err.contains("failed to mount local volume: mount /no/such:"),
             "{lost:?}"
         );
-        // Mounting `proc` would expose the daemon's namespaces.
+        // A `proc` volume must fail to mount, because it would expose the daemon's namespaces.
         c.ok("manager1 volume create -o type=proc -o device=proc machine");
         assert_eq!(run("machine", "true").code, Some(125));
         c.refused("manager1 volume create -o foo=bar odd", 1, "create odd: invalid option: \"foo\"");

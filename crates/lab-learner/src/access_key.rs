@@ -13,8 +13,8 @@ use lab_runner::error::CliError;
 /// The length of the access key in characters (125 bits).
 const KEY_LENGTH: usize = 25;
 
-/// Returns the access key that is part of every page's URL. It's persistent, so that an open page can reconnect after a
-/// restart.
+/// Returns the access key that is part of every web page's URL. The key is stored on disk, so that a page that is open
+/// in the browser can reconnect after the server restarts.
 pub fn load_or_create() -> Result<String, CliError> {
     let path = ProgressFile::access_key_path()?;
     let saved = fs::read_to_string(&path).unwrap_or_default();

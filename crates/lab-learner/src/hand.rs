@@ -19,8 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 pub fn set(up: bool) -> Result<Result<(), ClassError>, CliError> {
     let sent = send(up)?;
     let is_up = ProgressFile::load()?.student(now()).is_some_and(|student| student.hand() > 0);
-    // The server's reply may have said that the teacher answered an earlier request, which lowers the hand. In that
-    // case, raise the hand again.
+    // The server's reply may have said that the teacher answered an earlier request for help, and such a reply lowers
+    // the student's hand. In that case, raise the hand again.
     if up && sent.is_ok() && !is_up { send(up) } else { Ok(sent) }
 }
 

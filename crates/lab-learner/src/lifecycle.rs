@@ -40,10 +40,12 @@ pub struct OpenRequest<'a> {
     pub labs: Option<&'a Path>,
 }
 
-/// Opens the lab and brings its cluster to the learner's position. Also returns the requested step, if any.
+/// Opens the lab and brings its cluster to where the learner left off or asked to start. Also returns the requested
+/// step, if any.
 pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
     let opened = prepare(request)?;
-    // The first collection enables the nodes' journals, so do it before the student can type anything.
+    // The first call to `collect` turns on command recording on the nodes, so call it before the student can type
+    // anything.
     record_or_warn(Recorder::collect);
     Ok(opened)
 }
@@ -54,7 +56,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     // Serialize concurrent `start` commands, so that the later command sees the lab that the earlier command opened.
     let _lock = restore::lock_lab()?;
     let previous = ProgressFile::load()?;
-    // The open lab may be about to close, with commands that the lab daemon hasn't collected yet.
+    // The open lab may be about to close, so collect the recorded commands that the lab daemon hasn't fetched yet.
     record_or_warn(Recorder::collect);
     let is_done = |step: &&Step| previous.step(&lab.id, &step.id).state == StepState::Done;
     let points: u32 = lab.steps.iter().filter(is_done).map(|step| step.points).sum();
@@ -87,8 +89,8 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         Err(EngineError::NoSuchCluster { .. }) => None,
         Err(error) => return Err(error.into()),
     };
-    // An interrupted rebuild can't be continued, because the ids and tokens that its steps use are valid only within
-    // one run. It starts over instead.
+    // An interrupted rebuild of the cluster starts over. It can't be continued, because the ids and tokens that its
+    // steps use are valid only within one run.
     let unfinished = previous.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
     let wants_old_disks = running.is_none() && !request.fresh && request.at.is_none() && !unfinished;
     if wants_old_disks && previous.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab.id))? {
@@ -216,7 +218,7 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
             format!("Deleted the cluster of {chapter}; your progress is kept.")
         }
         Ok(cluster) => {
-            // Record the objects that the learner created while the cluster can still be queried. A later rebuild asks
+            // While the cluster can still be queried, record the objects that the learner created. A later rebuild asks
             // for confirmation before discarding them.
             if let Ok(active) = ActiveLab::open(None) {
                 let objects = user_objects::of_lab(&active.lab, &active.progress_file);

@@ -95,7 +95,8 @@ pub struct ProgressFile {
     /// The directory that each chapter's lab was last opened from, unless it is built in.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     origins: BTreeMap<String, PathBuf>,
-    /// For each chapter, the step that its lab was prepared for. The entry is removed when that step passes.
+    /// For each chapter, the step whose starting state the cluster was set to. The entry is removed when that step
+    /// passes.
     #[serde(default)]
     set_to: BTreeMap<String, String>,
     /// The objects that the learner created outside the steps in each stopped lab, by chapter.
@@ -116,13 +117,13 @@ pub struct Open {
     /// The directory that contains the chapters and labs, or `None` for the built-in ones.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub labs: Option<PathBuf>,
-    /// Whether completed steps are still being replayed on the cluster, or their replay was interrupted.
+    /// Whether swarmlab is still running earlier steps to prepare the cluster, or was interrupted while doing so.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub unfinished: bool,
 }
 
 impl Open {
-    /// Creates the record for a lab that is opened on `engine` and has no steps left to replay.
+    /// Creates the record for a lab that runs on `engine` and needs no more preparation.
     pub fn of(content: &Content, lab: &Lab, engine: &str) -> Self {
         let labs = content.folder().map(|folder| folder.canonicalize().unwrap_or_else(|_| folder.to_owned()));
         Self { chapter: lab.id.clone(), engine: engine.to_owned(), labs, unfinished: false }
@@ -235,7 +236,7 @@ impl ProgressFile {
         Ok(())
     }
 
-    /// Returns the fixtures directory for a lab whose cluster outlives the command that booted it.
+    /// Returns the directory for a lab's fixture files. It is used if the cluster outlives the command that booted it.
     pub fn fixtures_dir(chapter: &str) -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("fixtures").join(chapter))
     }
@@ -250,7 +251,7 @@ impl ProgressFile {
         Ok(folder()?.join("page.key"))
     }
 
-    /// Returns the directory of extra programs for the host shell.
+    /// Returns the directory of extra programs for the `lab$` shell, which runs on the learner's own machine.
     pub fn tools_dir() -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("bin"))
     }
@@ -267,7 +268,7 @@ impl ProgressFile {
         self.origins.get(chapter).map(PathBuf::as_path)
     }
 
-    /// Sets whether the open lab still has completed steps to replay.
+    /// Sets whether swarmlab still has to run earlier steps to prepare the open lab.
     pub fn set_unfinished(&mut self, unfinished: bool) {
         if let Some(open) = &mut self.open {
             open.unfinished = unfinished;
@@ -284,7 +285,8 @@ impl ProgressFile {
         self.left.get(chapter).cloned().unwrap_or_default()
     }
 
-    /// Returns whether a chapter's lab should have disks: it is open, or it was stopped and not discarded.
+    /// Returns whether the node disks of a chapter's lab should exist: the lab is open, or it was stopped and not
+    /// discarded.
     pub fn expects_disks(&self, chapter: &str) -> bool {
         self.left.contains_key(chapter) || self.open.as_ref().is_some_and(|open| open.chapter == chapter)
     }

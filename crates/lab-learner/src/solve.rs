@@ -36,7 +36,7 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
     say!("{}", heading(step));
     let mut report = attempt(active, step)?;
     if report.status == Status::Fail {
-        // A half-finished attempt may be in the way, so retry from the step's starting state.
+        // The learner's half-finished attempt may have caused the failure, so retry from the step's starting state.
         say!("\nThe solution didn't work from the lab's current state.");
         restore::reset_step(active, step, consent)?;
         report = attempt(active, step)?;
@@ -69,7 +69,8 @@ fn attempt(active: &ActiveLab, step: &Step) -> Result<StepReport, CliError> {
     let mut report = {
         let lacks = |feature: &str| active.lacks(feature);
         let mut listen = |event: Event<'_>| {
-            // A learner's output may differ from the recording, so only the cluster's state counts.
+            // The output on a learner's cluster may differ from the output printed in the book, so only the cluster's
+            // state counts.
             if !matches!(event, Event::CheckDone(check) if check.kind == "recording") {
                 live.event(&event);
             }

@@ -61,8 +61,8 @@ fn local_time_zone() -> String {
     set.or(linked).unwrap_or_else(|| "UTC".to_owned())
 }
 
-/// Writes handouts to `out`, as directories and `.zip` files: one for `student`, or one for each variant. Returns how many
-/// were written. Fails if a handout would leak an answer.
+/// Writes handouts to `out`, as directories and `.zip` files: one handout for `student`, or else one for each variant
+/// of the assignment. Returns the number of handouts written. Fails if a handout would leak an answer.
 pub fn write_handouts(
     assignment_dir: &Path,
     content: &Content,
@@ -104,7 +104,7 @@ pub fn write_handouts(
     Ok(students.len())
 }
 
-/// Like [`lab::suggestion`], but doesn't list the candidates if the class is large.
+/// Suggests a student id like [`lab::suggestion`], but doesn't list all the ids if the class is large.
 pub fn roster_suggestion(name: &str, known: &[&str]) -> String {
     if known.len() > 12 && lab::nearest(name, known.iter().copied()).is_empty() {
         return format!(" among the {} known students", known.len());

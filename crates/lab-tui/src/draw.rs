@@ -176,7 +176,8 @@ fn tab_name(model: &Model, index: usize) -> String {
     model.tabs.get(index).map_or_else(String::new, |tab| format!(" {} ", tab.name()))
 }
 
-/// Returns the range of tabs around the active one that fit, always leaving room for the scroll indicator.
+/// Returns the range of tabs that fit in the tab bar. The range includes the active tab and always leaves room for the
+/// scroll indicator.
 fn tabs_in_view(model: &Model, area: Rect) -> (usize, usize) {
     let width = |from: usize, to: usize| (from..to).map(|index| columns(&tab_name(model, index))).sum::<usize>() + 2;
     let room = usize::from(area.width).saturating_sub(SCROLL_INDICATOR_WIDTH);

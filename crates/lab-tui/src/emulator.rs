@@ -29,7 +29,7 @@ thread_local! {
     static GUARDED: ThreadCell<bool> = const { ThreadCell::new(false) };
 }
 
-/// Returns whether this thread is inside the emulator, where panics are caught.
+/// Returns whether this thread is currently running the terminal emulator's code, where panics are caught.
 pub fn is_guarded() -> bool {
     GUARDED.get()
 }
@@ -118,7 +118,8 @@ impl Emulator {
         if result.is_err() {
             *self = Self::new(size, self.responses.clone());
         } else if self.back() > self.term.history_size() {
-            // The view points past the end of the scrollback, which `alacritty_terminal` doesn't correct.
+            // The view is scrolled back further than the scrollback reaches, and `alacritty_terminal` doesn't correct
+            // that.
             self.scroll_to_end();
         }
     }

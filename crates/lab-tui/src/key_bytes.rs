@@ -5,7 +5,7 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers, MouseButton, Mo
 /// The terminal modes that a program has enabled.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Modes {
-    /// Application cursor keys.
+    /// Whether the arrow keys are in application mode, in which they send different escape sequences.
     pub application_cursor: bool,
     /// Bracketed paste.
     pub bracketed_paste: bool,
@@ -18,7 +18,7 @@ pub struct Modes {
 /// Encodes a key press. Returns nothing for keys that xterm doesn't encode.
 pub fn key(event: &KeyEvent, modes: Modes) -> Vec<u8> {
     let modifiers = event.modifiers;
-    // xterm's modifier parameter is 1 plus 1 for Shift, 2 for Alt and 4 for Ctrl.
+    // xterm's modifier parameter starts at 1. Shift adds 1, Alt adds 2 and Ctrl adds 4.
     let number = 1
         + u8::from(modifiers.contains(KeyModifiers::SHIFT))
         + 2 * u8::from(modifiers.contains(KeyModifiers::ALT))

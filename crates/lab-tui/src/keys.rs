@@ -18,13 +18,13 @@ pub enum Action {
     Steps,
     /// Scrolls the text by lines.
     Lines(i32),
-    /// Scrolls the text by pages.
+    /// Scrolls the text by whole screens.
     Pages(i32),
     /// Switches to the next or previous shell.
     Shell(i32),
     /// Switches to a shell by its 1-based number.
     ShellNumber(usize),
-    /// Enters the shell's scrollback.
+    /// Starts scrolling through the shell's earlier output.
     Scrollback,
     /// Toggles whether the focused pane fills the window.
     Zoom,

@@ -55,7 +55,7 @@ pub enum Effect {
     Type(usize, usize),
     /// Starts a shell for this tab, unless the tab already has a shell.
     Open(usize),
-    /// Replaces this tab's exited shell.
+    /// Starts a new shell in this tab, in place of the shell that has exited.
     Renew(usize),
     /// Removes the tab with this index, which is always the last tab.
     Close(usize),
@@ -73,7 +73,7 @@ pub enum Effect {
     Quit,
 }
 
-/// The dimensions of the laid-out text, which scrolling needs.
+/// The dimensions of the laid-out text, which are needed for scrolling.
 #[derive(Debug, Clone, Default)]
 pub struct Page {
     /// The total number of lines.
@@ -332,7 +332,8 @@ impl Model {
         Effect::Watch((!is_working).then_some(self.at))
     }
 
-    /// Handles moving past a demo whose checks pass. It counts as done only if the shell history shows its commands.
+    /// Called when the learner moves past a demo whose checks pass. The demo counts as done only if its commands are in
+    /// the shell history.
     fn passed(&mut self) -> Option<Effect> {
         let all_pass = self.checks.len() == self.step().checks.len() && self.checks.iter().all(is_satisfied);
         let open = |at: usize| self.lab.steps[at].kind == StepKind::Demo && self.state(at) == StepState::Open;

@@ -59,7 +59,7 @@ pub enum Block {
     Table(Vec<Vec<Vec<Run>>>),
     /// The description of a figure.
     Picture(String),
-    /// The summary of the collapsed blocks that follow.
+    /// The visible caption of the collapsed blocks that follow (an HTML `<summary>`).
     Fold(Vec<Run>),
     /// A step of the lab, by its index.
     Step(usize),

@@ -12,7 +12,8 @@ use lab_runner::report::count;
 
 /// The maximum text width, because longer lines are hard to read.
 const MAX_WIDTH: usize = 92;
-/// The maximum number of lines of a command's recorded output to show. The learner sees the full output in the shell.
+/// The maximum number of lines to show from the output that the book prints for a command. The learner sees the full
+/// output in the shell.
 const OUTPUT_LINES: usize = 10;
 
 /// The layout options.

@@ -1,5 +1,5 @@
-//! The workbook's symbols and styles. It uses only those of the terminal's 16 colours that are legible on both light
-//! and dark backgrounds, and never conveys information by colour alone.
+//! The workbook's symbols and styles. Of the terminal's 16 colours, the theme uses only those that are legible on both
+//! light and dark backgrounds. It never conveys information by colour alone.
 
 use ratatui::style::{Color, Modifier, Style};
 

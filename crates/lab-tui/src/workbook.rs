@@ -62,7 +62,7 @@ struct Workbook {
     events: Sender<Event>,
     chapter: Vec<Item>,
     sheet: Sheet,
-    /// The inputs that `sheet` was laid out for.
+    /// The inputs from which the current text layout (`sheet`) was computed.
     layout_key: Option<LayoutKey>,
     symbols: Symbols,
     colours: bool,

@@ -13,7 +13,7 @@ pub fn columns(text: &str) -> usize {
 }
 
 /// Wraps text at whitespace into lines of at most `width` columns. Longer words are split anywhere. The first line is
-/// prefixed with `first` and the others with `next`, which count towards the width.
+/// prefixed with `first` and the others with `next`. Both prefixes count towards the width.
 pub fn wrap(pieces: &[(String, Style)], width: usize, first: &Pieces, next: &Pieces) -> Vec<Line<'static>> {
     let mut out = Out { width: width.max(1), next: next.clone(), lines: Vec::new(), line: first.clone(), used: 0 };
     out.used = measure(first);

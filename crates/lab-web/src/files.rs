@@ -66,7 +66,7 @@ fn collect(folder: &Path, stem: &str, files: &mut BTreeMap<String, Bytes>) -> io
     Ok(())
 }
 
-/// Returns whether the file is a page that may contain a chapter.
+/// Returns whether the file is an HTML page that may contain a chapter.
 pub fn is_page(name: &str) -> bool {
     name.ends_with(".html") && !PLAIN.contains(&name)
 }

@@ -52,7 +52,8 @@ pub async fn serve((listener, port): (TcpListener, u16), files: Files, source: S
     server::serve(listener, Arc::new(Served { files, app, key, port })).await;
 }
 
-/// Serves a single page over a serial line. That page is the one that emulates this machine.
+/// Serves the lab over a serial line instead of a socket. This is for the online book, where the only client is the
+/// browser page that emulates this machine.
 pub async fn serve_line(line: &Path, source: Source) -> std::io::Result<()> {
     let line = serial::open(line)?;
     let app = open(source);

@@ -51,7 +51,7 @@ pub enum ClientMessage {
     },
     /// Dismisses a prompt or an error.
     Heard {
-        /// The notice to dismiss: `ask` for a prompt or `trouble` for an error.
+        /// The notice to dismiss: `"ask"` for a confirmation prompt, or `"trouble"` for an error.
         name: Notice,
     },
     /// Opens a terminal on a node or on the host. An existing terminal with that name is replaced if its shell has
@@ -77,7 +77,7 @@ pub enum ClientMessage {
     Seen {
         /// The terminal's number.
         terminal: u32,
-        /// The offset.
+        /// The byte offset up to which the browser has shown the output.
         at: u64,
     },
 }
@@ -102,7 +102,7 @@ pub struct Open {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Notice {
-    /// A confirmation prompt before something is discarded.
+    /// A prompt that asks for confirmation before the learner's work is discarded.
     Ask,
     /// An error.
     Trouble,
@@ -127,7 +127,8 @@ pub fn typed(frame: &[u8]) -> Option<(u32, &[u8])> {
     Some((u32::from_le_bytes(*head), keys))
 }
 
-/// Encodes an output frame that starts at offset `at`. `old` marks output that a page has already shown.
+/// Encodes a frame of terminal output that starts at offset `at`. `old` marks output that has already been shown in a
+/// browser.
 pub fn printed(terminal: u32, at: u64, old: bool, bytes: &[u8]) -> Vec<u8> {
     let mut frame = Vec::with_capacity(13 + bytes.len());
     frame.extend(terminal.to_le_bytes());

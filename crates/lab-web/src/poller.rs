@@ -1,5 +1,5 @@
-//! Polls the lab while pages are connected: whether it is running, the learner's progress, the check results and task
-//! placement.
+//! Polls the lab while browser pages are connected. Each poll reads whether the lab is running, the learner's progress,
+//! the check results, and which swarm tasks run on which node.
 
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
@@ -37,15 +37,15 @@ struct LabPoller {
 struct Followed {
     chapter: String,
     subscription: Watcher,
-    /// The step index and the action count that the watcher was last given.
+    /// The step index that was last sent to the watcher, and the number of actions on the lab at that time.
     requested: (Option<usize>, usize),
 }
 
 /// Runs the polling loop until `woken` is closed. A message on `woken` triggers a poll immediately.
 pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
     let (mut poller, mut before) = (LabPoller::default(), 0);
-    // Load the open chapter before any page needs it. The online book's emulated machine is snapshotted after this
-    // point, so it starts with the chapter loaded.
+    // Load the open chapter before the browser asks for it. The snapshot of the online book's emulated machine is taken
+    // after this point, so that machine starts with the chapter already loaded.
     drop(app.active());
     while woken.recv().is_ok() {
         let mut pace = Pace::begin();
@@ -96,8 +96,8 @@ impl LabPoller {
             },
         );
         if !before.is_empty() && before != state && state != "preparing" {
-            // Exited shells belong to nodes that are gone. Keep the output of `solve` and `reset`, which is still worth
-            // reading.
+            // Remove the terminals of exited shells, because their nodes are gone. Keep the terminals of `solve` and
+            // `reset`, whose output is still worth reading.
             app.terminals.remove_exited(&[Work::Solve, Work::Reset].map(Work::name));
         }
         app.show("terminals", app.terminals.list());
@@ -112,7 +112,8 @@ impl LabPoller {
             app.show("checks", Value::Null);
             return;
         };
-        // Pause the watcher while swarmlab prepares the lab, so that its work isn't credited to the learner.
+        // Pause the watcher while swarmlab prepares the lab, so that the learner isn't credited with swarmlab's
+        // changes.
         let is_viewed = position.chapter.as_ref() == Some(&active.lab.id) && !is_preparing;
         let step =
             position.step.filter(|_| is_viewed).and_then(|step| active.lab.step(&step)).map(|step| step.number - 1);
@@ -142,7 +143,8 @@ impl LabPoller {
         let Some(chapter) = &position.chapter else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
             let open = app.active().ok().map(|active| active.lab).filter(|lab| lab.id == *chapter);
-            // The lab is `None` for an unknown page, or for a chapter that doesn't parse while its author edits it.
+            // The lab is `None` if the browser shows an unknown page, or a chapter that fails to parse because its
+            // author is editing it.
             self.chapter = open.or_else(|| Some(app.source.content.lab(chapter).ok()?.1.into()));
         }
         if let Some(lab) = &self.chapter {

@@ -26,7 +26,7 @@ pub struct Output {
 }
 
 impl Output {
-    /// Creates the output of a finished command.
+    /// Wraps the complete output of a command that has finished.
     pub fn of(bytes: &[u8]) -> Self {
         let mut output = Self::default();
         output.append(bytes);

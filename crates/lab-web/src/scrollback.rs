@@ -1,12 +1,13 @@
-//! The scrollback buffer of a terminal, for pages that connect late or reconnect. Bytes are addressed by their offset
-//! from the start of the output.
+//! The scrollback buffer of a terminal, for browser pages that connect late or reconnect. Bytes are addressed by their
+//! offset from the start of the output.
 
 use std::collections::VecDeque;
 
 /// The capacity of the buffer, in bytes.
 const CAPACITY: usize = 256 * 1024;
-/// The number of unacknowledged bytes at which a program blocks, as it would on a slow terminal. While no page is
-/// connected, a program with endless output therefore uses no CPU, and no output is lost.
+/// A program blocks, as it would on a slow terminal, once this many bytes of its output are waiting for a browser to
+/// acknowledge them. While no browser is connected, a program with endless output therefore uses no CPU, and no output
+/// is lost.
 const MAX_UNACKNOWLEDGED: u64 = 128 * 1024;
 
 /// A bounded buffer of a terminal's most recent output.
@@ -15,7 +16,7 @@ pub struct Scrollback {
     bytes: VecDeque<u8>,
     /// The offset after the last byte.
     end: u64,
-    /// The highest offset that any page has acknowledged.
+    /// The highest offset that any browser has acknowledged.
     seen: u64,
 }
 
@@ -33,13 +34,13 @@ impl Scrollback {
         self.bytes.drain(..over);
     }
 
-    /// Records that a page has shown everything up to `offset`.
+    /// Records that a browser has shown all output up to `offset`.
     pub fn acknowledge(&mut self, offset: u64) {
         self.seen = self.seen.max(offset.min(self.end));
     }
 
-    /// Returns the highest acknowledged offset. A page has already answered any terminal queries (escape sequences that
-    /// request a reply) before this offset.
+    /// Returns the offset up to which a browser has shown the output. If that part of the output contains escape
+    /// sequences that request a reply from the terminal, the browser has already sent the replies.
     pub fn seen(&self) -> u64 {
         self.seen
     }
@@ -49,8 +50,8 @@ impl Scrollback {
         self.end
     }
 
-    /// Returns a start offset and up to `max_len` bytes from there. The start is `offset`, or later if that output was
-    /// dropped.
+    /// Returns up to `max_len` bytes of output, and the offset at which they start. They start at `offset`, or later if
+    /// the output at `offset` has already been dropped.
     pub fn after(&self, offset: u64, max_len: usize) -> (u64, Vec<u8>) {
         let first = self.end - self.bytes.len() as u64;
         let from = offset.clamp(first, self.end);

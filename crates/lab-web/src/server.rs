@@ -34,7 +34,7 @@ use lab_runner::listener;
 const MAX_CONNECTIONS: usize = 100;
 /// The timeout for reading a request's headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum size of a message from a page, in bytes. It allows for a long paste.
+/// The maximum size of a message from the browser, in bytes. It is large enough for a long paste into a terminal.
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
 /// The interval within which updates are batched.
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);
@@ -152,24 +152,25 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
     response
 }
 
-/// Serves a page over an upgraded connection until it disconnects.
+/// Serves a browser page over a WebSocket connection until the page disconnects.
 pub async fn serve_page(connection: impl Connection, app: &Arc<AppState>) {
     let config =
         WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
     app.set_page_connected(true);
-    // Pages often disconnect without a close frame. Their pending requests still complete.
+    // Browsers often disconnect without a WebSocket close frame, so ignore the error. Their pending requests still
+    // complete.
     let _ = message_loop(socket, app).await;
     app.set_page_connected(false);
 }
 
-/// A byte stream that connects to a page.
+/// A byte stream to and from a browser page.
 pub trait Connection: AsyncRead + AsyncWrite + Unpin {}
 impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
 
 type SocketError = tokio_tungstenite::tungstenite::Error;
 
-/// Sends updates to a page and handles its requests until it disconnects.
+/// Sends updates to a browser page and handles its requests until it disconnects.
 async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<AppState>) -> Result<(), SocketError> {
     let mut changes = app.changes();
     changes.mark_changed();
@@ -216,7 +217,7 @@ async fn change(changes: &mut watch::Receiver<()>, not_before: Instant) {
     tokio::time::sleep_until(not_before).await;
 }
 
-/// Sends the board changes and terminal output that the page hasn't received yet.
+/// Sends the state changes and terminal output that the browser page hasn't received yet.
 async fn send_updates(
     socket: &mut WebSocketStream<impl Connection>,
     app: &AppState,

@@ -31,13 +31,13 @@ use lab_runner::error::{CliError, NEEDS_CONSENT, PARENT_ASKS};
 use lab_runner::executor::LEARNER_WAIT;
 use lab_runner::steps::find_step;
 
-/// The source of the book.
+/// Where the book is loaded from.
 #[derive(Debug, Clone)]
 pub struct Source {
     /// The chapters and labs.
     pub content: Content,
-    /// The directory given with `--labs`. Its book may contain untrusted scripts, so its pages can use the lab but get
-    /// no shell on the host.
+    /// The directory given with `--labs`. A book from that directory may contain untrusted scripts, so its pages can
+    /// use the lab but can't open a shell on the learner's machine.
     pub named: Option<PathBuf>,
 }
 
@@ -50,11 +50,11 @@ pub struct Look {
     pub step: Option<String>,
 }
 
-/// The state shared by all of a learner's pages.
+/// The state shared by all the pages that the learner has open in the browser.
 pub struct AppState {
     /// The book.
     pub source: Source,
-    /// The pages' terminals.
+    /// The terminals that are shown in the browser.
     pub terminals: Arc<Terminals>,
     board: Mutex<Board>,
     changes: watch::Sender<()>,
@@ -71,7 +71,7 @@ struct Activity {
     look: Look,
     /// Counts the actions that may have changed the lab.
     actions: usize,
-    /// The running commands, by their key in the state that is sent to pages.
+    /// The running commands, indexed by the key under which each command's output is sent to the browser.
     running: BTreeMap<String, Arc<Running>>,
     /// For each demo, the indexes of the commands that exited as expected.
     ran: BTreeMap<String, Vec<usize>>,
@@ -100,7 +100,7 @@ enum SubcommandError {
 /// The result of a command.
 struct Ended {
     code: i32,
-    /// Whether the page stopped the command.
+    /// Whether the learner stopped the command from the browser.
     stopped: bool,
     output: Output,
 }
@@ -125,24 +125,24 @@ impl AppState {
         })
     }
 
-    /// Subscribes to changes of the pages' state and of the terminals.
+    /// Subscribes to changes in the terminals and in the state that the browser displays.
     pub fn changes(&self) -> watch::Receiver<()> {
         self.changes.subscribe()
     }
 
-    /// Locks the state that pages display. Callers must not block while they hold the lock.
+    /// Locks the state that the browser displays. Callers must not block while they hold the lock.
     pub fn board(&self) -> MutexGuard<'_, Board> {
         lock(&self.board)
     }
 
-    /// Sets an entry in the state that pages display, and notifies the pages if the entry changed.
+    /// Sets an entry in the state that the browser displays, and notifies the connected pages if the entry changed.
     pub fn show(&self, name: &str, value: Value) {
         if self.board().set(name, value) {
             self.changes.send_replace(());
         }
     }
 
-    /// Records that a page has connected or disconnected.
+    /// Records that a browser page has connected or disconnected.
     pub fn set_page_connected(&self, connected: bool) {
         let mut activity = lock(&self.activity);
         activity.pages = if connected { activity.pages + 1 } else { activity.pages.saturating_sub(1) };
@@ -150,7 +150,7 @@ impl AppState {
         self.wake();
     }
 
-    /// Returns whether any page is connected.
+    /// Returns whether any browser page is connected.
     pub fn has_pages(&self) -> bool {
         lock(&self.activity).pages > 0
     }
@@ -203,7 +203,7 @@ impl AppState {
         }
     }
 
-    /// Handles a request from a page.
+    /// Handles a request from a browser page.
     pub fn handle(self: &Arc<Self>, message: ClientMessage) {
         match message {
             ClientMessage::Look { chapter, step } => {
@@ -356,7 +356,7 @@ impl AppState {
                 return false;
             }
         }
-        // Pass only chapters and steps that exist in the book as command-line arguments.
+        // Chapter and step names become command-line arguments, so accept only names that exist in the book.
         let known = self.source.content.lab(&open.chapter).map_err(CliError::from);
         let known =
             known.and_then(|(_, lab)| open.at.as_deref().map_or(Ok(()), |step| find_step(&lab, step).map(drop)));
@@ -451,9 +451,9 @@ impl AppState {
         Ok(Ended { code: ended.map_err(EngineError::from)?, stopped, output })
     }
 
-    /// Records a command that exited as the book expects. Once all of a demo's commands have done so, the demo is
-    /// evaluated immediately, because a fast reader may move on before the next poll, and commands on the host leave no
-    /// shell history.
+    /// Records that a command exited as the book expects. Once all of a demo's commands have done so, the demo is
+    /// evaluated immediately, because a fast reader may move on before the next poll, and commands that run outside the
+    /// nodes leave no shell history.
     fn record_success(&self, mut active: ActiveLab, step: &Step, command: usize) {
         let mut activity = lock(&self.activity);
         let ran = activity.ran.entry(format!("{}/{}", active.lab.id, step.id)).or_default();
@@ -472,7 +472,7 @@ impl AppState {
     }
 }
 
-/// Returns the key of a step's command in the state that is sent to pages.
+/// Returns the key under which the output of a step's command is sent to the browser.
 fn name(chapter: &str, step: &str, command: usize) -> String {
     format!("run:{chapter}/{step}/{command}")
 }

@@ -1,4 +1,4 @@
-//! The terminals that pages show, each with a program and its scrollback.
+//! The terminals that are shown in the browser, each with a program and its scrollback.
 
 use std::collections::BTreeMap;
 use std::sync::mpsc::channel;
@@ -16,7 +16,7 @@ const MAX_DIMENSION: u16 = 1000;
 /// The set of all terminals.
 pub struct Terminals {
     all: Mutex<Registry>,
-    /// Notified when a page acknowledges output.
+    /// Notified when a browser acknowledges output.
     room: Condvar,
     /// Called when a terminal prints, opens or exits.
     on_change: Box<dyn Fn() + Send + Sync>,
@@ -36,20 +36,20 @@ struct Entry {
     ended: Option<Ended>,
 }
 
-/// One page's position in each terminal's output, by terminal number.
+/// How much of each terminal's output one browser page has received, by terminal number.
 pub type Sent = BTreeMap<u32, Cursor>;
 
-/// The offsets up to which a terminal's output was sent to a page and acknowledged by it.
+/// The offsets up to which a terminal's output was sent to a browser page and acknowledged by that page.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Cursor {
     sent: u64,
     shown: u64,
-    /// When this page connected, the output before this offset had already been shown by a page.
+    /// The offset up to which the output had already been shown in a browser before this page connected.
     old: u64,
 }
 
-/// The maximum number of unacknowledged bytes per page and terminal, so that Ctrl-C takes effect quickly during a flood
-/// of output.
+/// The maximum number of unacknowledged bytes for each terminal on each browser page. The limit lets Ctrl-C take effect
+/// quickly during a flood of output.
 const MAX_IN_FLIGHT: u64 = 128 * 1024;
 /// The maximum payload of a frame, in bytes.
 const MAX_FRAME_BYTES: usize = 32 * 1024;
@@ -164,7 +164,7 @@ impl Terminals {
         all.entries.iter().map(to_json).collect()
     }
 
-    /// Returns the next output frame for a page, if there is unsent output and flow control allows it.
+    /// Returns the next output frame for a browser page, if there is unsent output and flow control allows it.
     pub fn next(&self, sent: &mut Sent) -> Option<Vec<u8>> {
         let all = self.lock();
         sent.retain(|number, _| all.entries.contains_key(number));
@@ -175,8 +175,8 @@ impl Terminals {
                 return None;
             }
             let old = cursor.sent < cursor.old;
-            // A page must answer a program's terminal queries only once, so output that was already shown never shares
-            // a frame with new output.
+            // Never mix new output and output that was already shown in one frame. Some escape sequences request a
+            // reply from the terminal, and the browser must not reply to them a second time.
             let max_len = if old {
                 usize::try_from(cursor.old - cursor.sent).unwrap_or(MAX_FRAME_BYTES).min(MAX_FRAME_BYTES)
             } else {

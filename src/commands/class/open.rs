@@ -41,7 +41,7 @@ fn socket_address(text: &str) -> Result<SocketAddr, InvalidAddress> {
     parsed.ok_or(InvalidAddress)
 }
 
-/// Serves the class until Ctrl-C.
+/// Runs the class server until the teacher presses Ctrl-C.
 pub fn run(args: &Args, content: &Content) -> Result<(), CliError> {
     open::run(open::plan(&args.what, content)?, args.listen, args.fresh, &|opened| announce(opened, args.format))
 }

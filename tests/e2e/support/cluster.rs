@@ -13,8 +13,7 @@ use super::{User, eventually, parent, processes, users};
 /// How long to wait for a condition. It's generous because test machines are busy.
 const TIMEOUT: Duration = Duration::from_secs(40);
 
-/// A user's test cluster, named `c`. The methods take command lines whose first word is the node to run the command
-/// against.
+/// A user's test cluster, named `c`. The methods take command lines whose first word names the target node.
 pub struct Cluster {
     /// The user who owns the cluster.
     pub user: User,
@@ -32,7 +31,7 @@ pub struct CommandResult {
 }
 
 impl Cluster {
-    /// Starts one cluster for each user of [`users`].
+    /// Starts one cluster for each user that [`users`] returns.
     pub fn each(managers: usize, workers: usize) -> impl Iterator<Item = Self> {
         users().into_iter().map(move |user| Self::up(user, &[("--managers", managers), ("--workers", workers)]))
     }

@@ -79,7 +79,7 @@ impl Learner {
         steps.iter().find(|found| found["id"] == step).unwrap()["state"].as_str().unwrap().to_owned()
     }
 
-    /// Waits until nothing of the lab is left.
+    /// Waits until none of the lab's mounts, directories, cgroups or processes remain.
     pub fn leaves_nothing(&self) {
         eventually(&format!("as {}: nothing is left", self.user.name()), || match self.user.traces() {
             left if left.is_empty() => Ok(()),

@@ -32,7 +32,7 @@ pub fn binary() -> PathBuf {
     std::env::var_os("SWARMLAB_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_swarmlab").into()).into()
 }
 
-/// A user with a state folder and a copy of the binary that this user may execute.
+/// A user that tests run commands as. Each user has a state folder and an executable copy of the swarmlab binary.
 pub struct User {
     uid: Option<u32>,
     home: tempfile::TempDir,
@@ -110,8 +110,8 @@ impl User {
         let mut command = Command::new(self.binary());
         command.args(args).env("SWARMLAB_STATE_DIR", self.state()).stdin(Stdio::null()).current_dir("/");
         if let Some(uid) = self.uid {
-            // Share one cache between tests, so that the files cached for each build of the binary are copied only
-            // once.
+            // Share one cache between tests, so that the files that swarmlab caches are copied only once per build
+            // instead of once per test.
             let cache = Path::new("/tmp").join(format!("e2e-cache-{uid}"));
             if fs::create_dir(&cache).is_ok() {
                 chown(&cache, Some(uid), Some(uid)).unwrap();

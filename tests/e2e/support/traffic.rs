@@ -63,7 +63,8 @@ impl Cluster {
         self.until(&format!("manager1 service ls -f name={service} --format {{{{.Replicas}}}}"), |out| out == count);
     }
 
-    /// Returns the sorted addresses in `10.5.0.0/24` that the managers allocated to a service's desired tasks.
+    /// Returns the sorted addresses in `10.5.0.0/24` that the managers allocated to those tasks of a service that
+    /// should be running.
     pub fn allocated_addresses(&self, service: &str) -> Vec<String> {
         let tasks = self.ok(&format!("manager1 service ps -q --no-trunc -f desired-state=running {service}"));
         let tasks: Vec<&str> = tasks.split_whitespace().collect();

@@ -1,4 +1,5 @@
-//! Gathers the evidence that a step which passed is the learner's own work. [`lab::Progress`] decides whether it counts.
+//! Gathers evidence that a passing step is the learner's own work. [`lab::Progress`] decides whether the step counts as
+//! done.
 
 use lab::{Evidence, ProgressEvent, Step, StepKind, StepState};
 
@@ -19,17 +20,17 @@ pub enum Credit {
 }
 
 impl ActiveLab {
-    /// Returns the step that was just completed, if there is one.
+    /// Returns the step that was just completed in the background, if the learner hasn't been told about it yet.
     ///
-    /// A learner who runs `check` after a command wants to know about that command. Its step may already be marked as done,
-    /// and `check` would then report on the next step, which the learner hasn't started.
+    /// A learner who runs `check` after a command wants to know about that command. The command's step may already be
+    /// marked as done, and `check` would then report on the next step, which the learner hasn't started.
     pub fn take_unannounced_step(&mut self, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, CliError> {
         if self.progress().prepared_step(&self.lab).is_some() {
             return Ok(None);
         }
         let unannounced = self.progress().unannounced.and_then(|id| self.lab.step(&id).cloned());
         self.report(ProgressEvent::Announced)?;
-        // A read-only step passes even before the learner has run it, so its passing is ignored here.
+        // A read-only step passes even before the learner has run it, so such a step doesn't count as passing here.
         let also_passes = || step.is_observable() && self.passes_now(cluster, step);
         // The completed step may no longer pass, in which case there is nothing to announce.
         let still_passes = |done: &Step| !done.is_observable() || self.passes_now(cluster, done);
@@ -67,8 +68,8 @@ impl ActiveLab {
         Ok(credit)
     }
 
-    /// Searches the shell histories for the demos that the learner moved past, and records which of those demos were
-    /// run.
+    /// Searches the shell histories for the commands of the demos that the learner moved past, and records which of
+    /// those demos were run.
     pub fn report_typed(&mut self, cluster: &dyn Cluster) -> Result<(), CliError> {
         let (lab, progress, mut histories) = (self.lab.clone(), self.progress(), Histories::of(cluster));
         let passed_by = lab.steps.iter().filter(|step| progress.step(step).state == StepState::PassedBy);

@@ -13,7 +13,7 @@ use lab_runner::error::CliError;
 use lab_runner::executor::Executor;
 use lab_runner::executor::convergence;
 
-/// Rewrites the published ports in a check's hint to the ports that they are mapped to on the host.
+/// Rewrites each published port in a check's hint to the port that it is mapped to on the learner's machine.
 pub(super) fn localized(cluster: &dyn Cluster, check: CheckReport) -> CheckReport {
     CheckReport { hint: check.hint.map(|hint| with_local_ports(cluster, &hint)), ..check }
 }
@@ -63,7 +63,7 @@ impl ActiveLab {
         Ok(self.progress().step(step).hints - 1)
     }
 
-    /// Returns a demo's commands with this cluster's join tokens and ports in place of the recorded ones.
+    /// Returns a demo's commands with this cluster's join tokens and ports in place of the ones printed in the book.
     pub fn with_tokens(&self, cluster: &dyn Cluster, step: &Step) -> Vec<String> {
         let lacks = |feature: &str| self.lacks(feature);
         let mut executor = Executor::new(cluster, &lacks);

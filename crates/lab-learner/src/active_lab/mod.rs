@@ -25,7 +25,7 @@ use lab_runner::steps::find_step;
 const TOKEN: &str = "SWMTKN-";
 /// The prefix of an address that refers to a published port on the host.
 const LOCALHOST: &str = "localhost:";
-/// The maximum distance, in steps, between a demo and the exercise that it leads up to.
+/// The maximum number of steps by which a demo may precede an exercise and still count as leading up to it.
 const MAX_STEPS_AHEAD: usize = 2;
 
 /// The open lab.
@@ -33,7 +33,7 @@ const MAX_STEPS_AHEAD: usize = 2;
 pub struct ActiveLab {
     /// The lab.
     pub lab: Arc<Lab>,
-    /// The source of the lab's content.
+    /// Where the lab's chapter and files are loaded from.
     pub content: Content,
     /// The progress file as of the last load or edit.
     pub progress_file: ProgressFile,
@@ -41,7 +41,7 @@ pub struct ActiveLab {
     pub engine: String,
 }
 
-/// Attaches to the named playground, or to the open lab's cluster if there is no name.
+/// Attaches to the named playground cluster, or to the open lab's cluster if no name is given.
 pub fn open_cluster(named: Option<&str>, labs: Option<&Path>) -> Result<Box<dyn Cluster>, CliError> {
     match named {
         Some(name) => Ok(engine::attach(name)?),
@@ -98,7 +98,8 @@ impl ActiveLab {
         let step = self.step(named)?.clone();
         self.report(ProgressEvent::Selected(&step))?;
         if named.is_some() {
-            // Otherwise, the next `check` would report on an earlier demo that was completed in the background.
+            // Mark earlier results as announced. Otherwise, the next `check` would report on an earlier demo that was
+            // completed in the background.
             self.report(ProgressEvent::Announced)?;
         }
         Ok(step)
@@ -137,8 +138,8 @@ impl ActiveLab {
             Some(cluster) => self.with_tokens(&**cluster, step),
             None => step.commands.iter().map(|command| command.line.clone()).collect(),
         };
-        // A token from the book isn't replaced if it has been rotated or there is no swarm. Docker would reject that
-        // token, so show a placeholder instead.
+        // A join token from the book has no replacement if it has been rotated or there is no swarm. Docker would
+        // reject the book's token, so show a placeholder instead.
         let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::managers_have_left(&**cluster));
         let placeholder = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
         let line = |(command, line): (&lab::Command, String)| {
@@ -172,8 +173,8 @@ impl ActiveLab {
         self.progress_file.step(&self.lab.id, step).state
     }
 
-    /// Returns whether a step was completed, by the learner or by swarmlab. For a read-only demo, moving past it is
-    /// enough.
+    /// Returns whether a step was completed, by the learner or by swarmlab. A read-only demo counts as completed once
+    /// the learner has moved past it.
     pub fn is_completed(&self, step: &Step) -> bool {
         match self.state(&step.id) {
             StepState::Open => false,
@@ -243,7 +244,8 @@ impl ActiveLab {
             .find(|before| before.is_observable() && self.state(&before.id) == StepState::Open)
     }
 
-    /// Returns the nodes that are down, unless the step or one of its prerequisites injects faults.
+    /// Returns the nodes that are down. Returns no nodes if the step or one of its prerequisites injects faults,
+    /// because outages are then expected.
     pub fn unexpected_down_nodes(&self, cluster: &dyn Cluster, step: &Step) -> Vec<DownNode> {
         let injects_faults = |step: &Step| step.faults().next().is_some();
         if injects_faults(step) || self.lab.prerequisites(&step.id).into_iter().any(injects_faults) {
@@ -252,7 +254,8 @@ impl ActiveLab {
         cluster.broken().unwrap_or_default().nodes
     }
 
-    /// Returns whether the learner has yet to find out which node a troubleshooting exercise switched off.
+    /// Returns whether to hide which node is down, because finding that node is the goal of a troubleshooting exercise
+    /// that the learner hasn't solved yet.
     pub fn hides_down_node(&self) -> bool {
         let is_riddle = |fault: &str| fault.starts_with("kill") && (fault.contains("--one") || fault.contains("--any"));
         self.lab.steps.iter().filter(|step| step.faults().any(is_riddle)).any(|riddle| {

@@ -24,7 +24,7 @@ const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 pub struct Entry(PathBuf);
 
 impl Entry {
-    /// Returns the cache entry for `steps`, or `None` if there is no cache or nothing to save.
+    /// Returns the cache entry for `steps`, or `None` if the cache is unavailable or `steps` is empty.
     pub fn of(lab: &Lab, steps: &[Step], fixtures: Option<&Path>) -> Option<Self> {
         if steps.is_empty() {
             return None;

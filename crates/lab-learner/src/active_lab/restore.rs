@@ -23,8 +23,8 @@ use lab_runner::executor::convergence;
 use lab_runner::executor::{Event, Executor, StartError, boot, cluster_spec};
 use lab_sandbox::state;
 
-/// A snapshot is saved only if the steps took longer than this. Faster steps are run again, which has the advantage of
-/// also restoring the in-memory state of processes.
+/// A snapshot is saved only if running the steps took longer than this. Otherwise, the steps are simply run again next
+/// time, which also restores the in-memory state of processes.
 const WORTH_SAVING: Duration = Duration::from_secs(3);
 /// How long the swarm may take to return to a step's starting state.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -70,7 +70,8 @@ pub fn start_daemon(cluster: &str) -> Result<(), CliError> {
     start().map(drop).map_err(CliError::io("start the lab daemon"))
 }
 
-/// Returns the steps to replay to restore the learner's position: the completed ones and their prerequisites.
+/// Returns the steps to run on a fresh cluster to get back to where the learner left off: the completed steps and their
+/// prerequisites.
 pub fn steps_to_replay<'l>(lab: &'l Lab, is_completed: &dyn Fn(&Step) -> bool) -> Vec<&'l Step> {
     let mut step_ids: Vec<&str> = Vec::new();
     for step in lab.steps.iter().filter(|step| is_completed(step)) {
@@ -86,7 +87,8 @@ pub fn build(
     steps: &[Step],
     next: Option<&Step>,
 ) -> Result<(), CliError> {
-    // Mark the lab as unfinished first, so that the watcher never mistakes the replayed steps for the learner's work.
+    // Mark the lab as unfinished first, so that the watcher never credits the learner with the steps that swarmlab is
+    // about to run.
     active.edit(|progress_file, _| progress_file.set_unfinished(true))?;
     let spec = spec(active, listen)?;
     let fixtures = spec.binds.first().map(|(host_path, _)| host_path.as_path());
@@ -172,7 +174,7 @@ fn replay(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     )))
 }
 
-/// Starts the nodes that the learner left switched off, because a step can't be run or undone on them otherwise.
+/// Starts the nodes that the learner left switched off, because running or undoing a step needs those nodes.
 pub fn start_down_nodes(active: &ActiveLab, step: &Step) -> Result<(), CliError> {
     let cluster = active.cluster()?;
     let down_nodes = active.unexpected_down_nodes(&*cluster, step);
@@ -196,8 +198,8 @@ pub fn reset_step(active: &mut ActiveLab, step: &Step, consent: Consent) -> Resu
     rebuild_before(active, step, consent)
 }
 
-/// Runs the step's `reset` commands. Returns `false` if it has none or they didn't restore its starting state, for
-/// example because later steps were done or the step was never set up.
+/// Runs the step's `reset` commands. Returns `false` if the step has no such commands or they didn't restore its
+/// starting state, for example because later steps were done or the step was never set up.
 fn undo(active: &ActiveLab, step: &Step) -> Result<bool, CliError> {
     if step.reset.is_empty() {
         return Ok(false);
@@ -238,7 +240,8 @@ pub fn rebuild_before(active: &mut ActiveLab, step: &Step, consent: Consent) -> 
     active.report(ProgressEvent::Prepared(Some(step)))
 }
 
-/// The progress display of a replay: a progress bar on a terminal, and otherwise one line per step.
+/// Shows progress while swarmlab runs steps to prepare a lab: a progress bar on a terminal, and otherwise one line per
+/// step.
 struct Bar {
     bar: Option<ProgressBar>,
     steps: usize,

@@ -1,5 +1,5 @@
-//! Detects which of a demo's commands the learner has run, which is the only evidence for a read-only demo. The nodes'
-//! shells append each command to their history when it exits.
+//! Detects which of a demo's commands the learner has run, by searching the nodes' shell histories. For a read-only
+//! demo, this is the only evidence that it was done. Each command is appended to the history when it exits.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,8 +51,8 @@ pub fn note(cluster: &dyn Cluster, node: &str, command: &[String]) {
     let _ = cluster.exec(node, &Command::Argv(argv), &ExecOptions { timeout: TIMEOUT, ..ExecOptions::default() });
 }
 
-/// Matches a step's commands against the shell histories. If completed earlier steps contain the same command N times,
-/// the histories must contain it at least N + 1 times.
+/// Matches a step's commands against the shell histories. If the same command occurs N times in earlier steps that are
+/// already completed, the histories must contain it at least N + 1 times.
 fn match_history(
     lab: &Lab,
     state: &dyn Fn(&Step) -> StepState,

@@ -22,7 +22,7 @@ pub fn of_lab(lab: &Lab, progress_file: &ProgressFile) -> Vec<String> {
     let name = cluster_name(&lab.id);
     match engine::attach(&name) {
         Ok(cluster) => of(&*cluster, lab),
-        // Only `swarmlab stop` records the list, so an interrupted lab has none.
+        // Only `swarmlab stop` records the list of objects, so there is no list for a lab that was interrupted.
         Err(_) if engine::was_interrupted(&name) => vec!["anything you created before the lab was interrupted".into()],
         Err(_) if engine::halted(&name).unwrap_or(false) => progress_file.user_objects(&lab.id),
         Err(_) => Vec::new(),
@@ -46,7 +46,8 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
         let files = String::from_utf8_lossy(&files.stdout).into_owned();
         found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name}{location}")));
     }
-    // Any one manager can list all swarm objects. Without a leader, no manager can, and each request is slow to fail.
+    // Swarm objects can be listed through any one manager. Without a leader, every manager fails the request, and each
+    // failure is slow.
     let mut managers = running_nodes().filter(|node| node.role != Role::Worker);
     let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
         return found.into_iter().collect();
@@ -66,7 +67,7 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
 /// Lists objects through a node's API. Returns `None` if the request fails.
 fn list(cluster: &dyn Cluster, node: &str, path: &str) -> Option<Vec<Value>> {
     let response = api::call(&cluster.socket(node).ok()?, "GET", path, None, TIMEOUT).ok()?;
-    // The volume list is wrapped in an object.
+    // The API wraps the list of volumes in a JSON object.
     response.get("Volumes").unwrap_or(&response).as_array().cloned()
 }
 

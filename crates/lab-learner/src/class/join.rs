@@ -1,5 +1,5 @@
-//! The `--class ADDRESS` option of `start` and `learn`. Joining a class is opt-in, and the student is shown what will
-//! be sent first.
+//! The `--class ADDRESS` option of `start` and `learn`. Joining a class is opt-in, and before joining, the student is
+//! shown which data will be sent.
 
 use std::io::{IsTerminal, Write};
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub struct Join {
     name: Option<String>,
 }
 
-/// A class that the student is about to join, and whose server has responded.
+/// A class that the student is about to join. Its server has already responded.
 pub struct PendingJoin<'a> {
     join: &'a Join,
     class: &'a Invitation,
@@ -60,7 +60,8 @@ fn connection_error(error: ClassError) -> CliError {
 }
 
 impl PendingJoin<'_> {
-    /// Shows what will be sent and joins the class. Entering a name counts as consent.
+    /// Shows the student which data will be sent to the teacher, and joins the class. Entering a name counts as
+    /// consent.
     pub fn enter(&self, lab: &Lab) -> Result<(), CliError> {
         let title = &self.welcome.title;
         let progress_file = ProgressFile::load()?;

@@ -17,7 +17,7 @@ use rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use rustls::{CertificateError, ClientConfig, ServerConfig};
 use serde::{Deserialize, Serialize};
 
-/// The number of PBKDF2 iterations. Each computes two hashes.
+/// The number of PBKDF2 iterations. Each iteration computes two hashes.
 const ROUNDS: NonZeroU32 = NonZeroU32::new(1 << 15).unwrap();
 const SALT: &[u8] = b"swarmlab class 1";
 

@@ -1,5 +1,5 @@
 //! The lab daemon's control sockets, one in each node's directory. On a node's request, the daemon runs `swarmlab
-//! check`, `hint`, `status` or `hand` on the host and streams the output back to the node.
+//! check`, `hint`, `status` or `hand` on the learner's machine and streams the output back to the node.
 //!
 //! Clients are untrusted: only these four commands are run, with at most one validated argument. [`super::in_node`] is
 //! the client.

@@ -1,5 +1,5 @@
 //! Handles `swarmlab` commands that are run inside a node. `check`, `hint`, `status` and `hand` are forwarded to the
-//! lab daemon. Other commands tell the learner to run them on the host.
+//! lab daemon. For other commands, the learner is told to run them outside the node.
 
 use std::ffi::OsString;
 use std::io::{BufRead, BufReader, IsTerminal, Write};

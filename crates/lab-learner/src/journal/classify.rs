@@ -1,5 +1,5 @@
-//! Classifies command lines for replay: whether a line edits files, only reads, never exits, or depends on its shell or
-//! on timing.
+//! Classifies a student's command lines, to decide how the grader should run them: whether a line edits files, is
+//! read-only, never exits, or depends on its shell or on timing.
 
 use classroom::shell::{self, Call};
 
@@ -46,20 +46,20 @@ pub fn is_editor(program: &str) -> bool {
     EDITORS.contains(&program.split('.').next().unwrap_or_default())
 }
 
-/// Returns whether a program call, such as an editor, writes files from keyboard input. A replay restores those files
-/// instead of running the call.
+/// Returns whether `call` runs a program that writes files from keyboard input, such as an editor. The grader restores
+/// those files instead of running the program.
 pub fn edits(call: &Call) -> bool {
     match call.program() {
         "cat" => !call.has_input && !call.outputs.is_empty() && call.argv().iter().skip(1).all(|word| *word == "-"),
         "tee" => !call.has_input,
-        // This usually resumes a suspended editor.
+        // `fg` usually resumes a suspended editor.
         "fg" => true,
         program => is_editor(program),
     }
 }
 
-/// Returns whether a line only displays something. Such lines are left out of answers, because replaying them would
-/// waste time.
+/// Returns whether a command line only displays something. Such lines are left out of answers, because running them
+/// during grading would waste time.
 pub fn only_displays(line: &str) -> bool {
     let displays = |call: &Call| match call.argv().as_slice() {
         _ if !call.outputs.is_empty() => false,

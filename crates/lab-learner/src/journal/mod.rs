@@ -1,9 +1,9 @@
 //! The journal that a node keeps while a student works on an assignment. It records each command with its timestamps
-//! and exit code, and each file that replaying the commands wouldn't recreate. The hidden mode `swarmlab journal`
-//! writes and reads it inside the node.
+//! and exit code, and each file that running those commands again wouldn't recreate. The internal subcommand `swarmlab
+//! journal` writes and reads it inside the node.
 //!
-//! A student can edit the journal, so readers treat it as untrusted input. Grading doesn't rely on it, because answers
-//! are replayed.
+//! A student can edit the journal, so readers treat it as untrusted input. Grading doesn't rely on it, because the
+//! grader runs each answer again on a fresh cluster.
 
 pub mod classify;
 mod restore_script;
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 pub use writer::main;
 
-/// The name of the hidden mode `swarmlab journal`.
+/// The name of the internal subcommand `swarmlab journal`.
 pub const MODE: &str = "journal";
 /// The journal's directory, on the node's disk. Shells record commands only while the directory exists. The first
 /// `swarmlab journal read` creates it.
@@ -48,7 +48,8 @@ pub fn now() -> u64 {
 /// The first line that `swarmlab journal read OFFSET` prints. Events follow, one per line.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Header {
-    /// The journal's creation time, which distinguishes a recreated node from the one that was read before.
+    /// The journal's creation time. It changes when the node is recreated, which tells a reader that this is a
+    /// different journal.
     pub id: u64,
     /// The size of the journal, in bytes.
     pub size: u64,
@@ -75,7 +76,7 @@ pub enum Event {
         at: u64,
         /// Its exit code.
         status: i32,
-        /// The command together with the input that it read, if it read any.
+        /// A command line that repeats the command with the same standard input, if the command read any input.
         with_input: Option<String>,
     },
     /// A file has changed.

@@ -7,10 +7,10 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// The directories in which students put files. Each walk stays on one file system, so the walk of `/` covers only the
-/// directories that students created there.
+/// The directories that are scanned for students' files. Each scan stays on one file system, so the scan of `/` covers
+/// only the top-level directories that students created.
 const ROOTS: [&str; 5] = ["/root", "/tmp", "/home", "/var", "/"];
-/// The maximum number of directory entries that one walk visits.
+/// The maximum number of entries that the scan of one directory tree visits.
 const MAX_ENTRIES: usize = 5000;
 /// Internal files and directories of shells, editors and swarmlab.
 const IGNORED: &[&str] = &[
@@ -67,7 +67,8 @@ impl Snapshot {
         }
     }
 
-    /// Walks `root` breadth first, so that the entry limit cuts off deep trees rather than top-level files.
+    /// Scans the directory `root` breadth first, so that the entry limit cuts off deep trees rather than top-level
+    /// files.
     fn walk(&mut self, root: &Path) {
         let Ok(device) = fs::metadata(root).map(|metadata| metadata.dev()) else { return };
         let (mut folders, mut remaining) = (std::collections::VecDeque::from([root.to_owned()]), MAX_ENTRIES);

@@ -1,7 +1,7 @@
-//! The hidden mode `swarmlab journal`, which runs inside a node.
+//! The internal subcommand `swarmlab journal`, which runs inside a node.
 //!
 //! A file is recorded if it changed between two commands, or while an editor ran. A file that a command wrote isn't
-//! recorded, because the replay runs that command again and may get different output, such as another join token.
+//! recorded, because the grader runs that command again and may get different output, such as another join token.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -155,8 +155,8 @@ impl Journal {
         let calls = shell::calls(&line);
         let by_hand =
             calls.iter().any(classify::edits) || classify::only_displays(&line) || classify::needs_keyboard(&line);
-        // If a shell read a script from its input, the replay runs that script, so the files that it wrote needn't be
-        // recorded.
+        // If a shell read a script from its input, the grader will run that script too, so the files that the script
+        // wrote don't need to be recorded.
         let by_hand = by_hand && input.is_none();
         let edited = by_hand || editor_is_open();
         let is_output =

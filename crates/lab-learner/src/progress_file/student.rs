@@ -1,5 +1,5 @@
 //! A learner's class membership. It is stored in the progress file, so a returning student keeps their identity and
-//! doesn't need the code again.
+//! doesn't have to enter the class code again.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -60,7 +60,7 @@ impl Student {
         Ok(Self { class, title, student, name, until: now() + MEMBERSHIP_SECS, raised: 0, up: false })
     }
 
-    /// Returns the sequence number of the raised hand, or 0 if the hand is down.
+    /// Returns the sequence number of the student's current request for help, or 0 if their hand is down.
     pub fn hand(&self) -> u32 {
         if self.up { self.raised } else { 0 }
     }
@@ -147,8 +147,8 @@ mod tests {
             hands.push(student.hand());
         }
         assert_eq!(hands, [0, 1, 1, 0, 2, 0]);
-        // A student who rejoins under another name numbers their raised hands from zero again, but the server keeps the
-        // old count.
+        // When a student rejoins under another name, their requests for help are numbered from zero again, but the
+        // server keeps the old count.
         student.helped(7);
         student.raise();
         assert_eq!(student.hand(), 8);

@@ -1,5 +1,5 @@
-//! Implements `swarmlab submit`: updates the answer sheet from the work done in the lab, replays the answers, shows the
-//! result, and packs the submission into a `.zip` file.
+//! Implements `swarmlab submit`: updates the answer sheet from the work done in the lab, runs the answers on a fresh
+//! cluster, shows the result, and packs the submission into a `.zip` file.
 
 mod summary;
 
@@ -38,7 +38,7 @@ pub struct Options {
     pub overwrite: bool,
     /// The attempts to hand in, each as `EXERCISE=N`.
     pub attempts: Vec<String>,
-    /// Whether to replay the answers before packing them.
+    /// Whether to test the answers on a fresh cluster before packing them.
     pub replay: bool,
     /// Whether to ask before packing, if there is a terminal.
     pub confirm: bool,
@@ -193,7 +193,7 @@ fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {
 fn hints(homework: &Homework, progress_file: &ProgressFile, sheet: &Sheet) -> BTreeMap<String, u32> {
     let mut hints = sheet.hints.clone();
     for exercise in homework.exercises() {
-        // The first `hint` call shows only the failing check, not one of the teacher's hints.
+        // The first `swarmlab hint` shows only the failing check, so it doesn't count as a hint.
         let taken = progress_file.step(&exercise.lab.id, &exercise.step).hints.saturating_sub(1);
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
         let before = hints.entry(exercise.id.clone()).or_insert(0);

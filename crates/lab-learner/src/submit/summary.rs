@@ -1,4 +1,5 @@
-//! Prints the `swarmlab submit` summary of one exercise: the answer, its source, and the result of its replay.
+//! Prints what `swarmlab submit` reports for one exercise: the student's answer, where the answer came from, and
+//! whether it passes when run on a fresh cluster.
 
 use classroom::grade::{End, Replay};
 use classroom::sheet::annotation::Annotation;
@@ -70,7 +71,7 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     }
 }
 
-/// Prints the result of a replay, and returns whether all its checks passed.
+/// Prints the result of running an answer on a fresh cluster, and returns whether all checks passed.
 fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     let paint = Paint::stdout();
     let skipped = replay.checks.iter().all(|check| check.status == Status::Skip);
@@ -84,7 +85,8 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     say!("  Replay: {verdict} ({} of {} visible checks pass)", preview::passed(replay), replay.checks.len());
     for check in &failed {
         say!("    fails: {}", check.words);
-        // If the student has to discover the answer (`riddle`), showing the observed value would give it away.
+        // Don't show the observed value of a check that is marked `riddle`, because the student is meant to discover
+        // that value.
         if choice.exercise.checks.iter().any(|weighed| weighed.check.id == check.id && !weighed.check.riddle) {
             say!("      found: {}", check.seen);
         }
@@ -92,7 +94,8 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     failed.is_empty()
 }
 
-/// Returns the most likely reason why a replay failed although the lab's check passed.
+/// Returns the most likely reason why an answer failed on a fresh cluster although `swarmlab check` passed in the
+/// student's lab.
 fn difference(origin: Origin, work: &Work<'_>, replay: &Replay, has_gaps: bool) -> String {
     let (_, recorded) = work.recorded(origin);
     let failed_in_lab = |command: &str| recorded.iter().any(|entry| entry.typed.line == command && !entry.succeeded);

@@ -1,5 +1,6 @@
-//! The `lab$` shell on the host, where chapters run `swarmlab fault` and `curl`. It has the learner's own privileges
-//! and files, so a chapter's commands are only pasted into it, and the learner decides whether to run them.
+//! The `lab$` shell on the learner's own machine, where chapters run `swarmlab fault` and `curl`. It has the learner's
+//! own privileges and files, so a chapter's commands are only pasted into it, and the learner decides whether to run
+//! them.
 
 use std::ffi::OsString;
 use std::os::unix::fs::symlink;
@@ -25,8 +26,8 @@ pub fn environment() -> Vec<(String, String)> {
     env
 }
 
-/// Returns the command that starts the host shell. `tools` is a directory for programs that chapters use and the host
-/// may lack.
+/// Returns the command that starts the `lab$` shell. `tools` is a directory for programs that chapters use but that may
+/// not be installed on the learner's machine.
 pub fn shell(tools: &Path) -> Command {
     let bash = find("bash");
     let mut command = Command::new(bash.as_deref().unwrap_or(Path::new("/bin/sh")));

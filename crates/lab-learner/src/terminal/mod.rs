@@ -39,7 +39,8 @@ pub enum OpenError {
     /// The terminal's file descriptor can't be duplicated.
     #[error("can't duplicate the shell's terminal: {0}")]
     Duplicate(std::io::Error),
-    /// A page asked for a shell on the host, but its book was loaded with `--labs` and may contain untrusted scripts.
+    /// A browser page asked for a shell on the learner's machine. This is refused, because the book was loaded with
+    /// `--labs` and may contain untrusted scripts.
     #[error(
         "This book was loaded with `--labs`, so for safety it gets no shell on your machine.\n\
          Use your own terminal instead."
@@ -175,7 +176,7 @@ fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
     shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Starts the thread that forwards input. Returns the program and the file to read its output from.
+/// Starts the thread that forwards input. Returns the running program, and the file from which its output can be read.
 fn prepare(opened: Opened, shared: &Mutex<Shared>, keys: Receiver<Vec<u8>>) -> Result<(Program, File), OpenError> {
     let copy = || opened.terminal.try_clone().map_err(OpenError::Duplicate);
     let mut input = File::from(copy()?);

@@ -11,7 +11,7 @@ use crate::active_lab::credit::Credit;
 use lab_cluster::engine::Cluster;
 use lab_runner::error::CliError;
 
-/// The evaluation state of a step since it came on screen.
+/// The evaluation state of the step that is on screen, kept from one poll to the next.
 pub struct Focus {
     step: Step,
     judge: StepJudge,
@@ -50,7 +50,7 @@ impl Focus {
             _ if self.settled => MAX_INTERVAL_WITH_EVENTS,
             StepKind::Exercise => max_interval_for(&self.step.checks),
             // A demo counts as done once its commands are in the shell history, and writing the history produces no
-            // event.
+            // Docker event.
             StepKind::Demo => MAX_INTERVAL_WITHOUT_EVENTS,
         }
     }

@@ -1,7 +1,8 @@
 //! The watcher polls the open lab while the learner works, and reports the results to [`lab::Progress`].
 //!
-//! `learn` and `serve` subscribe to it and name the step that is on screen. The [lab daemon](crate::daemon) runs it
-//! without a subscriber, to track the upcoming demos. It never modifies the cluster, and writes only the progress file.
+//! `swarmlab learn` and `serve` subscribe to the watcher and tell it which step is on screen. The [lab
+//! daemon](crate::daemon) runs it without a subscriber, to track the upcoming demos. The watcher never modifies the
+//! cluster, and writes only the progress file.
 
 mod ahead;
 pub mod event;
@@ -118,7 +119,7 @@ struct Watch<'a> {
     focus: Option<Focus>,
     /// The progress that was last sent to the subscriber.
     progress: Vec<StepProgress>,
-    /// The last checks or error that the subscriber was sent.
+    /// The check results or error that were last sent to the subscriber.
     status: Option<WatchEvent>,
     /// Whether each of the upcoming steps passed in the last poll.
     ahead: Vec<(usize, bool)>,
@@ -144,7 +145,7 @@ impl<'a> Watch<'a> {
                 self.focus = request.step.and_then(|at| self.active.lab.steps.get(at)).map(Focus::new);
             }
             if std::mem::replace(&mut serial, request.serial) != request.serial {
-                // A new request resets de-duplication, so the result is sent again.
+                // Forget what was last sent, so that a new request gets a result even if that result hasn't changed.
                 self.status = None;
             }
             let began = Instant::now();
@@ -178,7 +179,8 @@ impl<'a> Watch<'a> {
         let chapter = &self.active.lab.id;
         match self.active.progress_file.open() {
             Ok(open) if open.chapter == *chapter && !open.unfinished => {}
-            // The lab's steps are being replayed, so changes in the cluster aren't the learner's work.
+            // swarmlab is running earlier steps to prepare the lab, so changes in the cluster aren't the learner's
+            // work.
             Ok(open) if open.chapter == *chapter => return Err(CliError::usage("the lab is being prepared")),
             _ => {
                 return Err(CliError::usage(format!(

@@ -13,15 +13,15 @@ use lab_cluster::engine::events::Events;
 
 /// The minimum interval between polls, which is also how often pending events are checked.
 pub const MIN_INTERVAL: Duration = Duration::from_millis(600);
-/// The maximum interval on a fast machine when most changes produce events.
+/// The maximum polling interval on a fast machine, if most of the relevant changes produce Docker events.
 pub const MAX_INTERVAL_WITH_EVENTS: Duration = Duration::from_secs(30);
-/// The maximum interval on a fast machine when changes produce no events.
+/// The maximum polling interval on a fast machine, if the relevant changes produce no Docker events.
 pub const MAX_INTERVAL_WITHOUT_EVENTS: Duration = Duration::from_secs(2);
 
 /// The interval is at least this multiple of the last poll's duration, so that polling doesn't overload a slow machine.
 const COOLDOWN_FACTOR: u32 = 10;
-/// The upper limit on the delay that `COOLDOWN_FACTOR` imposes. A poll that takes seconds was waiting for a leader or a
-/// frozen node, not using the CPU.
+/// The upper limit on the delay that `COOLDOWN_FACTOR` imposes. A poll that takes seconds needs no long cooldown,
+/// because it was waiting for a leader or a frozen node, not using the CPU.
 const MAX_COOLDOWN: Duration = Duration::from_secs(4);
 /// In an idle lab, the maximum interval is clamped to these multiples of the last poll's duration.
 const IDLE_FACTORS: (u32, u32) = (40, 500);
@@ -78,8 +78,8 @@ impl Pace {
     }
 }
 
-/// Returns the maximum polling interval for these checks. Checks of files, pages and command output can't rely on
-/// events.
+/// Returns the maximum polling interval for these checks. Checks of files, HTTP responses and command output need more
+/// frequent polling, because Docker events don't report such changes.
 pub fn max_interval_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Duration {
     if checks.into_iter().all(|check| matches!(check.kind, CheckKind::Api { .. })) {
         MAX_INTERVAL_WITH_EVENTS

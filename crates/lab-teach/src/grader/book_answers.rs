@@ -17,7 +17,7 @@ pub struct Selection<'a> {
     pub only: Option<&'a str>,
 }
 
-/// Returns the selected answers to `exercises`, which come from the chapter `source`.
+/// Returns the selected example answers for `exercises`. `source` is the chapter that contains those exercises.
 pub fn trials<'e>(source: &Source, lab: &Lab, exercises: &'e [Exercise], selection: &Selection<'_>) -> Vec<Trial<'e>> {
     let listed = source.examples();
     let mut trials = Vec::new();

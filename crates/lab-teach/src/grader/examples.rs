@@ -45,8 +45,8 @@ impl Outcome {
     }
 }
 
-/// Grades every trial `repeat` times, and returns the outcomes in the order of `trials`. `done` is called after each
-/// replay.
+/// Grades each example answer `repeat` times, and returns the outcomes in the order of `trials`. `done` is called each
+/// time an answer has been run.
 pub fn run(
     replayer: &Replayer<'_>,
     trials: &[Trial<'_>],
@@ -74,8 +74,8 @@ pub fn run(
     outcomes.into_iter().flatten().collect()
 }
 
-/// Describes the first check whose status differs between two replays of the same answer. Every check affects the
-/// points, so every check must be reproducible.
+/// Describes the first check whose status differs between two runs of the same answer. Every check affects the points,
+/// so every check must be reproducible.
 fn difference(first: &[CheckReport], second: &[CheckReport]) -> Option<String> {
     let (first, second) = first.iter().zip(second).find(|(first, second)| first.status != second.status)?;
     Some(format!(
@@ -84,7 +84,7 @@ fn difference(first: &[CheckReport], second: &[CheckReport]) -> Option<String> {
     ))
 }
 
-/// Grades one trial once.
+/// Grades one example answer once.
 pub fn grade(replayer: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
     let Trial { exercise, fixtures, example } = trial;
     let mut exercise = (*exercise).clone();
@@ -130,7 +130,8 @@ pub fn lines(outcome: &Outcome) -> String {
     out
 }
 
-/// Returns a summary such as `4 wrong answers, 2 alternatives, 9 mutants, 1 survivor`.
+/// Returns a summary such as `4 wrong answers, 2 alternatives, 9 mutants, 1 survivor`. A mutant is a slightly altered
+/// solution, and a survivor is a mutant that still passes.
 pub fn summary(outcomes: &[Outcome]) -> String {
     use lab_runner::report::count;
     let of_kind = |kind: &'static str| outcomes.iter().filter(move |outcome| outcome.example.kind.name() == kind);

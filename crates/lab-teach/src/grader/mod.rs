@@ -43,7 +43,7 @@ use replay_cache::ReplayCache;
 pub struct GradeOptions {
     /// The folder of submissions, or one submission.
     pub folder: PathBuf,
-    /// The directory of the replay cache.
+    /// The directory that caches the result of running each answer.
     pub cache_dir: PathBuf,
     /// Whether `folder` is a single submission.
     pub one: bool,
@@ -51,7 +51,7 @@ pub struct GradeOptions {
     pub student: Option<String>,
     /// Grade only this exercise.
     pub exercise: Option<String>,
-    /// Whether to ignore cached replays.
+    /// Whether to run the answers again even if their results are cached.
     pub again: bool,
     /// The limits on concurrent clusters.
     pub jobs: Jobs,
@@ -61,7 +61,7 @@ pub struct GradeOptions {
 pub struct Graded {
     /// The grades.
     pub grades: ClassGrades,
-    /// The number of answers that weren't replayed because of a student or exercise filter.
+    /// The number of answers that weren't run, because grading was limited to one student or exercise.
     pub left_out: usize,
 }
 
@@ -89,8 +89,8 @@ pub fn grade(
     let editions = editions.map_err(to_error)?;
     let io = CliError::io("cannot create the grading cache");
     let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
-    // Each answer is stored under its cache key, so identical answers are replayed once. Exercises late in a chapter
-    // take longest, so they are replayed first.
+    // Each answer is stored under its cache key, so identical answers are run only once. Exercises that come late in a
+    // chapter take longest, so their answers are run first.
     let mut labs = LabHashes::default();
     let mut tasks_by_student: Vec<Vec<Task<'_>>> = Vec::new();
     let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
@@ -155,8 +155,8 @@ pub fn grade(
     Ok(Graded { grades, left_out })
 }
 
-/// Estimates the relative cost of a replay from the steps that must run before the exercise. Steps that inject faults
-/// take longest.
+/// Estimates the relative cost of grading an answer, based on the steps that must run before the exercise. Steps that
+/// inject faults take longest.
 fn weight(exercise: &Exercise) -> usize {
     let before = exercise.before();
     before.iter().map(|step| 1 + 10 * step.faults().count()).sum()
@@ -167,7 +167,7 @@ fn weight(exercise: &Exercise) -> usize {
 struct LabHashes(Vec<(Arc<Lab>, String)>);
 
 impl LabHashes {
-    /// Returns a cache key that covers everything an answer's replay depends on.
+    /// Returns a cache key that covers everything that can affect the result of running an answer.
     fn key(&mut self, answer: &Answer<'_>) -> String {
         let Answer { exercise, fixtures, commands, files } = answer;
         let known = self.0.iter().find(|(lab, _)| Arc::ptr_eq(lab, &exercise.lab)).map(|(_, hash)| hash.clone());
@@ -194,8 +194,8 @@ impl LabHashes {
     }
 }
 
-/// Returns the commands with every id and token that the student copied from their own cluster replaced by a number. A
-/// replay substitutes the values from its own cluster, so answers that differ only in ids and tokens are equivalent.
+/// Returns the commands with numbers in place of the ids and tokens that the student copied from their own cluster. The
+/// grader substitutes the values from its own cluster, so answers that differ only in ids and tokens are equivalent.
 fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
     let mut known: Vec<String> = Vec::new();
     let line = |command: &Command| {

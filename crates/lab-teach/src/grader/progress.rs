@@ -1,4 +1,4 @@
-//! Shows the progress of replays and the remaining time, as a progress bar on a terminal or as periodic lines
+//! Shows the progress of grading and the remaining time, as a progress bar on a terminal or as periodic lines
 //! otherwise.
 
 use std::collections::BTreeMap;
@@ -14,7 +14,7 @@ use lab_runner::worker_pool::Jobs;
 /// The minimum interval between progress lines if there is no terminal.
 const PRINT_INTERVAL: Duration = Duration::from_secs(20);
 
-/// Tracks and displays the progress of replays.
+/// Tracks and displays the progress of grading.
 pub struct Progress {
     bar: Option<ProgressBar>,
     total: usize,
@@ -22,7 +22,7 @@ pub struct Progress {
     jobs: Jobs,
     began: Instant,
     last_printed: Instant,
-    /// The number of replays and their total duration, by exercise.
+    /// For each exercise, the number of answers that were run and their total duration.
     took: BTreeMap<String, (u32, ReplayTiming)>,
 }
 
@@ -42,7 +42,7 @@ impl Progress {
         Self { bar, total, done: 0, jobs, began: Instant::now(), last_printed: Instant::now(), took: BTreeMap::new() }
     }
 
-    /// Records a finished replay of an answer to `exercise`.
+    /// Records that an answer to `exercise` has finished running.
     pub fn done(&mut self, exercise: &str, took: ReplayTiming) {
         self.done += 1;
         let (count, sum) = self.took.entry(exercise.to_owned()).or_default();
@@ -61,8 +61,8 @@ impl Progress {
         }
     }
 
-    /// Estimates the remaining time from the average replay duration and the number of parallel replays. Extrapolating
-    /// from the replays finished per second would be misleading, because the longest replays start first.
+    /// Estimates the remaining time from the average time per answer and the number of answers that run in parallel.
+    /// Extrapolating from the answers finished per second would be misleading, because the slowest answers start first.
     fn left(&self) -> String {
         let (count, sum) = self.took.values().fold((0, Duration::ZERO), |(n, sum), (m, took)| (n + m, sum + took.all));
         let average = sum / count.max(1);

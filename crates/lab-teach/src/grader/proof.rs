@@ -65,8 +65,8 @@ pub fn prove(
         &todo,
         |&(edition, exercise, fixtures)| {
             let proofs = replayer.prove(exercise, fixtures);
-            // Only grade the example answers of custom exercises. `swarmlab verify` covers those of the book, and a
-            // teacher's hidden check may legitimately reject the book's alternative solutions.
+            // Only grade the example answers of the teacher's own exercises. `swarmlab verify` covers the book's
+            // exercises, and a teacher's hidden check may legitimately reject the book's alternative solutions.
             let listed = class.assignment.examples(edition, exercise).filter(|_| proofs.is_ok()).unwrap_or_default();
             let trial = |example| examples::grade(&replayer, &Trial { exercise, fixtures, example });
             (proofs, listed.answers.into_iter().map(trial).collect())

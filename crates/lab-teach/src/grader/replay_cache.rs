@@ -1,5 +1,6 @@
-//! Caches replay results next to the reports, so that an interrupted run can resume and changing points or dates needs
-//! no new replays. Each result is one atomically written file, named by a hash of everything that it depends on.
+//! Caches the result of running each answer, next to the reports. An interrupted grading run can therefore resume, and
+//! answers don't have to run again when points or dates change. Each result is one atomically written file, named by a
+//! hash of everything that it depends on.
 
 use std::path::PathBuf;
 use std::{fs, io};
@@ -11,7 +12,7 @@ use versioned_file::{FileFormat, replace};
 
 const FORMAT: FileFormat = FileFormat { name: "the cached grading result", version: 1, max_bytes: 64 << 20 };
 
-/// A directory of cached replays.
+/// A directory that caches the results of running students' answers.
 pub struct ReplayCache {
     folder: PathBuf,
 }
@@ -33,8 +34,8 @@ impl ReplayCache {
         self.folder.join(format!("{key}.json"))
     }
 
-    /// Returns a cached replay. A file that is damaged or was written by a newer swarmlab counts as missing, so that it
-    /// can't block grading.
+    /// Returns the cached result of running an answer. A file that is damaged or was written by a newer swarmlab counts
+    /// as missing, so that it can't block grading.
     pub fn get(&self, key: &str) -> Option<Replay> {
         FORMAT.read::<File<Replay>>(&self.path(key)).ok()?.map(|file| file.replay)
     }

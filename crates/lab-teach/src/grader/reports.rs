@@ -30,7 +30,7 @@ pub fn class(assignment: &Assignment, grades: &ClassGrades, folder: &Path) -> io
 pub fn students(assignment: &Assignment, grades: &ClassGrades, only: Option<&str>, folder: &Path) -> io::Result<()> {
     let wanted = |id: &str| only.is_none_or(|only| only.eq_ignore_ascii_case(id));
     for grade in grades.grades.iter().filter(|grade| wanted(&grade.student.id)) {
-        // This can't fail in practice, because grading has already built the same edition.
+        // This can't fail in practice, because grading has already built this student's version of the assignment.
         let Ok(edition) = assignment.edition_of(&grade.student.id) else { continue };
         let path = folder.join("students").join(grade.student.file_name());
         replace(&path.with_extension("html"), student::page(assignment, &edition, grade).as_bytes())?;

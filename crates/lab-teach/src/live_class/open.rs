@@ -36,7 +36,7 @@ pub struct Opened {
     pub page: String,
     /// The URL of the teacher's page from other devices.
     pub remote_page: String,
-    /// Every address that students may be able to reach. The first is the one in `class`.
+    /// Every address of this machine that students may be able to reach. The first is the address in the `class` field.
     pub reached: Vec<SocketAddr>,
     /// Whether an earlier class was resumed.
     pub resumed: bool,
@@ -93,7 +93,7 @@ async fn run_server(
     let listener = TcpListener::bind(requested).await.map_err(bind_error)?;
     saved.listen = listener.local_addr().map_err(bind_error)?;
     let (ip, port) = (saved.listen.ip(), saved.listen.port());
-    // The teacher's page is served without TLS only on the loopback address, so listen there too.
+    // The teacher's web page is available without TLS only over loopback, so also listen on the loopback address.
     let loopback = match ip.is_unspecified() || ip.is_loopback() {
         true => None,
         false => Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(bind_error)?),

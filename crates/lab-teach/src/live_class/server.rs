@@ -53,13 +53,14 @@ pub struct Class {
 type HttpResponse = Response<Full<Bytes>>;
 
 impl Class {
-    /// Creates a class with this code. `key` protects the teacher's page, which displays `join`.
+    /// Creates a class that students join with `code`. `key` protects the teacher's web page, and `join` is the join
+    /// command that the page displays.
     pub fn new(room: Room, code: Code, key: String, join: String) -> Self {
         let secret = Sha256::digest(digits(u128::from(code.secret), 8)).into();
         Self { room: Mutex::new(room), secret, key, join }
     }
 
-    /// Locks the room. Don't hold the guard across an `await` or a blocking call.
+    /// Locks the state of the students and their progress. Don't hold the guard across an `await` or a blocking call.
     pub fn room(&self) -> MutexGuard<'_, Room> {
         self.room.lock().unwrap_or_else(PoisonError::into_inner)
     }

@@ -40,7 +40,7 @@ pub struct SavedClass {
 }
 
 impl SavedClass {
-    /// Creates a class with a new certificate, code and page key.
+    /// Creates a class with a new certificate, a new class code and a new key for the teacher's web page.
     pub fn new(room: Room, listen: SocketAddr) -> Result<Self, CliError> {
         let identity = Identity::create().map_err(CliError::io("cannot create the class certificate"))?;
         let random_bytes = || random().map_err(CliError::io("cannot generate the class code"));

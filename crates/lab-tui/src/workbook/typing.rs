@@ -26,7 +26,7 @@ impl Workbook {
         }
     }
 
-    /// Queues a step's command for the active shell, with this lab's join tokens.
+    /// Queues a step's command to be typed into the active shell, with this lab's join tokens filled in.
     pub(super) fn command(&mut self, step: usize, command: usize) {
         let Some(step) = self.active.lab.steps.get(step).cloned() else { return };
         let Some(line) = step.commands.get(command).map(|command| command.line.clone()) else { return };

@@ -9,7 +9,7 @@ use super::notes::Submitted;
 use super::transcript::{self, Entry, Line};
 use lab_runner::digest::key;
 
-/// The maximum number of attempts that are replayed to find one that passes.
+/// The maximum number of recorded attempts that are run again on a fresh cluster to find one that passes.
 const MAX_TRIED: usize = 5;
 
 /// Where an answer comes from.
@@ -26,7 +26,7 @@ pub enum Origin {
 /// An answer that could be handed in.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Candidate {
-    /// The source of the answer.
+    /// Where the answer comes from.
     pub origin: Origin,
     /// Its commands.
     pub commands: Vec<Typed>,
@@ -72,7 +72,8 @@ impl Work<'_> {
         (!commands.is_empty()).then_some(Candidate { origin: Origin::Attempt(number), commands })
     }
 
-    /// Returns the recorded commands that belong to an answer of this origin.
+    /// Returns the recorded attempt that an answer with this `origin` is based on, both as raw lines and converted to
+    /// an answer's commands.
     pub fn recorded(&self, origin: Origin) -> (&[Line], Vec<Entry>) {
         let lines = match origin {
             Origin::Attempt(number) => self.attempts[number - 1],
@@ -91,7 +92,7 @@ impl Work<'_> {
     /// If `read_back` is `None`, the answer is marked as the student's own choice, and a later `submit` doesn't replace
     /// it.
     pub fn receipt(&self, chosen: Origin, read_back: Option<&[Typed]>) -> Option<Submitted> {
-        // Keep the old record, so that the omitted commands still count as newer than the sheet.
+        // Keep the old record, so that the commands that are missing from the answer sheet still count as new work.
         if chosen == Origin::Sheet && self.has_unused_work() {
             return self.submitted.cloned();
         }

@@ -34,7 +34,7 @@ const READ_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug, Default, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Notes {
     format_version: u32,
-    /// The exercise that the lab was opened for.
+    /// The exercise that the student is currently working on.
     #[serde(default)]
     pub now: Option<String>,
     /// The number of lines already read from each node's shell history. The history is used only for nodes that were
@@ -135,7 +135,8 @@ impl Notes {
         Ok(result)
     }
 
-    /// Starts a new attempt at an exercise, on fresh machines. The previous attempt is kept unless it was read-only.
+    /// Starts a new attempt at an exercise, on fresh nodes. The previous attempt is kept unless all its commands were
+    /// read-only.
     pub fn begin(&mut self, exercise: &str) {
         self.now = Some(exercise.to_owned());
         self.seen.clear();
@@ -160,7 +161,8 @@ impl Notes {
         }
     }
 
-    /// Collects what happened on the nodes since the last call. The first call on fresh nodes enables their journals.
+    /// Collects what happened on the nodes since the last call. On fresh nodes, the first call turns on command
+    /// recording.
     pub fn follow(&mut self, cluster: &dyn Cluster) {
         let Some(exercise) = self.now.clone().filter(|_| self.owns_open_lab()) else { return };
         let down = cluster.broken().unwrap_or_default().nodes;
@@ -170,8 +172,8 @@ impl Notes {
         }
     }
 
-    /// Returns whether the open lab belongs to this assignment and is ready. The chapter alone doesn't show this,
-    /// because another assignment, or the book, may use the same chapter.
+    /// Returns whether the open lab belongs to this assignment and is ready. Comparing chapters isn't enough, because
+    /// another assignment, or the book, may use the same chapter.
     fn owns_open_lab(&self) -> bool {
         let folder = self.folder.canonicalize().ok();
         ProgressFile::load()
@@ -238,7 +240,8 @@ impl Notes {
         }
     }
 
-    /// Reads the new lines of the shell history, which is all that a node started by 0.1.0 records.
+    /// Reads the new lines of a node's shell history. Nodes that were started by release 0.1.0 keep no other record of
+    /// commands.
     fn read_history(&mut self, cluster: &dyn Cluster, node: &str) {
         let seen = *self.seen.entry(node.to_owned()).or_default();
         let result = run(cluster, node, &["tail", "-n", &format!("+{}", seen + 1), "/root/.bash_history"]);

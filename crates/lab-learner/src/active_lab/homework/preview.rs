@@ -1,4 +1,5 @@
-//! Replays a student's answers as the teacher's `swarmlab grade` will, but with only the checks that students can see.
+//! Runs a student's answers on a fresh cluster, as the teacher's `swarmlab grade` will, but evaluates only the checks
+//! that students can see.
 
 use classroom::Files;
 use classroom::assignment::Exercise;
@@ -20,7 +21,7 @@ pub struct Choice<'a> {
     pub exercise: &'a Exercise,
     /// The answers, the preferred one first.
     pub candidates: Vec<Candidate>,
-    /// The result of replaying the first candidate, once [`replay`] has run.
+    /// The result of running the first candidate on a fresh cluster. It is set by [`replay`].
     pub replay: Option<Replay>,
 }
 

@@ -1,6 +1,7 @@
-//! Updates an assignment's [`Notes`] from commands that run on the host.
+//! Updates an assignment's [`Notes`] when the student runs a `swarmlab` command outside the nodes.
 //!
-//! The lab daemon collects the journals only periodically, and it can't see `swarmlab fault`, `backup` or `reset`.
+//! The lab daemon alone isn't enough: it collects the nodes' command journals only periodically, and it can't see
+//! `swarmlab fault`, `backup` or `reset`.
 
 use std::path::PathBuf;
 
@@ -44,7 +45,7 @@ impl Recorder {
     }
 
     /// Records the commands that `swarmlab reset` ran to undo a step. Files and other objects survive such a reset, so
-    /// the student's earlier commands remain part of the answer. If the reset created fresh machines, the current
+    /// the student's earlier commands remain part of the answer. If the reset created fresh nodes instead, the current
     /// attempt is empty and there is nothing to undo.
     pub fn reset(&self, commands: &[Command]) -> Result<(), CliError> {
         self.collect_then(|notes| {

@@ -1,4 +1,5 @@
-//! Turns the recording of one attempt into commands that reach the same result in a replay.
+//! Turns the recording of one attempt into commands that reach the same result when the grader replays them on a fresh
+//! cluster.
 //!
 //! A replay has no keyboard, runs one command at a time and doesn't pause. Editor sessions are therefore replaced by
 //! commands that write the edited files, and annotations represent Ctrl-C, waiting, and the use of a second terminal.
@@ -14,15 +15,16 @@ use serde::{Deserialize, Serialize};
 
 use crate::journal::{MAX_FILE, classify};
 
-/// The exit codes of a command that a hangup, Ctrl-C, Ctrl-\ or Ctrl-Z stopped.
+/// The exit codes of a command that was stopped by a hangup, Ctrl-C, Ctrl-\ or Ctrl-Z.
 const INTERRUPTED: [i32; 4] = [129, 130, 131, 148];
 const NOT_FOUND: i32 = 127;
-/// How long to replay a command whose exit was never recorded, because it is still running or its terminal was closed.
+/// How long the grader lets a command run if the recording has no exit for it, because the command is still running or
+/// its terminal was closed.
 const UNFINISHED: Duration = Duration::from_secs(10);
-/// The shortest pause or overlap between two commands that gets an annotation.
+/// A pause or overlap between two commands is annotated in the answer only if it lasts at least this long.
 const NOTICEABLE: Duration = Duration::from_secs(1);
-/// The replacement for a `docker swarm unlock` whose key was typed at the hidden prompt. A replay replaces the
-/// placeholder key with the most recently printed unlock key, as it does for any key in an answer.
+/// The command that stands in for a `docker swarm unlock` whose key was typed at the hidden prompt. The grader replaces
+/// the placeholder with the most recently printed unlock key, as it does for any unlock key in an answer.
 const UNLOCK: &str = "echo SWMKEY-1-the-key-that-was-printed-last | docker swarm unlock";
 
 /// A recorded command. Release 0.1.0 stored only `node` and `line`, one entry for each line of the shell history.
@@ -30,7 +32,7 @@ const UNLOCK: &str = "echo SWMKEY-1-the-key-that-was-printed-last | docker swarm
 pub struct Line {
     /// The node that the command ran on, or `lab` for the host.
     pub node: String,
-    /// The command; empty for a `file` that is too large to record.
+    /// The command line. It is empty if this entry stands for a `file` that is too large to record.
     pub line: String,
     /// When the command began, as a timestamp from [`crate::journal::now`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -65,7 +67,7 @@ pub fn changes_something(lines: &[Line]) -> bool {
     replayed(lines).iter().any(|(_, line)| !classify::only_reads(&line.line))
 }
 
-/// Returns warnings about the parts of an attempt that a replay can't repeat.
+/// Returns warnings about the parts of an attempt that the grader can't reproduce.
 pub fn gaps(lines: &[Line]) -> Vec<String> {
     let gap = |line: &Line| match &line.file {
         Some(path) if line.line.is_empty() => Some(format!(
@@ -122,8 +124,8 @@ fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Opt
     if line.status.is_some_and(|status| INTERRUPTED.contains(&status)) || classify::never_ends(&line.line) {
         return Some(Annotation::Interrupted(between(began, ended)));
     }
-    // The command was waiting for its tasks while the student fixed the problem in another terminal. A replay is
-    // sequential, so it has to interrupt the waiting command before it can run the fix.
+    // The command was waiting for its service's tasks to start while the student fixed the problem in another terminal.
+    // The grader runs one command at a time, so it has to interrupt the waiting command before it can run the fix.
     if let Some(next) =
         next.filter(|next| between(*next, ended) > NOTICEABLE && line.line.starts_with("docker service"))
     {
@@ -135,7 +137,8 @@ fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Opt
     (needed && line.status == Some(0) && pause >= NOTICEABLE).then_some(Annotation::Waited(pause))
 }
 
-/// The replay's shells on one node. Terminals share a shell until one of them changes its directory or variables.
+/// Maps the student's terminals on one node to the shells in which the grader runs their commands. Terminals share a
+/// shell until one of them changes its directory or variables.
 #[derive(Default)]
 struct Shells<'a> {
     /// The terminals that have a shell of their own. The first entry owns shell 1.
@@ -180,15 +183,16 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
 }
 
 fn is_replayed(line: &Line) -> bool {
-    // A replay ignores `sudo`, so a command that failed in the lab because `sudo` isn't installed would take effect in
-    // the replay.
+    // The grader ignores a leading `sudo`, so a command that failed in the lab because `sudo` isn't installed would
+    // take effect during grading.
     let failed_sudo = line.line.starts_with("sudo ") && line.status.is_some_and(|status| status != 0);
     let never_ran = (failed_sudo || line.status == Some(NOT_FOUND)) && shell::calls(&line.line).len() == 1;
     !line.line.is_empty() && (line.node == LAB_NODE || !never_ran && !classify::only_displays(&line.line))
 }
 
-/// Splits a line such as `cd app && vi a.yml && docker stack deploy ...` into the parts before and after its editors.
-/// The edited files were recorded when the line ended, so the second part is ordered after that time.
+/// Splits a line such as `cd app && vi a.yml && docker stack deploy ...` into the parts before and after its editor
+/// commands. The edited files were recorded when the line ended, so the second part gets the line's end time, which
+/// sorts it after those files.
 fn split_at_editors(line: Line) -> Vec<Line> {
     let editors: Vec<_> = shell::calls(&line.line).into_iter().filter(classify::edits).collect();
     let (Some(first), Some(last)) = (editors.first(), editors.last()) else { return vec![line] };
