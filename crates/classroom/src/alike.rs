@@ -20,7 +20,7 @@ use crate::text::cut;
 pub struct Alike {
     /// The ids of the two students who submitted the sheets.
     pub students: [String; 2],
-    /// The percentage of the shorter sheet's distinctive content that also appears in the other.
+    /// The percentage of the shorter sheet's content, weighted by rarity, that also appears in the other sheet.
     pub percent: u32,
     /// Up to five of the rarest shared lines.
     pub lines: Vec<String>,
@@ -28,8 +28,8 @@ pub struct Alike {
 
 /// The minimum number of sheets needed to estimate how rare a line or word is.
 const MIN_SHEETS: usize = 5;
-/// Two sheets are only reported if the weight that they share, in bits, is at least this value plus log2 of the number
-/// of pairs in the class.
+/// Two sheets are only reported if the rarity weights of their shared lines and words add up to at least this many
+/// bits, plus log2 of the number of pairs of sheets in the class.
 const MIN_EXTRA_BITS: u32 = 18;
 /// Two sheets are only reported if at least this percentage of the shorter sheet also appears in the other.
 const MIN_PERCENT: u32 = 33;
@@ -42,12 +42,12 @@ struct StudentFeatures<'a> {
     student: &'a str,
     /// The sorted indexes of the features that have a nonzero weight and also appear in other sheets.
     shared: Vec<usize>,
-    /// The total weight of the student's lines.
+    /// The sum of the rarity weights of the student's lines.
     weight: u32,
 }
 
-/// Compares the students' latest submissions pairwise, and returns the most similar pairs first. `edition` can be the
-/// edition of any student.
+/// Compares the students' latest submissions pairwise, and returns the most similar pairs first. `edition` can be any
+/// student's version of the assignment.
 pub fn alike(assignment: &Assignment, edition: &Edition, submissions: &[Submission]) -> Vec<Alike> {
     let mut last: BTreeMap<&str, &Submission> = BTreeMap::new();
     for submission in submissions.iter().filter(|submission| submission.sheet.is_some()) {
@@ -117,7 +117,7 @@ fn weighted_features<'t, 'a>(sheets: &'t [(&str, BTreeSet<Feature<'a>>)]) -> Vec
     }
     let weighted = sheet_counts.into_iter().map(|(feature, count)| {
         let total = answering.get(feature.1).copied().unwrap_or(1);
-        // Anything that more than a quarter of the class wrote is just a common approach.
+        // Give no weight to a line or word that more than a quarter of the class wrote: it's just a common approach.
         (feature, if count > 2.max(total / 4) { 0 } else { quarter_bits(total, count) }, count)
     });
     weighted.collect()
@@ -140,8 +140,8 @@ fn quarter_bits(total: u64, count: u64) -> u32 {
     (total.pow(4) / count.pow(4)).checked_ilog2().unwrap_or(0)
 }
 
-/// Returns the lines and words of a submission. Values that are specific to the student's variant are replaced by the
-/// placeholders that they came from.
+/// Returns the lines and words of a submission. Values that differ from student to student, such as a port number, are
+/// replaced by the placeholders that they came from.
 fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feature<'a>> {
     let values = assignment.values(&submission.student.id);
     // Don't replace short values such as `3`, because they also occur by coincidence.
@@ -164,7 +164,7 @@ fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feat
     features
 }
 
-/// Returns the lines and words of the assignment's own tasks, solutions, hints and demos.
+/// Returns the lines and words of the assignment's own instructions, solutions, hints and demos.
 fn known(edition: &Edition) -> BTreeSet<String> {
     let mut known = BTreeSet::from([String::new()]);
     for exercise in &edition.exercises {

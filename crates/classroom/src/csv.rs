@@ -15,8 +15,8 @@ pub struct Row {
 
 /// Parses all non-empty rows. An unclosed quote is reported, because it swallows the remaining rows.
 pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
-    // The parser silently accepts an unclosed quote. To detect that, append this line: an unclosed quote swallows it,
-    // so it isn't returned as a row.
+    // The parser silently accepts an unclosed quote. To detect one, this extra line is appended to the input: if the
+    // line doesn't come back as a row, an unclosed quote has swallowed it.
     const END: &str = "\nend";
     // Excel can declare the separator in a `sep=` line.
     let declared = text.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
@@ -73,8 +73,8 @@ fn separator(text: &str) -> u8 {
 /// as OWASP advises (<https://owasp.org/www-community/attacks/CSV_Injection>).
 pub fn row<'a>(cells: impl IntoIterator<Item = &'a str>) -> String {
     let cells: Vec<String> = cells.into_iter().map(defuse_formula).collect();
-    // In many locales, spreadsheets also split cells at `;` and tabs. Without quotes, the second half of `a;=1+1` would
-    // become a formula.
+    // In many locales, spreadsheets also split cells at `;` and tabs, so quote cells that contain them. Otherwise the
+    // second half of `a;=1+1` would become a formula.
     let fragile = cells.iter().any(|cell| cell.contains([';', '\t']) || cell.trim() != cell);
     let style = if fragile { QuoteStyle::Always } else { QuoteStyle::Necessary };
     let mut writer = WriterBuilder::new().quote_style(style).terminator(Terminator::CRLF).from_writer(Vec::new());

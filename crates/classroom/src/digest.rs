@@ -1,4 +1,4 @@
-//! SHA-256 over several inputs, and the HMAC (RFC 2104) that variants are derived from.
+//! SHA-256 over several inputs, and the HMAC (RFC 2104) from which each student's placeholder values are derived.
 
 use sha2::{Digest, Sha256};
 

@@ -23,8 +23,8 @@ pub struct Due {
 pub struct LateRule {
     /// How long after the deadline a submission still counts as on time.
     pub grace: Duration,
-    /// The length of a penalty period. A partial period counts as a whole one, and periods are counted from the
-    /// deadline.
+    /// The length of a penalty period, such as a day. Periods are counted from the deadline, and a partial period
+    /// counts as a whole period.
     pub each: Duration,
     /// The penalty per period, as a percentage of the points earned.
     pub costs: u32,

@@ -16,7 +16,7 @@ pub struct Files {
     bytes: usize,
 }
 
-/// Metadata files that operating systems, editors and version control leave in folders.
+/// The names of metadata files that operating systems, editors and version control systems leave in folders.
 const JUNK: &[&str] = &["__MACOSX", ".DS_Store", "Thumbs.db", "desktop.ini", ".git", ".gitignore", ".idea", ".vscode"];
 
 impl Files {

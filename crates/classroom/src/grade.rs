@@ -1,8 +1,8 @@
-//! Converts replay results to points. The same replay always produces an identical grade.
+//! Converts the results of running a student's answers to points. The same results always produce the same grade.
 //!
 //! The scoring rules, which the book's section for teachers describes:
 //!
-//! - An exercise's points are divided by the weights of its checks. Checks that also pass before the exercise (`always`
+//! - An exercise's points are split among its checks by weight. Checks that also pass before the exercise (`always`
 //!   in `lab.toml`) earn nothing unless at least one other check passes.
 //! - Hint penalties, and then late penalties, deduct a percentage of the points earned.
 //! - Checks that this machine can't run (`requires`, `skip`) count towards neither the earned nor the possible points.
@@ -20,7 +20,7 @@ use crate::submission::Submission;
 use crate::text::cut;
 use crate::{Points, Student, limits};
 
-/// The result of replaying the answer to one exercise.
+/// The result of a replay: running a student's commands for one exercise again, on a fresh cluster.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Replay {
     /// The exercise's id.
@@ -29,11 +29,11 @@ pub struct Replay {
     pub commands: Vec<Ran>,
     /// The results of [`Exercise::checks`], matched by id.
     pub checks: Vec<CheckReport>,
-    /// The infrastructure error that prevented the replay, if any.
+    /// The infrastructure error that prevented the student's commands from being run and checked, if any.
     pub trouble: Option<String>,
 }
 
-/// A student's command that was replayed.
+/// A student's command that the grader ran, with its result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Ran {
     /// Its 1-based line in the sheet.
@@ -72,7 +72,7 @@ pub enum Standing {
     Trouble,
     /// No answers could be parsed. The submission has no score until a person has reviewed it.
     Unreadable,
-    /// Nothing was submitted before submissions closed.
+    /// The student submitted nothing before the cutoff.
     Missing,
 }
 
@@ -101,8 +101,8 @@ pub struct Grade {
     pub exercises: Vec<ExerciseGrade>,
     /// Problems with the submission, each with a line number and a fix.
     pub notes: Vec<Diagnostic>,
-    /// The students whose variant matches this submission better than the submitter's own variant does, which suggests
-    /// copying.
+    /// The students whose placeholder values match this submission better than the submitter's own values do, which
+    /// suggests copying.
     pub fits: Vec<String>,
 }
 
@@ -128,7 +128,7 @@ pub struct ExerciseGrade {
     pub trouble: Option<String>,
     /// The checks, hidden ones last.
     pub checks: Vec<CheckGrade>,
-    /// The student's commands, with their output from the replay.
+    /// The student's commands, with the output that they produced during grading.
     pub commands: Vec<Ran>,
 }
 
@@ -147,7 +147,8 @@ pub struct CheckGrade {
 }
 
 impl Assignment {
-    /// Grades a submission from its replays. Unanswered exercises need no replay. `variants` covers the whole class.
+    /// Grades a submission from `replays`, the results of running its answers on fresh clusters. Unanswered exercises
+    /// need no such result. `variants` holds the placeholder values of every student in the class.
     pub fn grade(&self, edition: &Edition, variants: &Variants, submission: &Submission, replays: &[Replay]) -> Grade {
         let mut notes = submission.notes.clone();
         let Some(sheet) = &submission.sheet else {

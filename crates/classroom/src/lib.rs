@@ -25,7 +25,7 @@
 //! # ) -> Result<(), Vec<lab::Diagnostic>> {
 //! let assignment = Assignment::read(&folder, &book)?;
 //! let (roster, roster_notes) = Roster::read("roster.csv", folder.get("roster.csv").unwrap_or_default());
-//! let any = assignment.edition_of("")?; // Any edition works for the parts that don't vary.
+//! let any = assignment.edition_of("")?; // Any student's version works for the parts that don't vary.
 //! let variants = assignment.variants(&roster);
 //! let submissions = collect(&assignment, &any, &roster, uploads);
 //! let mut grades = Vec::new();

@@ -35,7 +35,7 @@ pub const ATTEMPTS: i64 = 1000;
 pub const SHOWN_CHARS: usize = 1500;
 /// The maximum number of commands that a report shows per exercise.
 pub const SHOWN_COMMANDS: usize = 30;
-/// The maximum number of examples per mistake on the teacher's page.
+/// The maximum number of examples per mistake in the teacher's HTML report.
 pub const EXAMPLES: usize = 3;
 /// The maximum number of pairs of similar sheets to report. A teacher wouldn't review more.
 pub const ALIKE: usize = 100;

@@ -9,7 +9,7 @@ use crate::{csv, limits, text};
 /// One student.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Student {
-    /// The student's unique id, from which their variant is derived.
+    /// The student's unique id, from which their placeholder values in an assignment are derived.
     pub id: String,
     /// The full name. Empty if unknown.
     pub name: String,
@@ -198,7 +198,8 @@ impl Roster {
         let mut ambiguous = false;
         for student in &self.students {
             let (first, last) = (&student.first_name, &student.last_name);
-            // Canvas writes `lovelaceada`, Moodle `Ada Lovelace`, and others `Lovelace, Ada`.
+            // Try each way of writing a name: `lovelaceada` in Canvas, `Ada Lovelace` in Moodle, and `Lovelace, Ada` in
+            // other course management systems.
             let keys = [
                 student.id.clone(),
                 student.email.clone(),

@@ -250,7 +250,7 @@ impl Script {
         self.dangling = first == '|' || length == 2;
         match first {
             '(' => self.subshells += 1,
-            // Saturate, because `case` patterns close a parenthesis that was never opened.
+            // Saturate at zero, because a `case` pattern ends with a `)` that has no matching `(`.
             ')' => self.subshells = self.subshells.saturating_sub(1),
             _ => {}
         }

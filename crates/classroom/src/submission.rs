@@ -57,14 +57,14 @@ pub struct Submission {
     pub submitted: Option<Timestamp>,
     /// The 1-based attempt number.
     pub attempt: u32,
-    /// Whether to grade this submission. False if a later one replaces it, it exceeds the attempt limit, it arrived
-    /// after submissions closed, or it is unreadable.
+    /// Whether to grade this submission. False if a later submission replaces it, or if it exceeds the attempt limit,
+    /// arrived after the cutoff or is unreadable.
     pub counts: bool,
     /// The sheet's path for messages, including the submission's name.
     pub sheet_path: String,
     /// The answers, or `None` if there is no sheet for this assignment.
     pub sheet: Option<Sheet>,
-    /// The files next to the sheet, which go into the commands' working directory.
+    /// The files submitted with the answer sheet. The grader copies them to the directory in which the commands run.
     pub files: Files,
     /// Problems with the submission.
     pub notes: Vec<Diagnostic>,
@@ -74,8 +74,8 @@ pub struct Submission {
 
 /// Unpacks all submissions and matches them to students. The result is sorted in roster order, and then by attempt.
 ///
-/// `edition` can be the edition of any student. The input is consumed lazily, so it doesn't need to be in memory all at
-/// once.
+/// `edition` can be any student's version of the assignment. The input is consumed lazily, so it doesn't need to be in
+/// memory all at once.
 pub fn collect(
     assignment: &Assignment,
     edition: &Edition,
@@ -277,8 +277,8 @@ fn is_markdown(path: &str) -> bool {
     (path.ends_with(".md") || path.ends_with(".markdown")) && !path.contains("__macosx")
 }
 
-/// Returns the path of the most likely sheet, preferring the standard name, then files with answers, then the
-/// shallowest path.
+/// Returns the path of the file that is most likely the answer sheet. It prefers the standard file name, then files
+/// that contain answers, and then the shallowest path.
 fn find_sheet(files: &Files) -> Option<String> {
     let texts = files.iter().filter(|(path, content)| {
         // Some editors save every text file as `.txt`.

@@ -43,7 +43,7 @@ pub type Choices = BTreeMap<String, Choice>;
 /// The value of each placeholder in one student's variant.
 pub type Values = BTreeMap<String, String>;
 
-/// Derives a student's variant. Different placeholders get different values where possible.
+/// Derives the value of each placeholder for one student. Different placeholders get different values where possible.
 pub fn draw(choices: &Choices, secret: &[u8], assignment: &str, student: &str) -> Values {
     let mut values = Values::new();
     for (name, choice) in choices {
@@ -100,11 +100,11 @@ pub fn fill_toml(text: &str, choices: &Choices, values: &Values) -> String {
     fill(&bare, values)
 }
 
-/// Returns the students whose variant matches the commands in `written` better than the submitter's own variant does,
-/// which suggests copying.
+/// Returns the students whose placeholder values match the commands in `written` better than the submitter's own values
+/// do, which suggests copying.
 ///
-/// `right` is the model solution for the submitter's variant, and determines which placeholders are relevant. `others`
-/// holds the other students' variants.
+/// `right` is the model solution with the submitter's values, and determines which placeholders are relevant. `others`
+/// holds the other students' values.
 ///
 /// A match means little if a placeholder has few possible values: a student who mistypes 3 as 4 may hit another
 /// student's value. A match is therefore only reported if its odds of occurring by chance are at most one in 256.
@@ -131,7 +131,7 @@ pub fn fits<'a>(
     let all: u32 =
         relevant.iter().filter_map(|name| choices.get(*name)).map(|choice| choice.count().max(1).ilog2()).sum();
     if best >= all {
-        // No other variant can match better.
+        // Stop early, because no other student's values can match better than the submitter's own.
         return Vec::new();
     }
     let mut matching_students = Vec::new();

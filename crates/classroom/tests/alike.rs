@@ -1,4 +1,4 @@
-//! Tests that copies are detected and that honest work isn't flagged.
+//! Tests that copied answer sheets are detected and that honest work isn't flagged.
 #![allow(clippy::unwrap_used)]
 
 mod class;

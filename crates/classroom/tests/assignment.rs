@@ -1,4 +1,4 @@
-//! Tests parsing assignments, generating variants and handouts, and reading sheets back.
+//! Tests parsing assignments, generating per-student versions and handouts, and parsing the generated answer sheets.
 #![allow(clippy::unwrap_used)]
 
 mod class;

@@ -102,7 +102,7 @@ fn finished_students_and_those_in_other_chapters_have_their_own_positions() {
     let mut room = Room::new(plan());
     here(&mut room, at("Ada", 7), 0);
     here(&mut room, State { chapter: "chapter-4".into(), ..at("Bob", 2) }, 0);
-    // In an assignment's lab, the next step may not be one of its exercises.
+    // A student who works on an assignment may report a step of the lab that isn't one of the assignment's exercises.
     here(&mut room, State { at: Some("between".into()), ..at("Cy", 3) }, 0);
     let positions: Vec<&Position> = room.students().into_iter().map(|one| &one.position).collect();
     assert_eq!(positions, [&Position::Through, &Position::Elsewhere("chapter-4".into()), &Position::At(2)]);

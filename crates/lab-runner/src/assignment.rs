@@ -14,7 +14,7 @@ use crate::folder;
 pub struct Class {
     /// The assignment.
     pub assignment: Assignment,
-    /// The generic edition of the assignment, which isn't specific to any student.
+    /// The generic version of the assignment, which isn't specific to any student.
     pub any: Edition,
     /// The students in the class.
     pub roster: Roster,

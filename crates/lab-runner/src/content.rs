@@ -1,4 +1,5 @@
-//! Locates chapters, labs and fixtures in a given directory, in the enclosing checkout, or in the binary.
+//! Locates chapters, labs and fixtures. They can be in a directory that the user names, in the Git checkout that
+//! contains the current directory, or embedded in the binary.
 //!
 //! A [`Content`] is a tree with `book/` and `labs/`. Each directory in `labs/` is a lab; the chapter for
 //! `labs/chapter-3` is `book/src/chapter-3.md`.
@@ -53,10 +54,12 @@ pub enum Content {
     Assignment(PathBuf),
 }
 
-/// The file that identifies an assignment folder, and the line in it that marks a handout.
+/// The name of the file that identifies an assignment folder, and the line in that file that marks the folder as the
+/// students' copy.
 const ASSIGNMENT: (&str, &str) = ("assignment.toml", "handout = true");
 
-/// Parses a lab like [`Source::parse`], and also validates the commands and checks that run on the host (`lab$`).
+/// Parses a lab like [`Source::parse`], and also validates the commands and checks that run on the learner's own
+/// machine (those with the `lab$` prompt).
 pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
     let lab = source.parse(false)?;
     let (chapter_path, lab_path) = (&source.chapter_path, &source.lab_path);
@@ -103,8 +106,8 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
 }
 
 impl Content {
-    /// Returns the first content that is available: `labs_dir` (`--labs DIR`), the handout or checkout that contains
-    /// the current directory, or the content embedded in the binary.
+    /// Locates the chapters and labs. Uses `labs_dir` (`--labs DIR`) if it's set, or else the assignment handout or Git
+    /// checkout that contains the current directory, or else the content embedded in the binary.
     pub fn find(labs_dir: Option<&Path>) -> Result<Self, ContentError> {
         let is_handout = |folder: &Path| {
             let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
@@ -169,7 +172,7 @@ impl Content {
         Ok(ids)
     }
 
-    /// Reads the source files of the lab `id`.
+    /// Reads the chapter and the `lab.toml` of the lab `id`.
     pub fn source(&self, id: &str) -> Result<Source, ContentError> {
         if let Self::Assignment(folder) = self {
             if !self.is_exercise(id) {
@@ -265,8 +268,8 @@ impl Content {
         if diagnostics.is_empty() { Ok(labs) } else { Err(ContentError::Malformed(diagnostics)) }
     }
 
-    /// Returns the directory with a lab's fixtures, or `None` if the lab has none. Embedded fixtures are extracted to
-    /// `dest`, which must exist for as long as they are used.
+    /// Returns the directory with a lab's fixtures (the files that nodes see in `/lab`), or `None` if the lab has none.
+    /// Embedded fixtures are extracted to `dest`, which must exist for as long as they are used.
     pub fn fixtures(&self, id: &str, dest: &Path) -> Result<Option<PathBuf>, ContentError> {
         match self {
             Self::Folder(folder) => {

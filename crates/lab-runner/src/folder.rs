@@ -20,8 +20,8 @@ const TIMES: &str = "submitted.csv";
 /// Gradescope's metadata file, in the parent folder of a submission.
 const GRADESCOPE: &str = "submission_metadata.json";
 
-/// Returns the assignment folder: `explicit` if given, or else the nearest assignment folder at or above one of the
-/// folders in `search_from`.
+/// Returns the assignment folder. This is `explicit` if it's set, or else the nearest assignment folder at or above one
+/// of the folders in `search_from`.
 pub fn assignment(explicit: Option<&Path>, search_from: &[&Path]) -> Result<PathBuf, CliError> {
     if let Some(folder) = explicit {
         return match folder.join(ASSIGNMENT).is_file() {
@@ -128,7 +128,7 @@ impl UnreadSubmission {
     }
 }
 
-/// Reads a file, up to one byte more than the size limit.
+/// Reads a file, stopping one byte past the size limit so that an oversized file can be detected.
 fn entry(path: &Path) -> Entry {
     match fs::symlink_metadata(path) {
         Ok(metadata) if metadata.is_symlink() => return Entry::Link,

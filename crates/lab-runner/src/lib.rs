@@ -1,5 +1,6 @@
-//! Runs the steps of a lab on a cluster and checks them: finds the content, executes commands, replays answers and writes reports.
-//! The mdBook preprocessor is here too, so that the book shows the same steps that are run.
+//! Runs the steps of a lab on a cluster and checks them. It finds chapters and labs, executes commands, runs students'
+//! answers for grading and writes reports. The mdBook preprocessor is here too, so that the book shows the same steps
+//! that are run.
 //!
 //! This crate knows nothing about a learner's progress.
 

@@ -12,7 +12,7 @@ use tokio::sync::Semaphore;
 /// How many ports to try, starting at the default port.
 const PORT_ATTEMPTS: u16 = 10;
 
-/// Listens on the loopback address, on `port` if given, or else on the first free port from `default_port` up.
+/// Listens on the loopback address. Uses `port` if it's set, or else the first free port from `default_port` up.
 pub fn bind_local(port: Option<u16>, default_port: u16) -> io::Result<std::net::TcpListener> {
     let bind = |port| std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port));
     match port {

@@ -8,7 +8,8 @@ use lab::{Lab, NewOutput, Source};
 
 use crate::content::ContentError;
 
-/// Replaces the recordings in the chapter at `path` with the output in `report`. Returns whether anything changed.
+/// Replaces the recorded command output in the chapter at `path` with the output in `report`. Returns whether anything
+/// changed.
 pub fn update(path: &Path, source: &Source, lab: &Lab, report: &Report) -> Result<bool, ContentError> {
     let mut outputs = Vec::new();
     for step in report.steps.iter().filter(|s| s.kind == "demo") {

@@ -1,4 +1,5 @@
-//! Replays a student's answer in its own cluster, and retries if the result may be the grading machine's fault.
+//! Replays a student's answer: runs its commands again, on a fresh cluster. The replay is repeated if a failure may be
+//! the grading machine's fault.
 //!
 //! Only a failure to reach the exercise's starting state counts as an infrastructure error. If the cluster starts
 //! correctly and breaks after the same commands on every attempt, the answer fails. Otherwise, a student could avoid a
@@ -24,9 +25,9 @@ use crate::executor::{Executor, ExecutorState, Proof, Snapshot, StartError, boot
 use crate::worker_pool::{self, Jobs, Semaphore};
 use lab_cluster::engine::{self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, Lifetime};
 
-/// The maximum number of replays of one answer. After that, the last result counts.
+/// The maximum number of times that the grader runs one answer. After that, the last result is final.
 const ATTEMPTS: u32 = 3;
-/// A starting state is saved if at least this many answers need it.
+/// An exercise's starting state is saved as a snapshot if at least this many answers start from it.
 const SHARED_BY: usize = 3;
 
 /// Returns the wait policy for grading. It waits longer than the policy for learners, because the student can't rerun
@@ -39,7 +40,7 @@ fn wait_policy(step: &Step) -> WaitPolicy {
     }
 }
 
-/// Replays answers, each in a new cluster.
+/// Runs students' answers for grading, each on a fresh cluster.
 pub struct Replayer<'a> {
     engine: &'a dyn Engine,
     content: &'a Content,
@@ -56,17 +57,18 @@ pub struct Replayer<'a> {
 
 impl Drop for Replayer<'_> {
     fn drop(&mut self) {
-        // Snapshots contain files owned by the sandbox's users, which `TempDir` can't delete.
+        // Delete the snapshots explicitly, because they contain files that belong to the sandbox's user ids and that
+        // `TempDir` can't delete.
         self.starts.values().for_each(|(snapshot, _)| snapshot.discard());
     }
 }
 
 /// Returns whether to snapshot an exercise's starting state.
 ///
-/// A snapshot pays off if an earlier step waits for a rolling update, which takes up most of such a replay. Processes
-/// restart in a restored cluster and the answer runs immediately, so the exercise's `given` checks must probe the
-/// running application, not just the API. Only the book's exercises qualify, because `verify` tests them by grading
-/// their example answers in the same way. The decision doesn't depend on measured time.
+/// A snapshot pays off if an earlier step waits for a rolling update, because that wait takes up most of the grading
+/// time. Processes restart in a restored cluster and the answer runs immediately, so the checks of the starting state
+/// (`given`) must probe the running application, not just the API. Only the book's exercises qualify, because `verify`
+/// tests them by grading their example answers in the same way. The decision doesn't depend on measured time.
 fn is_worth_saving(exercise: &Exercise) -> bool {
     let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
     let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
@@ -82,7 +84,7 @@ fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
     digest::key(&files.chain([steps.as_bytes()]).collect::<Vec<_>>())
 }
 
-/// How long the replay of an answer took.
+/// How long it took to run and check one answer.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReplayTiming {
     /// The time from booting the cluster to the exercise's starting state, excluding the wait for other clusters to
@@ -92,9 +94,9 @@ pub struct ReplayTiming {
     pub all: Duration,
 }
 
-/// An answer to be replayed.
+/// A student's answer to one exercise, with everything that is needed to run it.
 pub struct Answer<'a> {
-    /// The student's variant of the exercise.
+    /// The student's version of the exercise.
     pub exercise: &'a Exercise,
     /// The files mounted at `/lab`, for a teacher's own lab.
     pub fixtures: Option<&'a Files>,
@@ -111,7 +113,8 @@ pub fn step_with_all_checks(exercise: &Exercise) -> Step {
 }
 
 impl<'a> Replayer<'a> {
-    /// Creates a replayer that boots clusters on `engine`. `content` provides the fixtures of the book's labs.
+    /// Creates a replayer that boots clusters on `engine`. For the book's labs, `content` provides the files that nodes
+    /// see in `/lab`.
     pub fn new(engine: &'a dyn Engine, content: &'a Content) -> io::Result<Self> {
         Ok(Self {
             engine,
@@ -125,7 +128,7 @@ impl<'a> Replayer<'a> {
         })
     }
 
-    /// Snapshots the starting states that several of these replays share and that are slow to reach.
+    /// Snapshots each starting state that is slow to reach and that several of the answers to be graded start from.
     pub fn prepare_snapshots<'e>(
         &mut self,
         replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>,
@@ -146,16 +149,16 @@ impl<'a> Replayer<'a> {
         self.starts.append(&mut starts);
     }
 
-    /// Prepares and snapshots a starting state. Errors are ignored here: without a snapshot, each replay runs the
-    /// earlier steps itself and reports any error.
+    /// Prepares and snapshots a starting state. Errors are ignored here: without a snapshot, the earlier steps run
+    /// again for each answer, and any error is reported then.
     fn save_start(
         &self,
         key: &str,
         exercise: &Exercise,
         fixtures: Option<&Files>,
     ) -> Option<(Snapshot, ExecutorState)> {
-        // Boot without `strict`, because the disks of a strict cluster can't be read from outside it. This is safe
-        // because only the author's steps run here.
+        // Boot without `strict` (resource limits for untrusted commands), because the disks of a strict cluster can't
+        // be read from outside it. This is safe because only the lab author's steps run here.
         let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
         let lacks = |feature: &str| self.engine.lacks(feature);
         let (mut executor, before) = (Executor::for_grading(&*cluster, &lacks), exercise.before());
@@ -166,7 +169,8 @@ impl<'a> Replayer<'a> {
         Some((snapshot?, executor.state()))
     }
 
-    /// Replays an answer until the result is reliable, and also returns how long that took.
+    /// Runs and checks an answer on a fresh cluster, repeating that if a failure may be the grading machine's fault.
+    /// Also returns how long it took.
     pub fn replay(&self, answer: &Answer<'_>) -> (Replay, ReplayTiming) {
         let (began, mut timing) = (Instant::now(), ReplayTiming::default());
         let replay = self.replay_until_reliable(answer, &mut timing.start);
@@ -174,7 +178,8 @@ impl<'a> Replayer<'a> {
         (replay, timing)
     }
 
-    /// Replays an answer up to [`ATTEMPTS`] times, adding the time spent on reaching the starting state to `start`.
+    /// Runs an answer up to [`ATTEMPTS`] times, each time on a fresh cluster. `start` accumulates the time spent on
+    /// reaching the exercise's starting state.
     fn replay_until_reliable(&self, answer: &Answer<'_>, start: &mut Duration) -> Replay {
         let step = step_with_all_checks(answer.exercise);
         let blank = Replay { exercise: answer.exercise.id.clone(), commands: vec![], checks: vec![], trouble: None };
@@ -267,7 +272,7 @@ impl<'a> Replayer<'a> {
         Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, fixtures_dir) })
     }
 
-    /// Waits until few enough other clusters are booting, then boots a cluster. Also returns the time at which the boot
+    /// Boots a cluster, first waiting if too many other clusters are booting. Also returns the time at which the boot
     /// started.
     fn boot(&self, spec: &ClusterSpec) -> Result<(Arc<dyn Cluster>, Instant), EngineError> {
         let _permit = self.boots.acquire();
@@ -330,8 +335,8 @@ fn copy_submitted_files(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<()
     Ok(())
 }
 
-/// Adapts the result of a replay to another answer sheet with equivalent commands, whose line numbers and copied ids
-/// may differ.
+/// Adapts the result of running one answer so that it can be reused for another answer sheet with equivalent commands.
+/// The line numbers and object ids in that sheet may differ.
 pub fn adapt_to_sheet(mut replay: Replay, exercise: &str, commands: &[Command]) -> Replay {
     exercise.clone_into(&mut replay.exercise);
     for (ran, command) in replay.commands.iter_mut().zip(commands) {

@@ -15,7 +15,7 @@ pub fn columns() -> usize {
 
 /// Wraps Markdown text at word boundaries, preserving paragraphs, lists and code blocks.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
-    // Options and paths must stay in one piece, so that they can be copied.
+    // Don't break command-line options and paths across lines, so that they can be copied.
     let layout = textwrap::Options::new(columns).break_words(false).word_splitter(NoHyphenation);
     let mut lines = Vec::new();
     let mut words: Vec<&str> = Vec::new();

@@ -11,15 +11,15 @@ use std::time::{Duration, Instant};
 
 /// The number of concurrent clusters that usually keeps one CPU busy.
 const JOBS_PER_CPU: u64 = 5;
-/// The maximum number of jobs that run regardless of CPU load.
+/// The upper limit on [`Jobs::base`], the number of jobs that run regardless of CPU load.
 const MAX_BASE_JOBS: u64 = 32;
 /// The maximum number of jobs in total.
 const MAX_JOBS: usize = 96;
-/// How often to consider starting an extra job, and the fraction of CPU time that must have been idle for the job to
-/// start.
+/// How often to consider starting an extra job. The next constant is the fraction of CPU time that must have been idle
+/// for the job to start.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const MIN_IDLE_FRACTION: f64 = 0.25;
-/// The memory that a cluster may need during a replay, in bytes.
+/// The memory that a cluster may need while an answer is graded on it, in bytes.
 const CLUSTER_MEMORY: u64 = 200 << 20;
 
 /// Returns the number of CPUs.
@@ -37,7 +37,8 @@ pub struct Jobs {
 }
 
 impl Jobs {
-    /// Returns exactly the requested number of jobs, or else limits based on this machine's CPUs and memory.
+    /// Returns limits that allow exactly the `requested` number of jobs. Without a request, the limits are based on
+    /// this machine's CPUs and memory.
     pub fn of(requested: Option<u16>) -> Self {
         if let Some(requested) = requested {
             return Self { base: requested.into(), max: requested.into() };

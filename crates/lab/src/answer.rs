@@ -54,7 +54,8 @@ pub fn answers(path: &str, text: &str, node: &dyn Fn(&str) -> String) -> (Vec<An
 /// Parses the commands of an answer block whose opening fence is on `fence_line`. Any command output in the block is
 /// ignored.
 fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
-    // Many web pages write a prompt as `$ docker ps`.
+    // Also accept a `$` prompt without a node name, as in `$ docker ps`, because many web pages write commands that
+    // way.
     let parse_prompt = |line| prompt(line).or_else(|| Some((node, line.strip_prefix("$ ")?.trim_end())));
     let bare = !lines.iter().any(|(_, line)| parse_prompt(line).is_some());
     let mut commands: Vec<ConsoleCommand> = Vec::new();

@@ -98,7 +98,8 @@ pub(crate) fn read(
     Some(blocks)
 }
 
-/// Returns the text between the braces of an info string such as `console {step=a}`, if it has a `step` attribute.
+/// Returns the text between the braces on a code fence's opening line, such as `console {step=a}`, if that text has a
+/// `step` attribute.
 fn attributes(info: &str) -> Option<&str> {
     let open = info.find('{')?;
     let inner = info.get(open + 1..)?;
@@ -299,6 +300,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
 
 /// Returns the offset after the last line, where the closing fence starts.
 fn end_of(lines: &[(usize, &str)], default: usize) -> usize {
-    // This assumes "\n" line endings rather than "\r\n", because the rewriter works on files as git stores them.
+    // This assumes "\n" line endings rather than "\r\n", because recorded output is only rewritten in files as Git
+    // stores them.
     lines.last().map_or(default, |(o, l)| o + l.len() + 1)
 }

@@ -3,7 +3,7 @@
 
 use crate::{Step, StepKind};
 
-/// Whether a demo's commands appear in the nodes' shell histories.
+/// Whether the commands of a demo (a step whose commands the book shows) appear in the nodes' shell histories.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Typed {
     /// At least one command is missing from the histories.
@@ -37,7 +37,8 @@ impl Evidence {
             (StepKind::Exercise, _) => self.started,
             (StepKind::Demo, Typed::Exact) => true,
             (StepKind::Demo, Typed::No) if !self.claimed => false,
-            // A read-only demo has no check that could have failed.
+            // Require the checks to have failed earlier, unless the demo is read-only and has no check that could have
+            // failed.
             (StepKind::Demo, _) => self.saw_failing || !step.is_observable(),
         }
     }

@@ -27,7 +27,7 @@ impl Held {
     }
 }
 
-/// Tracks one check from its first observation to its verdict.
+/// Tracks one check from its first observation to its final result.
 #[derive(Debug)]
 pub struct Watch {
     rule: Option<Eventually>,
@@ -51,8 +51,8 @@ impl Watch {
         Self { rule, started: None, passing: None, extension: Duration::ZERO }
     }
 
-    /// Extends a nonzero `stable_for` by `extension`. When nodes report their state late, a check may pass on stale
-    /// data.
+    /// Makes the check keep passing for `extension` longer, if it has a nonzero `stable_for`. Use this when nodes
+    /// report their state late, because the check may then pass on stale data.
     pub fn hold_longer(&mut self, extension: Duration) {
         self.extension = extension;
     }
@@ -82,7 +82,7 @@ impl Watch {
                     result.seen.push_str(&format!(" (it passed for {held}, then failed again)"));
                 }
                 if late {
-                    // Milliseconds would only distract the learner.
+                    // Report whole seconds, because milliseconds would only distract the learner.
                     let waited = now.saturating_sub(started).as_secs();
                     result.seen.push_str(&format!(" (after {waited} s)"));
                     return Verdict::Done(result);

@@ -145,8 +145,8 @@ pub(crate) struct Nodes<'n> {
     pub(crate) all: &'n [String],
 }
 
-/// Reads the example answers of a `[[step]]`, and attaches each wrong answer's advice to the check that catches it. A
-/// lab that is handed out to students contains the advice but not the commands.
+/// Reads the example answers of a `[[step]]`, and attaches the advice for each wrong answer to the check that the
+/// answer fails. A lab that is handed out to students contains the advice but not the commands.
 pub(crate) fn read(
     step: &Table<'_, '_>,
     nodes: &Nodes<'_>,

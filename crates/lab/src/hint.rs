@@ -12,7 +12,7 @@ const COMMAND: &str = "\n  look at it yourself: ";
 pub struct HintParts<'a> {
     /// The author's explanation of the observed value.
     pub advice: Option<&'a str>,
-    /// A command that shows the state, with its prompt.
+    /// A command with which the learner can inspect the checked state, including its prompt.
     pub command: Option<&'a str>,
 }
 
@@ -32,7 +32,7 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
         return None;
     }
     if check.riddle {
-        // The details would give away the answer.
+        // Show only the check's description, because the expected and observed values would give away the answer.
         return Some(check.words.clone());
     }
     let look = check.look.clone().map(|l| if l.contains("$ ") { l } else { format!("{}$ {l}", check.node) });
@@ -48,8 +48,8 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
     Some(hint)
 }
 
-/// Returns a command that shows the object's first wrong property or, if the object is missing, lists the objects of
-/// its kind.
+/// Returns a command that shows the first property of the object that has a wrong value. If the object is missing, the
+/// command lists the objects of its kind instead.
 fn object_inspect_command(check: &Check, result: &CheckResult) -> Option<String> {
     let object = Object::of(check)?;
     let label = result.seen.split_once(": ").map(|(label, _)| label);

@@ -27,7 +27,7 @@ enum Shape<'c> {
     State(&'c str),
     /// At least one object is in this state.
     Some(&'c str),
-    /// The objects run on a number of different nodes that satisfies this predicate.
+    /// The number of different nodes that the objects run on satisfies this predicate.
     Nodes(&'c Predicate),
 }
 

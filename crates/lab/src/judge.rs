@@ -72,8 +72,8 @@ impl CheckResult {
         }
     }
 
-    /// Hides the expected and observed values if the check is marked `riddle`, so that the result can be shown to the
-    /// learner without giving away the answer.
+    /// Hides the expected and observed values if they would give away the answer (the check is marked `riddle`), so
+    /// that the result can be shown to the learner.
     pub fn concealed(mut self, check: &Check) -> Self {
         if check.riddle && matches!(self.status, Status::Pass | Status::Fail) {
             "the right answer".clone_into(&mut self.expected);
@@ -113,7 +113,8 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
     }
 }
 
-/// Returns the check's predicate, or `None` if the predicate has no conditions and only holds message settings.
+/// Returns the check's predicate, or `None` if the predicate has no conditions and only holds settings for the wording
+/// of the result.
 fn conditions(check: &Check) -> Option<&Predicate> {
     check.expect.as_ref().filter(|predicate| !predicate.conditions().is_empty())
 }
@@ -277,7 +278,7 @@ pub fn judge_exit(command: &Command, exit: i32, timed_out: bool, timeout: core::
 }
 
 /// Compares a command's output with the output recorded in the chapter. Returns `None` if nothing is recorded or the
-/// step ignores its recording.
+/// step turns this comparison off.
 pub fn judge_recording(command: &Command, mode: RecordingMode, output: &str) -> Option<CheckResult> {
     let recorded = &command.recording.as_ref()?.text;
     let observed = recording::tidy(output);
@@ -303,7 +304,7 @@ fn expected(check: &Check) -> String {
     describe_expected(check, None)
 }
 
-/// Describes the expected value. For an observed object, only the wrong properties are listed.
+/// Describes the expected value. For a swarm object that exists, only the properties with wrong values are listed.
 fn describe_expected(check: &Check, observed: Option<&Value>) -> String {
     if let Some(wanted) = check.expect.as_ref().and_then(|predicate| predicate.feedback.wanted.clone()) {
         return wanted;

@@ -216,7 +216,7 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
     let given = check_file::list(&table, "given", &id, sink);
     let errors_before = sink.found.len();
     let mut checks = check_file::list(&table, "check", &id, sink);
-    // Wrong answers refer to checks by number, and the numbers are unreliable if a check failed to parse.
+    // Example wrong answers refer to checks by number, and the numbers are unreliable if a check failed to parse.
     let examples = match sink.found.len() == errors_before {
         true => example::read(
             &table,

@@ -46,7 +46,7 @@ pub const POINTS: i64 = 1000;
 pub const MANAGERS: i64 = 7;
 /// The maximum number of workers in a cluster.
 pub const WORKERS: i64 = 20;
-/// The maximum number of labels on a node, and of generic resources.
+/// The maximum number of labels on a node. The same limit applies to its generic resources.
 pub const NODE_SETTINGS: usize = 20;
 /// The maximum nesting depth of a predicate such as `all = { any = { ... } }`.
 pub const PREDICATE_DEPTH: usize = 4;

@@ -177,7 +177,7 @@ fn build_step(
     })
 }
 
-/// Verifies that `needs` only names earlier steps.
+/// Verifies that each step's prerequisites (`needs`) are earlier steps.
 fn validate_needs(lab_path: &str, steps: &[Step], lines: &BTreeMap<String, usize>, found: &mut Vec<Diagnostic>) {
     let line = |id: &str| lines.get(id).copied().unwrap_or(1);
     for (index, step) in steps.iter().enumerate() {

@@ -1,5 +1,5 @@
-//! The data model of a parsed lab. [`crate::parse`] guarantees that a [`Lab`]'s ids are unique, its nodes exist and its
-//! `needs` can be met.
+//! The data model of a parsed lab. [`crate::parse`] guarantees that a [`Lab`]'s step ids are unique, that the nodes it
+//! refers to exist, and that its steps' prerequisites (`needs`) can be met.
 
 use core::ops::Range;
 use core::time::Duration;
@@ -10,11 +10,12 @@ use crate::{api_path::Pointer, predicate::Predicate};
 /// The engine names that a step or check can list in `skip`.
 pub const ENGINES: &[&str] = &["embedded", "docker", "dockerd", "remote"];
 
-/// Optional engine features. If one is unavailable, a step or check that `requires` it is skipped with the engine's
-/// reason.
+/// Optional engine features. If a step or check `requires` a feature that the engine lacks, it's skipped, and the
+/// engine supplies the reason.
 pub const FEATURES: &[&str] = &["vip", "delay", "encryption"];
 
-/// The name that stands for the host machine, outside the cluster, in a prompt such as `lab$ swarmlab fault ...`.
+/// The name that stands for the learner's own machine, outside the cluster, in a prompt such as `lab$ swarmlab fault
+/// ...`.
 pub const LAB_NODE: &str = "lab";
 
 /// A chapter's lab.
@@ -159,7 +160,7 @@ pub struct Step {
     pub reset: Vec<Command>,
     /// Whether the step may continue, and pass, after a command fails.
     pub continue_on_error: bool,
-    /// If set, the last command of a demo is repeated until its output matches the recording.
+    /// If set, the last command of a demo is repeated until its output matches the output recorded in the chapter.
     pub settle: Option<Eventually>,
     /// How observed and recorded output are compared.
     pub recording: RecordingMode,
@@ -193,7 +194,7 @@ pub struct Command {
     pub node: String,
     /// The shell command as the reader sees it. Continued lines keep their `\` and newline.
     pub line: String,
-    /// The 1-based line in the source file.
+    /// The 1-based line in the file that contains the command.
     pub source_line: usize,
     /// The expected exit code.
     pub exit: i32,
@@ -220,7 +221,7 @@ pub enum RecordingMode {
     Ordered,
     /// The same lines in any order.
     Unordered,
-    /// No comparison, because the recording is only an example.
+    /// No comparison, because the recorded output is only an example.
     Ignored,
 }
 
@@ -252,7 +253,7 @@ pub struct Check {
     pub eventually: Option<Eventually>,
     /// If the check also passes before the step, the author's explanation of why.
     pub always: Option<String>,
-    /// Whether the learner must discover the answer. If so, the expected and observed values are hidden.
+    /// Whether the expected and observed values are hidden from the learner, because they would give away the answer.
     pub riddle: bool,
     /// A command with which the learner can inspect the state that this check tests.
     pub look: Option<String>,

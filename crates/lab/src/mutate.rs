@@ -116,7 +116,8 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| Patterns {
 fn edits(command: &Command, nodes: &[String]) -> Vec<Edit> {
     let (line, patterns) = (command.line.as_str(), &*PATTERNS);
     let groups = |pattern: &Regex| {
-        // A match may start at the separator that ended the previous match, such as the `:` in `8080:80`.
+        // Track the search offset, because matches may overlap: the `:` in `8080:80` ends one match and starts the
+        // next.
         let (mut found, mut from) = (Vec::new(), 0);
         while let Some(group) = pattern.captures_at(line, from).and_then(|captures| captures.get(1)) {
             from = group.end();

@@ -1,6 +1,6 @@
 //! The kinds of swarm object and their properties, with their keys in `lab.toml` and their labels in messages.
 
-/// What an object check describes.
+/// The kind of swarm object that a check is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ObjectKind {
     Service,

@@ -42,7 +42,7 @@ impl StepState {
 pub struct StepProgress {
     /// Whether and how the step was finished.
     pub state: StepState,
-    /// One more than the number of hints shown, or 0 before the first request.
+    /// The number of hints shown plus one, or 0 if the learner hasn't asked for a hint yet.
     pub hints: usize,
     /// The number of times that `swarmlab check` failed for this step.
     #[serde(skip_serializing_if = "is_default")]
@@ -53,8 +53,8 @@ pub struct StepProgress {
     /// The learner has injected the fault that this demo calls for, such as powering off a node.
     #[serde(skip_serializing_if = "is_default")]
     pub struck: bool,
-    /// The demo's checks were seen to fail in this cluster at a time when no unsolved exercise preceded the demo. If
-    /// they pass later, that isn't a side effect of solving an earlier exercise.
+    /// The demo's checks were seen to fail in this cluster when no exercise before the demo was still unsolved. So if
+    /// they pass later, that can't be a side effect of solving an earlier exercise.
     #[serde(skip_serializing_if = "is_default")]
     pub seen_failing: bool,
 }
@@ -85,11 +85,12 @@ pub enum ProgressEvent<'a> {
     Started(&'a Step),
     /// A step's checks were observed to fail.
     Failing(&'a Step),
-    /// The learner asked for a verdict, and the step failed.
+    /// The learner asked for the step to be checked, and it failed.
     CheckFailed(&'a Step),
-    /// A [`StepJudge`](crate::StepJudge) passed the step that the learner is working on.
+    /// A [`StepJudge`](crate::StepJudge) found that the step that the learner is working on passes.
     Passed(&'a Step, Evidence),
-    /// A [`StepJudge`](crate::StepJudge) passed a demo that the learner hasn't asked about.
+    /// A [`StepJudge`](crate::StepJudge) found that a demo passes, although the learner didn't ask for it to be
+    /// checked.
     Noticed(&'a Step, Evidence),
     /// The shell history was searched for a demo's commands. For a demo that the learner has moved past, the history
     /// alone is enough evidence, because the state that the demo's checks describe may be gone.
@@ -98,7 +99,7 @@ pub enum ProgressEvent<'a> {
     Solved(&'a Step),
     /// swarmlab ran a step to prepare a new cluster.
     Replayed(&'a Step),
-    /// The cluster was prepared for this step or, with `None`, for the point where the learner left off.
+    /// The cluster was brought to this step's starting state. `None` means the point where the learner left off.
     Prepared(Option<&'a Step>),
     /// The learner wants to try a step again, and the cluster has been prepared for that.
     Reset(&'a Step),
@@ -114,7 +115,8 @@ pub struct Progress {
     pub steps: BTreeMap<String, StepProgress>,
     /// The step that the learner worked on last.
     pub last: Option<String>,
-    /// The step that the cluster was prepared for. It stays the current step until it's finished, even if it was done before.
+    /// The step whose starting state the cluster was brought to. It stays the current step until it's finished, even if
+    /// it was done before.
     pub prepared_for: Option<String>,
     /// A demo that was marked as done automatically, and that the learner hasn't been told about yet.
     pub unannounced: Option<String>,
@@ -132,8 +134,8 @@ impl Progress {
         Known { done: progress.state != StepState::Open, begun: progress.begun, struck: progress.struck }
     }
 
-    /// Returns the step that commands use when none is named: the step that the cluster was prepared for, or else the
-    /// next open step.
+    /// Returns the default step for commands that don't name one: the step that the cluster was prepared for, or else
+    /// the next unfinished step.
     pub fn current<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
         let first_open = |steps: &'l [Step]| steps.iter().find(|step| self.is_open(step));
         self.prepared_step(lab).or_else(|| first_open(self.remaining_steps(lab))).or_else(|| first_open(&lab.steps))
@@ -185,8 +187,8 @@ impl Progress {
             ProgressEvent::Passed(step, evidence) if self.credits(step, evidence) => {
                 self.finish(lab, step, StepState::Done);
             }
-            // The step must still be open: the learner may have checked it and moved on while it was being judged in
-            // the background.
+            // Only accept this event if the step is still unfinished. The learner may have checked the step and moved
+            // on while it was being checked in the background.
             ProgressEvent::Noticed(step, evidence)
                 if step.kind == StepKind::Demo && self.is_open(step) && self.credits(step, evidence) =>
             {
@@ -226,13 +228,13 @@ impl Progress {
         self.step(step).state == StepState::Open
     }
 
-    /// Returns the steps from the one that the learner worked on last to the end.
+    /// Returns the step that the learner worked on last, and all steps after it.
     fn remaining_steps<'l>(&self, lab: &'l Lab) -> &'l [Step] {
         &lab.steps[self.last_step(lab).map_or(0, |step| step.number - 1)..]
     }
 
     fn prepared(&mut self, step: Option<&Step>) {
-        // Earlier observations were of a cluster that no longer exists.
+        // Forget earlier observations, because they were of a cluster that no longer exists.
         self.unannounced = None;
         self.steps.values_mut().for_each(|progress| progress.seen_failing = false);
         self.prepared_for = step.map(|step| step.id.clone());
@@ -246,8 +248,8 @@ impl Progress {
         }
     }
 
-    /// Attributes a fault to the next step that injects the same kind of fault, unless the fault belongs to a step with
-    /// several faults that has already started.
+    /// Records a fault that the learner injected, against the next step that calls for that kind of fault. Does nothing
+    /// if the fault is one of several in a step that has already started.
     fn fault(&mut self, lab: &Lab, action: &str) {
         let same_verb = |fault: &str| fault.split(' ').next() == action.split(' ').next();
         let owner = self.remaining_steps(lab).iter().find(|step| match self.step(step).struck {
@@ -268,7 +270,8 @@ impl Progress {
     }
 
     fn finish(&mut self, lab: &Lab, step: &Step, state: StepState) {
-        // Finishing a later step skips the open demos before it only if none of them changes the cluster.
+        // When a step is finished, mark the unfinished demos before it as passed by, unless one of them changes the
+        // cluster.
         let before = self.demos_before(lab, step);
         if before.iter().all(|demo| !demo.is_observable() && demo.faults().next().is_none()) {
             self.skip_demos(before);
@@ -281,8 +284,8 @@ impl Progress {
         self.last = Some(step.id.clone());
     }
 
-    /// Returns the open demos before `step`, back to the last finished demo or the step that the cluster was prepared
-    /// for.
+    /// Returns the unfinished demos before `step`, back to the last finished demo or the step that the cluster was
+    /// prepared for.
     fn demos_before<'l>(&self, lab: &'l Lab, step: &Step) -> Vec<&'l Step> {
         let before = lab.steps[..step.number - 1].iter().rev();
         let before = before.take_while(|step| self.prepared_for.as_ref() != Some(&step.id));

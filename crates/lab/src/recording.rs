@@ -76,8 +76,8 @@ fn mixed(text: &str) -> bool {
     text.bytes().any(|b| b.is_ascii_digit()) && text.bytes().any(|b| b.is_ascii_lowercase())
 }
 
-/// Returns whether `text` contains digits, and so can't be an ordinary word. This includes text that is all digits: one
-/// in 280 short hex ids has no letter, and a chapter can have a hundred ids.
+/// Returns whether `text` contains digits, and so can't be an ordinary word. Text that is all digits counts too,
+/// because it may be an id: one in 280 short hex ids has no letter, and a chapter can have a hundred ids.
 fn cannot_be_word(text: &str) -> bool {
     mixed(text) || digits(text)
 }
@@ -151,7 +151,8 @@ struct Piece<'a> {
     class: Option<&'static str>,
 }
 
-/// Splits a line into pieces. If `known_words` is given, any id-shaped word that is not in it counts as an id.
+/// Splits a line into plain text and run-specific values. If `known_words` is set, any word that has the shape of an id
+/// and isn't in `known_words` counts as an id.
 fn pieces<'a>(line: &'a str, known_words: Option<&str>) -> Vec<Piece<'a>> {
     let mut out: Vec<Piece<'_>> = Vec::new();
     let mut plain = 0;
@@ -203,7 +204,7 @@ fn token(text: &str) -> Option<(usize, &'static str)> {
 }
 
 /// Matches an object id: 25 alphanumerics for swarm objects, 64 hex digits for containers and images, or 12 characters
-/// when truncated. Twelve letters count as an id only if `known_words` is given and doesn't contain them.
+/// when truncated. A word of twelve letters counts as an id only if `known_words` is set and doesn't contain the word.
 fn id(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
     let len = run(text, |b| b.is_ascii_lowercase() || b.is_ascii_digit());
     let ends = text.as_bytes().get(len).is_none_or(|b| !b.is_ascii_alphanumeric());
@@ -252,7 +253,7 @@ fn time(text: &str) -> Option<(usize, &'static str)> {
 /// Matches Docker's human-readable durations, such as `3 seconds`, `About a minute ago` or `Less than a second`.
 fn age(text: &str) -> Option<(usize, &'static str)> {
     let fixed = ["Less than a second", "About a minute", "About an hour"].iter().find(|f| {
-        // The first letter is lowercase within a sentence: "Running about a minute ago".
+        // Ignore case, because Docker lowercases the first letter within a sentence: "Running about a minute ago".
         text.get(..f.len()).is_some_and(|t| t.eq_ignore_ascii_case(f))
     });
     let len = match fixed {
@@ -351,7 +352,7 @@ fn lines(text: &str) -> Vec<&str> {
 /// Aligns recorded and observed lines by their longest common subsequence.
 pub(crate) fn pair_lines<'r, 'o>(recorded: &'r str, observed: &'o str) -> Vec<(Option<&'r str>, Option<&'o str>)> {
     let (a, b) = (lines(recorded), lines(observed));
-    // The table is quadratic in size, so long outputs are returned unaligned.
+    // Return long outputs unaligned, because the alignment needs a table of quadratic size.
     if a.len().saturating_mul(b.len()) > 1_000_000 {
         return a.into_iter().map(|l| (Some(l), None)).chain(b.into_iter().map(|l| (None, Some(l)))).collect();
     }

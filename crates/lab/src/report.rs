@@ -166,7 +166,8 @@ impl StepReport {
         }
     }
 
-    /// Returns whether later steps can still run. A mismatch with the recorded output doesn't block them.
+    /// Returns whether later steps can run after this result. They can even if this step's output differed from the
+    /// output recorded in the chapter.
     pub fn holds(&self) -> bool {
         match self.status {
             Status::Pass => true,

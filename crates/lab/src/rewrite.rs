@@ -16,7 +16,7 @@ pub struct NewOutput {
     pub output: String,
 }
 
-/// Returns the chapter with updated recordings.
+/// Returns the chapter with its recordings (the recorded output of each command) updated.
 ///
 /// A recording that still matches the output is left unchanged. In any other recording, lines that still match keep
 /// their `[..]` wildcards, the remaining lines are replaced, and `...` lines are removed for the author to restore.

@@ -1,4 +1,4 @@
-//! The unparsed source files of a lab.
+//! The unparsed text of a lab: its chapter and its `lab.toml`.
 
 use std::collections::BTreeMap;
 

@@ -15,13 +15,13 @@ use crate::{Check, CheckKind, CheckResult, Status, Step, StepKind};
 /// The maximum time between two rounds of observation that counts towards `stable_for`. A crash-looping task may happen
 /// to be running during two rounds that are far apart.
 const MAX_GAP: Duration = Duration::from_secs(1);
-/// The longest that a passing exercise waits for the swarm to converge, so that an unrelated restart loop can't block
-/// the exercise.
+/// The maximum time to wait for the swarm to converge once an exercise's checks pass, so that an unrelated restart loop
+/// can't block the exercise.
 const MAX_CONVERGENCE: Duration = Duration::from_secs(30);
 /// How long logs, DNS and connections may lag behind the managers' state.
 pub const PROPAGATION: Duration = Duration::from_secs(3);
-/// On a loaded machine, a task's exit is reported late. The delay is assumed to be at most the API's latency multiplied
-/// by this factor.
+/// On a busy machine, nodes are slow to report that a task has exited. The delay is assumed to be at most the API's
+/// latency multiplied by this factor.
 const LAG_FACTOR: u32 = 10;
 /// The upper bound on the assumed delay before a task's exit is reported.
 const MAX_LAG: Duration = Duration::from_secs(10);
@@ -33,7 +33,7 @@ pub struct Round {
     pub at: Duration,
     /// One result for each check, in order.
     pub results: Vec<CheckResult>,
-    /// A description of any convergence in progress that affects the step.
+    /// A description of a change that is still in progress in the swarm and affects the step, if there is one.
     pub activity: Option<String>,
     /// How long the managers took to report `activity`, as a measure of the machine's load.
     pub latency: Duration,
@@ -42,7 +42,7 @@ pub struct Round {
 /// How long a front end keeps polling a step that doesn't pass. The policy never affects what counts as passing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum WaitPolicy {
-    /// Each check gets the timeout of its `eventually`, one after the other.
+    /// Wait for the checks one after the other, giving each the timeout from its `eventually` rule.
     Timeouts,
     /// Wait as long as the swarm is converging.
     WhileConverging {
@@ -55,7 +55,7 @@ pub enum WaitPolicy {
     Forever,
 }
 
-/// The state of a step after a round.
+/// The state of a step after its checks have been observed once more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Standing {
     /// The step passes.
@@ -81,7 +81,7 @@ struct History {
     waited: Duration,
 }
 
-/// Follows one step from its first round to its verdict.
+/// Decides whether one step passes, from repeated observations of its checks.
 #[derive(Debug, Clone)]
 pub struct StepJudge {
     checks: Vec<Check>,
@@ -201,8 +201,8 @@ impl StepJudge {
     fn has_lasted(&self, index: usize) -> bool {
         let skipped = self.results.get(index).is_some_and(|result| result.status == Status::Skip);
         let (History { passing, since, .. }, stable_for) = (&self.history[index], self.stable_for(index));
-        // Compare the reporting lag with elapsed time. Observed time counts at most `MAX_GAP` per round, so a slow
-        // machine would need many more rounds.
+        // Measure the allowance for late task reports (`lag`) in elapsed time, not observed time. Each round adds at
+        // most `MAX_GAP` to the observed time, so a slow machine would need many more rounds.
         let elapsed = self.previous.unwrap_or_default().saturating_sub(*since);
         let lasted = |observed| observed >= stable_for && elapsed >= stable_for + self.lag;
         passing.is_some_and(|observed| skipped || stable_for.is_zero() || lasted(observed))

@@ -1,8 +1,8 @@
 //! Chooses the steps to watch while a learner works. [`Progress`](crate::Progress) decides what the observations mean.
 //!
-//! Watching stops at a demo whose fault hasn't been injected yet, because the cluster may look the same before and
-//! after that demo. For an exercise, only the starting state is watched, because the learner decides when to ask for a
-//! verdict.
+//! If a demo injects a fault, later demos aren't watched until the learner has injected it, because the cluster may
+//! look the same before and after that demo. For an exercise, only the starting state is watched, because the learner
+//! decides when to have the exercise checked.
 
 use std::collections::BTreeSet;
 
@@ -103,8 +103,8 @@ impl Tracker {
     }
 }
 
-/// Returns the checks that fail before the step, provided that all are cheap enough to poll continuously. An empty list
-/// means that the step can't be detected.
+/// Returns the step's checks that are expected to fail until the step is done, provided that all of them are cheap
+/// enough to poll continuously. An empty list means that polling can't detect when the step is done.
 fn observable_checks(step: &Step) -> Vec<&Check> {
     let cheap = |check: &&Check| matches!(check.kind, CheckKind::Api { .. });
     let checks: Vec<&Check> = step.checks.iter().filter(|check| check.always.is_none()).collect();

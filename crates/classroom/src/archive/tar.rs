@@ -33,7 +33,7 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             found.push(not_regular_file(name, &path, what));
             continue;
         }
-        // Limit the read, because a sparse file can declare any size.
+        // Limit the number of bytes read, because a sparse file can declare any size.
         let mut content = Vec::new();
         entry.by_ref().take(limits::FILE_BYTES as u64 + 1).read_to_end(&mut content).map_err(corrupt)?;
         found.extend(files.add(name, &path, content).err());

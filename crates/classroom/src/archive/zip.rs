@@ -10,7 +10,7 @@ use super::{not_regular_file, too_large};
 use crate::files::{Files, shown};
 use crate::limits;
 
-/// The bits of a Unix file mode that hold the file type, followed by the types that matter here.
+/// The bits of a Unix file mode that hold the file type. The next constants are the types that matter here.
 const TYPE_MASK: u32 = 0o170_000;
 const REGULAR: u32 = 0o100_000;
 const LINK: u32 = 0o120_000;

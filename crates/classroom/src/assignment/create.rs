@@ -17,8 +17,8 @@ pub struct New<'a> {
     pub due: &'a str,
     /// The teacher's time zone, such as `Europe/Berlin`.
     pub time_zone: &'a str,
-    /// Random bytes for `secret.txt`, from which the students' variants are derived. The caller supplies them because
-    /// this crate has no source of entropy.
+    /// Random bytes for `secret.txt`, from which each student's placeholder values are derived. The caller supplies the
+    /// bytes because this crate has no random number generator.
     pub random: [u8; 32],
 }
 

@@ -1,4 +1,5 @@
-//! Builds one student's edition of an assignment: fills in placeholders, parses labs and assigns weights to checks.
+//! Builds one student's version of an assignment (an edition): fills in placeholders, parses labs and assigns weights
+//! to checks.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,10 +14,10 @@ use crate::variant::{Values, fill, fill_toml};
 use crate::{Files, Points, limits};
 
 impl Assignment {
-    /// Returns this student's edition of the assignment.
+    /// Returns this student's version of the assignment, with the placeholders filled in.
     ///
-    /// Any student id is accepted, so that variants can be verified before there is a roster. Fails if a lab is invalid
-    /// once the student's placeholder values are filled in.
+    /// Any student id is accepted, so that the per-student versions can be verified before there is a roster. Fails if
+    /// a lab is invalid once the student's placeholder values are filled in.
     pub fn edition_of(&self, student: &str) -> Result<Edition, Vec<Diagnostic>> {
         let values = self.values(student);
         let mut found = Vec::new();
@@ -80,12 +81,13 @@ impl Assignment {
         }
     }
 
-    /// Returns the example answers of a custom exercise in this edition, or `None` for an exercise from the book.
+    /// Returns the example answers of an exercise that the teacher wrote, with one student's placeholder values filled
+    /// in. Returns `None` for an exercise from the book.
     pub fn examples(&self, edition: &Edition, exercise: &Exercise) -> Option<lab::Examples> {
         self.filled(self.custom_labs.get(&exercise.lab.id)?, &edition.values).examples().remove(&exercise.step)
     }
 
-    /// Returns a custom lab's source with this variant's values filled in.
+    /// Returns the chapter and `lab.toml` of a teacher's own lab, with one student's placeholder values filled in.
     pub(super) fn filled(&self, source: &Source, values: &Values) -> Source {
         Source {
             chapter: fill(&source.chapter, values),
@@ -141,7 +143,7 @@ fn with_added_checks(mut weights: Vec<u32>, exercise: &str, visible: usize, hidd
     weights
 }
 
-/// Fills in the placeholders in text fixtures.
+/// Fills in the placeholders in a lab's text fixtures (the files that nodes see in `/lab`).
 fn filled_files(files: &Files, values: &Values) -> Files {
     let mut filled = Files::new();
     for (path, content) in files.iter() {

@@ -28,8 +28,8 @@ const PUBLIC_STEP_KEYS: &[&str] = &[
 ];
 
 impl Assignment {
-    /// Returns the handout for `student`. If the assignment has no variants, pass `None` to get one handout for
-    /// everyone.
+    /// Returns the files to hand out to `student`. If the assignment is the same for all students, pass `None` to get
+    /// one handout for everyone.
     ///
     /// The diagnostics report any solutions or hidden checks that leak into the handout, for example through the
     /// teacher's text.
@@ -88,8 +88,8 @@ impl Assignment {
         out
     }
 
-    /// Returns the students' copy of a custom `lab.toml`. It has no solutions, reset commands or comments, and no
-    /// checks marked `riddle`, whose expected value would reveal the answer.
+    /// Returns the students' copy of a custom `lab.toml`. It has no solutions, reset commands or comments. It also
+    /// omits checks whose expected value would reveal the answer (those marked `riddle`).
     fn student_lab(&self, source: &Source) -> String {
         // The fallback is unreachable, because the lab was validated when the assignment was read.
         let lab: Table = source.lab.parse().unwrap_or_default();
@@ -112,7 +112,8 @@ impl Assignment {
                 known.insert("wrong".into(), Value::Array(advice(step)));
             }
             if exercise && self.hints {
-                // The last hint often contains the solution, and students can read this file.
+                // Leave out hints that quote the solution, as the last hint often does, because students can read this
+                // file.
                 let solution = lines(step.get("solution"));
                 let hints = step.get("hints").and_then(Value::as_array).into_iter().flatten();
                 let gives_away =
@@ -171,7 +172,8 @@ fn is_riddle(check: &Value) -> bool {
 }
 
 /// Returns the advice that a step gives for known wrong answers. The commands of those answers are omitted, because
-/// they are often close to the solution. Check numbers are adjusted, because the handout omits checks marked `riddle`.
+/// they are often close to the solution. Checks are renumbered, because the handout omits the checks that would reveal
+/// the answer (those marked `riddle`).
 fn advice(step: &Table) -> Vec<Value> {
     let list = |key: &str| step.get(key).and_then(Value::as_array).into_iter().flatten();
     let handed_out: Vec<i64> =

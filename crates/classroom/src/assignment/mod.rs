@@ -93,7 +93,8 @@ pub struct Assignment {
     book_digest: String,
     custom_labs: BTreeMap<String, Source>,
     fixtures: BTreeMap<String, Files>,
-    /// The source of `assignment.toml`, kept because hidden checks can contain placeholders.
+    /// The text of `assignment.toml`. It's parsed again for each student, because hidden checks can contain
+    /// placeholders.
     toml: String,
 }
 
@@ -163,7 +164,7 @@ pub struct Weighed {
 impl Exercise {
     /// Returns the exercise's step in the lab, which defines the instructions, starting state and timeout.
     pub fn step(&self) -> &Step {
-        // An edition only refers to steps that exist, so the fallback is unreachable.
+        // The fallback is unreachable, because an `Exercise` is only built for a step that exists.
         self.lab.step(&self.step).unwrap_or_else(|| &self.lab.steps[0])
     }
 
@@ -209,19 +210,19 @@ impl Assignment {
         self.late.as_ref().unwrap_or(&free).judge(due, submitted?)
     }
 
-    /// Returns the placeholder values of a student's variant.
+    /// Returns the value of each placeholder for this student.
     pub fn values(&self, student: &str) -> Values {
         variant::draw(&self.choices, &self.secret, &self.id, student)
     }
 
-    /// Returns every student's variant, for detecting sheets that were written for another student's variant.
+    /// Returns every student's placeholder values, for detecting answer sheets that use another student's values.
     pub fn variants(&self, roster: &Roster) -> Variants {
         let ids = roster.students.iter().map(|student| &student.id).filter(|_| !self.choices.is_empty());
         Variants(ids.map(|id| (id.clone(), self.values(id))).collect())
     }
 
-    /// Returns the students whose variant matches these commands better than the submitter's own variant does, which
-    /// suggests copying. The list is usually empty.
+    /// Returns the students whose placeholder values match these commands better than the submitter's own values do,
+    /// which suggests copying. The list is usually empty.
     pub(crate) fn fits(&self, edition: &Edition, written: &str, variants: &Variants) -> Vec<String> {
         let solutions = edition.exercises.iter().flat_map(|exercise| &exercise.step().solution);
         let right: Vec<&str> = solutions.map(|command| command.line.as_str()).collect();

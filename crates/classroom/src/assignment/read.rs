@@ -142,8 +142,8 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         assignment.edition = edition(&assignment);
     }
     if found.is_empty() {
-        // Placeholder values can only contain characters that are safe anywhere in the text, so if one variant is
-        // valid, all variants are.
+        // Validate only one student's version of the assignment. If it's valid, all versions are, because placeholder
+        // values can only contain characters that are safe anywhere in the text.
         found.extend(assignment.edition_of("").err().into_iter().flatten());
     }
     Some(assignment)

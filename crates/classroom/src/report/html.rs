@@ -1,5 +1,5 @@
-//! Renders HTML that contains untrusted text. Templates escape all text, and as a second line of defence each page's Content
-//! Security Policy blocks foreign scripts and network access.
+//! Renders HTML that contains untrusted text. Templates escape all text. As a second line of defence, each web page has
+//! a Content Security Policy that blocks injected scripts and network access.
 
 use base64::Engine as _;
 use maud::{DOCTYPE, Markup, PreEscaped, html};
@@ -47,7 +47,7 @@ pub fn page(title: &str, style: &str, script: &str, body: &str) -> String {
     document(title, style, script, body, "")
 }
 
-/// Like [`page`], but the script may send requests to the page's own origin.
+/// Like [`page`], but the page's script may send requests to the server that the page came from.
 pub fn live_page(title: &str, style: &str, script: &str, body: &str) -> String {
     document(title, style, script, body, "connect-src 'self'; ")
 }

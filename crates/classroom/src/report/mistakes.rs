@@ -13,7 +13,7 @@ use crate::limits;
 pub struct Mistake<'a> {
     /// The exercise's index in the assignment.
     pub exercise: usize,
-    /// The check's description, as worded in the variant of the first student who failed it.
+    /// The check's description, with the placeholder values of the first student who failed the check.
     pub words: &'a str,
     /// The number of students whose answer failed the check.
     pub count: usize,

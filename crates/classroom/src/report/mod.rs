@@ -41,7 +41,7 @@ pub struct ClassGrades {
     pub stuck: Vec<Stuck>,
     /// Pairs of suspiciously similar sheets.
     pub alike: Vec<Alike>,
-    /// Problems that don't belong to one grade, such as roster errors and submissions that don't count.
+    /// Problems that don't belong to one grade, such as roster errors and submissions that were excluded from grading.
     pub notes: Vec<Diagnostic>,
 }
 
@@ -85,10 +85,10 @@ pub struct Stuck {
 }
 
 impl ClassGrades {
-    /// Selects the grade that counts for each student, and adds an entry for each student who has no grade.
+    /// Selects each student's final grade, and adds an entry for each student who has no grade.
     ///
-    /// `edition` can be the edition of any student. `graded` holds the grades of the submissions that count, in any
-    /// order.
+    /// `edition` can be any student's version of the assignment. `graded` holds the grades of all submissions that were
+    /// eligible for grading, in any order.
     pub fn new(
         assignment: &Assignment,
         edition: &Edition,
@@ -157,8 +157,8 @@ impl ClassGrades {
     }
 }
 
-/// Selects the grade that counts from a student's grades, which are in attempt order. An attempt that has no score yet
-/// could still turn out to be the best, so it is selected unless another attempt has full points.
+/// Selects a student's final grade from the grades of their attempts, which are in attempt order. An attempt that has
+/// no score yet could still turn out to be the best, so it is selected unless another attempt has full points.
 fn select_grade(keep: Keep, mut grades: Vec<Grade>) -> Grade {
     let last = grades.len() - 1;
     let best = || {

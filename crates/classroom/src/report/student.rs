@@ -1,6 +1,6 @@
-//! The student's report: each exercise's instructions, the observed results, commands for investigating and further
-//! reading. Feedback comes before the score. The report doesn't reveal hidden checks, the expected values of checks
-//! marked `riddle`, or other students' names.
+//! The student's report: each exercise's instructions, the observed results, commands for investigating a failure, and
+//! further reading. Feedback comes before the score. The report doesn't reveal hidden checks, other students' names, or
+//! expected values that would give away the answer (in checks marked `riddle`).
 
 use lab::Status;
 
@@ -10,7 +10,7 @@ use crate::assignment::{Assignment, Edition, Exercise};
 use crate::grade::{CheckGrade, End, ExerciseGrade, Grade, Standing};
 use crate::limits;
 
-/// Renders the report as Markdown. `edition` must be the student's own.
+/// Renders the report as Markdown. `edition` must be this student's version of the assignment.
 pub fn markdown(assignment: &Assignment, edition: &Edition, grade: &Grade) -> String {
     let mut out = format!("# {}\n\n", plain(&assignment.title));
     out.push_str(&format!("**{}: {}.**", plain(grade.student.shown()), result(grade)));
@@ -166,7 +166,7 @@ fn check_item(check: &CheckGrade) -> String {
     }
 }
 
-/// Lists the failed checks in plain text, for systems that only show a few lines.
+/// Lists the failed checks in plain text, for grading systems that only show a few lines.
 pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
     if !exercise.answered {
         return "This exercise was not answered.".to_owned();

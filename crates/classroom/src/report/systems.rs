@@ -1,7 +1,7 @@
 //! Exports grades in the formats of other grading systems.
 //!
-//! An infrastructure error must not become a grade. For systems that can rerun a submission, the result is then
-//! [`None`], and the caller exits with an error to trigger the rerun.
+//! An infrastructure error must not become a grade. If the other system can rerun a submission, the export function
+//! returns [`None`] after such an error, and the caller exits with an error to trigger the rerun.
 
 use lab::Status;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
@@ -12,8 +12,8 @@ use super::{Badge, ClassGrades, result};
 use crate::grade::{ExerciseGrade, Grade, Standing};
 use crate::text::cut;
 
-/// The environment variables that the runner of Classroom 50, a grading system, passes to a grader. The fields that
-/// identify the submission are checked against its repository.
+/// The environment variables that the Classroom 50 grading system passes to a grader. Classroom 50 checks the fields
+/// that identify the submission against the submission's repository.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Repository {
     /// `CLASSROOM`

@@ -1,10 +1,10 @@
 //! The invitation that a student types to join a class: the class server's address and a code for mutual
 //! authentication.
 //!
-//! As in Docker's join tokens, one part of the code pins the server's certificate and the other is a secret that admits
-//! students. The code must be short enough to copy from a projector. The pin is 60 bits of a deliberately slow digest
-//! (computed by the caller) of a certificate that was created the same day. The secret has 40 bits, and each guess at
-//! it requires a request to the server.
+//! As in Docker's join tokens, one part of the code identifies the server's certificate and the other is a secret that
+//! admits students. The code must be short enough to copy from a projector. The first part is 60 bits of the
+//! certificate's digest, which the caller computes with a deliberately slow hash. The certificate is created on the day
+//! of the class. The secret has 40 bits, and each guess at it requires a request to the server.
 
 use core::fmt;
 use core::str::FromStr;
@@ -36,7 +36,7 @@ impl Code {
         Self { certificate: u64::from_be_bytes(digest) >> 4, secret: u64::from_be_bytes(random) >> (64 - SECRET_BITS) }
     }
 
-    /// Returns whether `digest` matches the pinned certificate.
+    /// Returns whether `digest` belongs to the server certificate that this code identifies.
     pub fn vouches(&self, digest: [u8; 8]) -> bool {
         u64::from_be_bytes(digest) >> 4 == self.certificate
     }
@@ -64,7 +64,7 @@ impl fmt::Display for Code {
 impl FromStr for Code {
     type Err = String;
 
-    /// Parses a code leniently, accepting lowercase, `O` for zero, `I` or `L` for one, and missing dashes.
+    /// Parses a code leniently. It accepts lowercase, `O` for `0`, `I` or `L` for `1`, and missing dashes.
     fn from_str(text: &str) -> Result<Self, String> {
         let (mut number, mut count) = (0u128, 0);
         for typed in text.chars().filter(|c| !matches!(c, '-' | ' ')) {
@@ -101,7 +101,7 @@ fn describe_count(count: usize) -> String {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Invitation {
-    /// Host and port.
+    /// The class server's address, as `host:port`.
     pub address: String,
     /// The code.
     pub code: Code,

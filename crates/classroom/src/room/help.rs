@@ -48,7 +48,7 @@ impl Room {
         calls
     }
 
-    /// Returns the furthest step that two thirds of the present students have reached.
+    /// Returns the furthest step that two thirds of the connected students have reached.
     fn majority_step(&self) -> usize {
         let mut positions: Vec<usize> = self
             .students

@@ -10,7 +10,7 @@ pub const ID: usize = 64;
 pub const STEPS: usize = 1000;
 /// The maximum size of a message, in bytes. A progress message for the longest chapter is about 4,000 bytes.
 pub const MESSAGE: usize = 64 << 10;
-/// The maximum length of a host and port, in characters.
+/// The maximum length of a `host:port` address, in characters.
 pub const ADDRESS: usize = 260;
 /// The maximum recorded number of failed checks or hints per step.
 pub const COUNT: u32 = 999;

@@ -1,7 +1,8 @@
 //! A live class: who is present, which step they are on, and who needs help.
 //!
-//! [`Room`] is the teacher's side, without sockets or clocks. It processes [messages](message) from students' machines,
-//! and renders its state as a page, as incremental page updates, or as JSON. The caller supplies times as Unix seconds.
+//! [`Room`] holds the state of the teacher's server, and uses no sockets or clocks. It processes [messages](message)
+//! from students' machines, and renders its state as a web page, as incremental page updates, or as JSON. The caller
+//! supplies times as Unix seconds.
 
 pub mod code;
 pub mod help;
@@ -42,7 +43,7 @@ pub struct Room {
 /// A student in the room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Student {
-    /// The random id of the student's machine. It acts as a credential, so no page shows it.
+    /// The random id of the student's machine. It acts as a credential, so it never appears on a web page.
     id: String,
     /// The public number that identifies the student on the teacher's page.
     pub number: u32,
@@ -53,7 +54,7 @@ pub struct Student {
     pub position: Position,
     /// When the student reached that position.
     pub since: i64,
-    /// The student's progress, by step index in the plan.
+    /// The student's progress on each step, keyed by the step's index in [`Room::plan`].
     pub marks: BTreeMap<usize, Mark>,
     /// Whether the student is connected.
     pub presence: Presence,
@@ -64,14 +65,14 @@ pub struct Student {
     changed: u64,
 }
 
-/// A student's position in the plan.
+/// A student's position among the steps that the class works on.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Position {
     /// On the step with this index.
     At(usize),
     /// The student has finished all steps.
     Through,
-    /// The student is in the chapter with this id, which isn't one that the class works on.
+    /// The student has opened a chapter that the class isn't working on. The string is that chapter's id.
     Elsewhere(String),
 }
 
@@ -224,7 +225,8 @@ impl Room {
         true
     }
 
-    /// Marks students whose heartbeats have stopped as silent. Call this before rendering the room.
+    /// Sets the presence of students whose heartbeats have stopped to `Silent`. Call this before rendering the room, so
+    /// that it doesn't show them as connected.
     pub fn mark_silent(&mut self, now: i64) {
         let version = self.version + 1;
         let silent =
@@ -301,8 +303,8 @@ pub struct Crowd {
     pub solved: usize,
 }
 
-/// Maps the step that a student's machine reports to a position in the plan. In an assignment, the reported step may
-/// not be one of the exercises. The first unfinished exercise is then used instead.
+/// Maps the step that a student's machine reports to a position among the class's steps. If the reported step isn't one
+/// of an assignment's exercises, the student is placed on their first unfinished exercise.
 fn position(plan: &Plan, state: &State, marks: &BTreeMap<usize, Mark>) -> Position {
     if let Some(at) = state.at.as_ref().and_then(|step| plan.find(&state.chapter, step)) {
         return Position::At(at);

@@ -2,8 +2,8 @@
 
 use super::limits;
 
-/// The maximum number of combining marks per letter. Some languages need two, and a taller stack would cover adjacent
-/// lines.
+/// The maximum number of combining marks (such as accents) per letter. Some languages need two, and a taller stack of
+/// marks would overlap adjacent lines of text.
 const MAX_COMBINING_MARKS: usize = 2;
 
 /// Returns a single-line, length-limited name without invisible or bidirectional characters, or `None` if nothing is

@@ -1,4 +1,4 @@
-//! The teacher's live page: who needs help, which steps the class is on, and each student's progress.
+//! The teacher's live web page: who needs help, which steps the class is on, and each student's progress.
 //!
 //! The page is complete when it loads, and then polls for [changes](Room::changes) every two seconds. Anything shown by
 //! colour is also shown by a symbol and a word.
@@ -15,7 +15,7 @@ use crate::report::html::{commas, live_page, message, render};
 
 /// The maximum number of stuck students to list. A teacher couldn't visit more.
 const MAX_STUCK_SHOWN: usize = 8;
-/// How many of the steps with the most students are named in the summary.
+/// The maximum number of steps that the summary names. It names the steps with the most students.
 const MAX_BUSIEST_STEPS: usize = 3;
 const STYLE: &str = concat!(include_str!("../report/teacher.css"), include_str!("room.css"));
 const KEY: [(&str, &str, &str); 6] = [
@@ -28,7 +28,7 @@ const KEY: [(&str, &str, &str); 6] = [
 ];
 
 impl Room {
-    /// Renders the page. `join` is the command that students type.
+    /// Renders the teacher's web page. `join` is the command that students type to join the class.
     pub fn page(&self, join: &str, now: i64) -> String {
         let names = self.names();
         let body = html! {
@@ -71,7 +71,8 @@ impl Room {
         live_page(&self.plan.title, STYLE, include_str!("room.js"), &render(body))
     }
 
-    /// Returns the update for a page that shows version `since`: all summary parts, and the rows that have changed.
+    /// Returns the update for a web page that shows version `since` of the room: all parts of the summary, and the
+    /// students' rows that have changed.
     pub fn changes(&self, since: u64, now: i64) -> Value {
         let names = self.names();
         let all = self.students();
@@ -121,7 +122,7 @@ impl Room {
     }
 }
 
-/// Renders the grid's header, which has a bar for the number of students on each step.
+/// Renders the header of the grid of students and steps. A bar shows the number of students on each step.
 fn header_row(room: &Room) -> Markup {
     let crowd = room.crowd();
     let largest = crowd.iter().map(|step| step.here).max().unwrap_or(0).max(1);

@@ -1,4 +1,4 @@
-//! Synthetic submissions and replays, for testing without a cluster.
+//! Synthetic submissions and synthetic results of running them, for testing without a cluster.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -33,7 +33,8 @@ pub fn submissions(assignment: &Assignment, uploads: Vec<RawSubmission>) -> Vec<
     collect(assignment, &assignment.edition_of("").unwrap(), &super::roster(), uploads)
 }
 
-/// Builds a replay. `checks` has one letter per check: `p`ass, `f`ail, `e`rror or `s`kip.
+/// Fakes the result of running an answer. `checks` has one letter per check: `p` (pass), `f` (fail), `e` (error) or `s`
+/// (skip).
 pub fn replay(exercise: &Exercise, submission: &Submission, checks: &str) -> Replay {
     let commands =
         submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id)).cloned().unwrap_or_default();

@@ -1,4 +1,5 @@
-//! A small test class. Its assignment has exercises from the book and a custom one with per-student variants.
+//! A small class of students for tests. Its assignment has exercises from the book, and a custom exercise whose values
+//! differ per student.
 #![allow(dead_code, clippy::unwrap_used)]
 
 pub mod made_up;

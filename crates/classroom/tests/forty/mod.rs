@@ -41,7 +41,7 @@ pub struct Student {
     /// How the submission is packaged or corrupted. The default is a single sheet.
     #[serde(rename = "as", default)]
     pub form: String,
-    /// The student whose variant the answers were written for.
+    /// The student whose placeholder values the answers use.
     pub of: Option<String>,
     #[serde(default)]
     pub files: BTreeMap<String, String>,
@@ -53,7 +53,7 @@ pub struct Student {
     pub points: Option<f64>,
     /// The expected grading status. Defaults to `graded`.
     pub standing: Option<String>,
-    /// The other student whom the report should name as the owner of the variant that these answers match.
+    /// The student whom the report should name as the likely origin of these copied answers.
     pub fits: Option<String>,
     /// Text that one of the submission's diagnostics must contain.
     pub says: Option<String>,
@@ -75,7 +75,7 @@ struct Class {
     student: Vec<Student>,
 }
 
-/// Returns the students, with the correct answers as defaults.
+/// Returns the students. Any answer that `class.toml` omits defaults to the correct answer.
 pub fn students() -> Vec<Student> {
     let Class { right, student } = toml::from_str(include_str!("../fixtures/forty/class.toml")).unwrap();
     let whole = |student: Student| Student {

@@ -7,7 +7,7 @@ use std::{fs, io};
 /// The result of a link check.
 #[derive(Debug, Default)]
 pub struct LinkReport {
-    /// The number of pages read.
+    /// The number of HTML pages that were read.
     pub pages: usize,
     /// The number of links and images checked.
     pub links: usize,
@@ -20,7 +20,7 @@ struct Page {
     links: Vec<String>,
 }
 
-/// Checks every page below `root`.
+/// Checks the links in every HTML page under the directory `root`.
 pub fn check(root: &Path) -> io::Result<LinkReport> {
     let mut pages = BTreeMap::new();
     read_pages(root, root, &mut pages)?;
@@ -55,7 +55,7 @@ fn read_pages(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, Page>) -
     Ok(())
 }
 
-/// Extracts the ids and links of a page. mdBook writes attributes in double quotes.
+/// Extracts the element ids and links from an HTML page. This relies on mdBook writing attributes in double quotes.
 fn read_page(html: &str) -> Page {
     let mut page = Page { ids: BTreeSet::new(), links: Vec::new() };
     let mut rest = html;

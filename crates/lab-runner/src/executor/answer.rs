@@ -1,4 +1,4 @@
-//! Replays the commands of a student's answer as they were typed, whether or not they succeed.
+//! Runs the commands of a student's answer for grading, as they were typed and whether or not they succeed.
 
 use std::time::{Duration, Instant};
 
@@ -18,14 +18,15 @@ use lab_cluster::host_command;
 const ENDLESS_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for a whole answer, as a multiple of the step's timeout for one command.
 const TOTAL_TIMEOUT_FACTOR: u32 = 4;
-/// Time spent in commands that the student interrupted with Ctrl-C doesn't count against the answer's time limit until
-/// it adds up to at least this much.
+/// The extra time that an answer gets for commands that the student interrupted with Ctrl-C, on top of its own time
+/// limit. If that limit is longer, it's used instead of this value.
 const INTERRUPTED_TOTAL: Duration = Duration::from_secs(120);
-/// The minimum time before a `docker` command is interrupted, so that it can send its request even on a busy machine.
+/// The minimum time that a `docker` command runs before the grader interrupts it, so that it can send its request even
+/// on a busy machine.
 const INTERRUPT_EARLIEST: Duration = Duration::from_secs(3);
 /// How long an interrupted command may take to exit before it is killed.
 const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
-/// The extra time that a replay waits for a command to succeed, beyond the time that the student waited. A grading
+/// The extra time that the grader waits for a command to succeed, beyond the time that the student waited. A grading
 /// machine is busier than the student's.
 const WAIT_MARGIN: Duration = Duration::from_secs(15);
 /// How many times a command is retried after Docker refuses it with a transient error.
@@ -34,7 +35,8 @@ const MAX_RETRIES: u32 = 5;
 const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
-/// How many other objects' ids to try when a command fails with an id that the student copied from their own cluster.
+/// The maximum number of ids from this cluster to try when a command fails because it has an id from the student's
+/// cluster.
 const MAX_ALTERNATIVE_IDS: usize = 4;
 /// The heartbeat period for exercises in which a node goes down. A node is marked down after three missed heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(1500);
@@ -135,8 +137,8 @@ impl Executor<'_> {
         Ok(done)
     }
 
-    /// Runs one command, translating the ids and tokens that the student copied from another cluster. Each is mapped to
-    /// the newest value of its kind in this cluster; if the command then fails, older values are tried.
+    /// Runs one command, translating the ids and tokens that came from the student's own cluster. Each is replaced with
+    /// the newest id or token of the same kind in this cluster. If the command then fails, older ones are tried.
     fn run_translated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         self.bind_unrecorded(&command.line);
         let once = || self.once(command, &self.substitute_bindings(&command.line), timeout);
@@ -169,8 +171,8 @@ impl Executor<'_> {
 
     fn once(&self, command: &Command, line: &str, timeout: Duration) -> Result<Ran, EngineError> {
         if command.node == LAB_NODE {
-            // An invalid `lab$` command is the student's mistake, so report it as a failed command, not as an
-            // infrastructure error.
+            // An invalid command for the student's own machine (the `lab$` prompt) is the student's mistake, so report
+            // it as a failed command, not as an infrastructure error.
             let result =
                 host_command::parse(line).map_err(CliError::other).and_then(|known| Ok(known.run(self.cluster)?));
             let (code, output) = match result {
@@ -253,7 +255,7 @@ fn outcome(result: &ExecResult, timeout: Duration) -> End {
 
 /// Returns how long to let a command run if the student interrupted it with Ctrl-C. A single `docker` call gets at
 /// least [`INTERRUPT_EARLIEST`]. Any other command line runs only as long as it did for the student, because the parts
-/// that the student never reached must not run in the replay.
+/// that the student never reached must not run during grading.
 fn interrupt_after(line: &str, limit: Duration) -> Option<Duration> {
     let Annotation::Interrupted(after) = Annotation::of(line)? else { return None };
     let is_docker = matches!(shell::calls(line).as_slice(), [call] if call.program() == "docker");

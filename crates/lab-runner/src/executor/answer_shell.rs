@@ -1,7 +1,9 @@
-//! The hidden mode `swarmlab answer LINE`, which runs one line of an answer on a node, in a shell with resource limits.
+//! The hidden mode `swarmlab answer LINE`, which runs one line of a student's answer on a node, in a shell with
+//! resource limits.
 //!
-//! The limits keep a runaway answer from slowing down other replays. They aren't a security boundary; the sandbox is.
-//! Nothing that this program reports is trusted, so a student who tampers with it only breaks their own answer.
+//! The limits keep a runaway answer from slowing down the grading of other answers. They aren't a security boundary;
+//! the sandbox is. Nothing that this program reports is trusted, so a student who tampers with it only breaks their own
+//! answer.
 
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -119,7 +121,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
             break;
         }
         if written > MAX_OUTPUT_BYTES {
-            // The command has printed too much. The caller can tell that from the length of the output.
+            // The command has printed too much, so kill it. The caller detects this case from the length of the output.
             let _ = child.kill();
             break;
         }

@@ -20,8 +20,8 @@ use lab_sandbox::{SandboxError, state};
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the swarm to converge before it's saved.
 const SETTLE: Duration = Duration::from_secs(3);
-/// How long to wait for restored nodes to learn each other's network endpoints, because the snapshot's summary doesn't
-/// cover those.
+/// How long to wait for restored nodes to learn each other's network endpoints. The snapshot's summary doesn't list
+/// endpoints, so a cluster that matches it may not know them yet.
 const GOSSIP: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(200);
 const API_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,7 +29,7 @@ const API_TIMEOUT: Duration = Duration::from_secs(2);
 /// File names in a snapshot's directory. The summary is written last.
 const SUMMARY: &str = "summary";
 const DISKS: &str = "disks";
-/// The prefix of the summary lines about nodes, which can only be queried while the swarm has a leader.
+/// The prefix of the summary lines that describe nodes. These lines can only be verified while the swarm has a leader.
 const NODE: &str = "node ";
 /// The suffix of the summary line that names the leader. If a restored cluster elects another manager, waiting won't
 /// make that line true.
@@ -119,8 +119,8 @@ impl Executor<'_> {
             }
             std::thread::sleep(POLL);
         }
-        // The snapshot may have been taken before the managers noticed that a node was powered off. A new leader would
-        // take 30 s to notice.
+        // Tell the managers which nodes are powered off. They may not have noticed before the snapshot was taken, and a
+        // new leader would take 30 s to notice.
         self.report_lost_nodes();
         std::thread::sleep(GOSSIP.saturating_sub(began.elapsed()));
         Ok(self.await_between(last, next)?)

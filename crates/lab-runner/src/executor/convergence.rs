@@ -1,4 +1,4 @@
-//! Detects whether a swarm is still converging. During that time a failing check may yet pass, so its failure isn't
+//! Detects whether a swarm is still converging. While it is, a failing check may still pass later, so the failure isn't
 //! reported as final.
 
 use std::time::{Duration, Instant};
@@ -38,7 +38,8 @@ pub fn managers_have_left(cluster: &dyn Cluster) -> bool {
 /// Returns the name of the first manager that responds to `GET /nodes`, and its response. Returns `None` if there is no
 /// leader.
 pub fn nodes(cluster: &dyn Cluster) -> Option<(String, Value)> {
-    // Roles change during a lab: a machine that started as a worker may be the only manager by now.
+    // Ask every node, because roles change during a lab: a node that started as a worker may be the only manager by
+    // now.
     cluster.nodes().iter().find_map(|node| {
         let nodes = api::call(&cluster.socket(&node.name).ok()?, "GET", "/nodes", None, TIMEOUT).ok()?;
         Some((node.name.clone(), nodes))
@@ -160,7 +161,7 @@ impl View {
             .filter(|node| text(node, "/Status/State") == "ready")
             .map(|node| text(node, "/ID"))
             .collect();
-        // The state of a task on a lost node is never updated again.
+        // Ignore tasks on unreachable nodes, because their state is never updated again.
         let is_reachable = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
         let any_named = services.iter().any(|service| is_mentioned(text(service, "/Spec/Name")));
         services.into_iter().find_map(|service| {
@@ -170,7 +171,7 @@ impl View {
             }
             let id = text(service, "/ID");
             let tasks = list(&self.tasks).filter(|task| text(task, "/ServiceID") == id);
-            // An update whose next task can't be scheduled waits indefinitely.
+            // A rolling update waits indefinitely if its next task can't be scheduled.
             let is_blocked = tasks.clone().any(|task| text(task, "/DesiredState") != "shutdown" && is_stuck(task));
             match text(service, "/UpdateStatus/State") {
                 "updating" if !is_blocked => return Some(format!("`{name}` is being updated")),
@@ -188,8 +189,8 @@ impl View {
 /// The number of exited tasks in one slot that counts as a crash loop.
 const CRASH_LOOP_FAILURES: usize = 2;
 
-/// The errors, in swarmlab and in Docker, of a task whose container was lost because its node lost power or its disk.
-/// The replacement task is likely to succeed.
+/// The error messages that swarmlab and Docker report for a task whose container disappeared because its node lost
+/// power or lost its disk. The replacement task is likely to succeed.
 const NODE_LOSS_ERRORS: [&str; 3] = ["No such container", "shim was killed", "non-zero exit (255)"];
 
 /// Returns whether the task is pending because no node is suitable.

@@ -60,8 +60,8 @@ impl Executor<'_> {
             listen(Event::Check(
                 activity.as_deref().or(pending.map(|(check, _)| check.words.as_str())).unwrap_or_default(),
             ));
-            // Checks have to poll, because there is no event to wait for. Concurrent replays share the CPUs, so they
-            // poll less often.
+            // Sleep and poll again, because there is no event to wait for. Poll less often when grading, because many
+            // clusters then share the CPUs.
             std::thread::sleep(judge.interval() * if self.grades { 2 } else { 1 });
         };
         let checks = self.reports(&step.checks, judge.results());
@@ -93,8 +93,8 @@ impl Executor<'_> {
             let started = Instant::now();
             (convergence::in_progress(self.cluster, step), started.elapsed())
         };
-        // Ask whether the swarm is converging before running the checks, because an exercise's checks only count if it
-        // had already converged.
+        // Query whether the swarm is converging before running the checks, not after. An exercise's checks only count
+        // if the swarm had already converged when they ran.
         let before = (step.kind == StepKind::Exercise).then(activity);
         let observer = Observer::new(self.cluster);
         let results: Vec<CheckResult> =

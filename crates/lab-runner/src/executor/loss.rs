@@ -1,7 +1,7 @@
-//! Tells the managers directly which nodes are powered off, to speed up grading and restoring a saved state.
+//! Tells the managers directly which nodes are powered off, to speed up grading and the restoring of saved clusters.
 //!
 //! Managers normally detect a lost node by missed heartbeats, and wait twice as long after a leader change. The grader
-//! may have 120 answers to replay and already knows which nodes are off.
+//! may have 120 answers to run, and already knows which nodes are off.
 
 use std::time::{Duration, Instant};
 
@@ -18,7 +18,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(100);
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Executor<'_> {
-    /// When grading, marks every powered-off node as down after the last command in a sequence of `lab$` commands.
+    /// When grading, marks every powered-off node as down. This happens after the last of several consecutive commands
+    /// for the student's own machine (the `lab$` prompt), such as `swarmlab fault`.
     ///
     /// This does nothing if no leader can be elected or the engine can't mark nodes as down. The managers then rely on
     /// the heartbeat timeout.

@@ -33,7 +33,7 @@ pub use verify::{Proof, verify_chapter, verify_step};
 use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, Progress};
 use lab_cluster::host_command;
 
-/// The text that reports show for a retried command.
+/// The text that reports show for a command that was retried after a transient Docker error.
 const RETRIED: &str = "Docker refused the command, so it was retried.";
 
 /// A progress event of a run.
@@ -75,19 +75,21 @@ pub struct ExecutorState {
 /// of this run.
 pub struct Executor<'a> {
     cluster: &'a dyn Cluster,
-    /// Given a feature name, returns why the engine doesn't support the feature, or `None` if it does.
+    /// A function that takes a feature name and returns why the engine doesn't support the feature, or `None` if it
+    /// does.
     lacks: &'a dyn Fn(&str) -> Option<String>,
     saved: BTreeMap<String, String>,
     bindings: BTreeMap<String, String>,
     /// Ids and tokens that commands have printed, with the newest last.
     seen_values: Vec<(&'static str, String)>,
-    /// Whether results are shown to a learner. If so, checks marked `riddle` hide their expected and observed values.
+    /// Whether results are shown to a learner. If so, expected and observed values that would give away the answer (in
+    /// checks marked `riddle`) are hidden.
     conceals: bool,
     /// Whether this executor grades answers, in which case other executors run at the same time.
     grades: bool,
     /// Whether a learner is waiting, in which case a failed command is retried only while the swarm is converging.
     fails_fast: bool,
-    /// Retries after transient Docker errors that haven't been reported yet.
+    /// One result for each retry after a transient Docker error, kept until it's added to a report.
     retries: Vec<CheckResult>,
     began: Instant,
 }
@@ -109,8 +111,8 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Creates an executor whose results are shown to a learner. Checks marked `riddle` hide their expected and
-    /// observed values, which would give away the answer.
+    /// Creates an executor whose results are shown to a learner. It hides expected and observed values that would give
+    /// away the answer (in checks marked `riddle`).
     pub fn for_learner(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
         Self { conceals: true, ..Self::new(cluster, lacks) }
     }
@@ -246,7 +248,8 @@ impl<'a> Executor<'a> {
         report.checks.push(check);
     }
 
-    /// Runs commands without comparing their output, for a reset or a replayed step. Stops at the first failure.
+    /// Runs commands without comparing their output with the chapter's, to reset a step or to redo an earlier step.
+    /// Stops at the first failure.
     pub fn commands(
         &mut self,
         commands: &[lab::Command],
@@ -265,15 +268,15 @@ impl<'a> Executor<'a> {
         Ok(Ok(()))
     }
 
-    /// Maps the ids and tokens in a recording to the ones that this run printed.
+    /// Maps the ids and tokens in the chapter's recorded output to the ones that this run printed.
     fn bind_recorded(&mut self, recorded: &str, output: &str) {
         let observed = recording::tidy(output);
         self.bindings.extend(recording::bindings(recorded, &observed));
         self.seen_values.extend(recording::values(&observed));
     }
 
-    /// Maps each unknown id or token in `line` to the newest value of its kind, as a reader would copy the latest
-    /// output. This is needed for chapters that haven't been recorded yet.
+    /// Maps each unknown id or token in `line` to the last one of the same kind that a command printed, just as a
+    /// reader would copy it from the latest output. This is needed for chapters that have no recorded output yet.
     fn bind_unrecorded(&mut self, line: &str) {
         for (class, quoted) in recording::values(line) {
             let real = self.seen_values.iter().any(|(_, value)| *value == quoted);

@@ -202,8 +202,8 @@ fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Res
             None => return Ok(Observation::File(None)),
         },
     };
-    // The parser rejects quotes in `path`. `test -f` rules out pipes and devices, which could block, and `head` limits
-    // the size.
+    // `path` is safe to put in quotes, because the lab's parser rejects quotes in it. `test -f` rules out pipes and
+    // devices, which could block, and `head` limits the size.
     let line = format!("{exec_prefix}test -f '{path}' && {exec_prefix}head -c {} '{path}'", lab::limits::OUTPUT_BYTES);
     let result = shell(cluster, node, &line, FILE_TIMEOUT)?;
     let stderr_text = String::from_utf8_lossy(&result.stderr).to_lowercase();

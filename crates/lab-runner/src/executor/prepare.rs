@@ -13,8 +13,8 @@ use lab_cluster::engine::EngineError;
 const STARTING_STATE_TIMEOUT: Duration = Duration::from_secs(20);
 const START_WAIT: WaitPolicy =
     WaitPolicy::WhileConverging { grace: STARTING_STATE_TIMEOUT, limit: STARTING_STATE_TIMEOUT.saturating_mul(3) };
-/// The cap on `stable_for` in the checks of earlier steps. The full period only matters to a reader who is watching
-/// that step, and the starting state is checked afterwards anyway.
+/// The upper limit on how long an earlier step's checks must keep passing (`stable_for`). The full period only matters
+/// to a reader who is watching that step, and the next step's starting state is checked afterwards anyway.
 const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
 /// The interval for polling the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -65,8 +65,8 @@ impl From<&CheckReport> for StepFailure {
 }
 
 impl Executor<'_> {
-    /// Runs the steps in `before`, then waits for the starting state of `step`, if given. `started` is called as each
-    /// step starts.
+    /// Runs the steps in `before`. If `step` is set, it then waits for that step's starting state. `started` is called
+    /// as each step starts.
     ///
     /// In a learner's lab, steps that the engine can't run are skipped. When grading, such a step is an error.
     pub fn prepare(
@@ -107,7 +107,8 @@ impl Executor<'_> {
     /// Runs an earlier step and waits for its checks. The inner error says why it failed.
     fn redo(&mut self, step: &Step) -> Result<Result<(), StepFailure>, EngineError> {
         let brief = brief(step);
-        // Compare the output with the recording only if nothing else shows that the step has taken effect.
+        // Compare the output with the chapter's recorded output only if nothing else shows that the step has taken
+        // effect.
         if step.checks.is_empty() || step.settle.is_some() || step.continue_on_error {
             let report = self.step(&brief, &mut |_| {});
             let failed = report.checks.iter().find(|check| check.status != Status::Pass && check.kind != "recording");
@@ -143,7 +144,8 @@ impl Executor<'_> {
     }
 }
 
-/// Converts an earlier step to a demo that waits no longer than necessary.
+/// Returns a copy of an earlier step that runs quickly: it's a demo, even if the step is an exercise, and its checks
+/// only have to keep passing briefly.
 fn brief(step: &Step) -> Step {
     let mut brief = Step { kind: StepKind::Demo, commands: step.commands_to_run().to_vec(), ..step.clone() };
     for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {

@@ -33,7 +33,7 @@ const NODE_REFERENCES: [&str; 10] = [
 /// The prefixes of a lab's node names.
 const NODE_PREFIXES: [&str; 2] = ["manager", "worker"];
 
-/// Returns the reason why `step` can't run on a remote swarm, if there is one.
+/// Returns the reason why `step` can't run on a remote swarm, or `None` if it can.
 pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
     let commands = step.commands_to_run().iter().map(|command| (command.node.as_str(), command.line.as_str()));
     let check_commands = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));

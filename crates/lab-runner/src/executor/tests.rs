@@ -10,7 +10,8 @@ use lab::Lab;
 use super::*;
 use lab_cluster::engine::{Command, ExecResult, NodePlan};
 
-/// A fake cluster with an exit code and output for each command line. Unknown lines succeed with no output.
+/// A fake cluster with a scripted exit code and output for each command line. Any other command succeeds with no
+/// output.
 struct Script {
     answers: Mutex<BTreeMap<String, Vec<(i32, String)>>>,
     ran: Mutex<Vec<String>>,

@@ -1,8 +1,8 @@
 //! Maps the join tokens recorded in a chapter to the cluster's current tokens, for a step that runs without the steps
 //! before it.
 //!
-//! The step's commands contain the tokens of the recorded run, and the executor hasn't run the earlier command that
-//! prints this cluster's tokens.
+//! The step's commands contain the tokens from when the chapter's output was recorded. The executor can't learn this
+//! cluster's tokens in the usual way, because it hasn't run the earlier command that prints them.
 
 use std::time::Duration;
 

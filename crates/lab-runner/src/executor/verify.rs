@@ -23,7 +23,8 @@ pub struct Proof {
     pub after: Status,
     /// The status when the check is repeated, which should be a pass.
     pub again: Status,
-    /// The status after the step's reset, if it has one, which should be a failure.
+    /// The status after the step's reset commands have run, which should be a failure. `None` if the step has no reset
+    /// commands.
     pub reset: Option<Status>,
     /// The author's reason why the check may pass before the step.
     pub always: Option<String>,
@@ -113,7 +114,8 @@ fn passes(executor: &Executor<'_>, step: &Step) -> bool {
 
 /// Verifies one step. The cluster must be in the step's starting state.
 pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listener<'_>) -> Vec<Proof> {
-    // Observe for `stable_for`, because a single observation could catch a crash-looping task while it's running.
+    // Observe each check for its whole `stable_for` period, because a single observation could catch a crash-looping
+    // task while it's running.
     let stable_for = |check: &Check| check.eventually.map(|eventually| eventually.stable_for).unwrap_or_default();
     let before: Vec<Status> = step.checks.iter().map(|c| until_it_fails(executor, c, stable_for(c))).collect();
     let report = executor.step(step, listen);
@@ -158,7 +160,8 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     proofs
 }
 
-/// Summarizes the exit codes and recordings in one row, for a step that has no checks or that failed.
+/// Summarizes in one table row whether the step's commands had the expected exit codes and output. This is for a step
+/// that has no checks or that failed.
 fn step_summary_row(step: &Step, report: &lab::report::StepReport) -> Option<Proof> {
     let failed = report.checks.iter().find(|c| !matches!(c.status, Status::Pass | Status::Skip));
     let wrong = match (report.status, failed) {

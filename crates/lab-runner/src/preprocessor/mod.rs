@@ -50,7 +50,7 @@ enum LabError {
     Malformed(Vec<lab::Diagnostic>),
 }
 
-/// Parses a chapter's lab, which is `labs/<chapter file stem>/lab.toml` under the book's root.
+/// Parses a chapter's lab, which is `labs/<chapter file stem>/lab.toml` under the book's root directory.
 fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab, LabError> {
     let file = chapter.path.as_deref().unwrap_or(Path::new("chapter.md"));
     let stem = file.file_stem().unwrap_or_default().to_string_lossy().into_owned();
@@ -65,7 +65,8 @@ fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab
         .map_err(LabError::Malformed)
 }
 
-/// Implements mdBook's preprocessor protocol: either `supports RENDERER`, or the book on standard input.
+/// Implements mdBook's preprocessor protocol. mdBook either passes the arguments `supports RENDERER`, or sends the book
+/// on standard input.
 pub fn main(args: &[OsString]) -> ExitCode {
     if args.first().is_some_and(|a| a == "supports") {
         let html = args.get(1).is_some_and(|renderer| renderer == "html");

@@ -144,8 +144,8 @@ fn inline(text: &str) -> Markup {
     PreEscaped(out.replace('\n', " "))
 }
 
-/// Returns the HTML with character references in place of everything that Markdown or mdBook (as in `{{#include}}`)
-/// would interpret.
+/// Returns the HTML with HTML character references in place of any character that Markdown or mdBook would interpret,
+/// such as the braces in `{{#include}}`.
 fn hide_from_markdown(markup: Markup) -> String {
     let special = ['\n', '{', '*', '_', '`', '\\'];
     special.into_iter().fold(markup.into_string(), |html, c| html.replace(c, &format!("&#{};", u32::from(c))))

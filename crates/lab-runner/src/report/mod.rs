@@ -40,7 +40,7 @@ pub fn exit_code(status: Status) -> ExitCode {
 }
 
 /// Writes the final document to standard output for the `json` and `junit` formats, and does nothing for the others. A
-/// single chapter is written as a [`Report`], unless `many` asks for [`Reports`].
+/// single chapter is written as a [`Report`], or as a one-element [`Reports`] if `many` is set.
 pub fn document(format: Format, reports: Reports, many: bool) -> io::Result<()> {
     let text = match format {
         Format::Pretty | Format::Plain => return Ok(()),

@@ -7,7 +7,7 @@ use std::io::{self, IsTerminal};
 pub struct Paint(bool);
 
 impl Paint {
-    /// Returns the setting for standard output.
+    /// Enables colours if standard output should have them.
     pub fn stdout() -> Self {
         Self::when(io::stdout().is_terminal())
     }

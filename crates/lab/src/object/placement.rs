@@ -44,7 +44,7 @@ impl<'s> Constraint<'s> {
                 label("node.labels.", "/Spec/Labels").or_else(|| label("engine.labels.", "/Description/Engine/Labels"))
             }
         };
-        // No node satisfies an unknown key, whatever the operator.
+        // No node satisfies a constraint with an unknown key, whatever the operator.
         actual.is_some_and(|actual| actual.eq_ignore_ascii_case(self.value) == self.equal)
     }
 }

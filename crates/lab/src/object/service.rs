@@ -65,7 +65,7 @@ fn declaration(service: &Value) -> Value {
         "update_parallelism": spec["UpdateConfig"]["Parallelism"].as_u64().unwrap_or(1),
         "rollback_order": text_or(spec, "/RollbackConfig/Order", "stop-first"),
         "update_state": text_or(service, "/UpdateStatus/State", "none"),
-        // An automatic rollback clears the previous spec.
+        // Also look at `UpdateStatus`, because an automatic rollback clears the previous spec.
         "updated": service["PreviousSpec"].is_object() || service["UpdateStatus"].is_object(),
     })
 }

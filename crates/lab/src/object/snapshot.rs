@@ -121,7 +121,8 @@ impl<'r> Snapshot<'r> {
         })
     }
 
-    /// Describes a node. A machine that left and rejoined is listed twice, so the ready entry is preferred.
+    /// Describes the node with this hostname. A machine that left the swarm and rejoined is listed twice, so the entry
+    /// in the `ready` state is preferred.
     pub(super) fn node(&self, host: &str) -> Option<Value> {
         let entries = self.all("/nodes").filter(|node| hostname(node) == host);
         let node = entries.max_by_key(|node| text(node, "/Status/State") == "ready")?;

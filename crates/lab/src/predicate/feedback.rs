@@ -1,5 +1,5 @@
-//! Formats a check's expected and observed values for the learner, using the author's `wanted`, `unit` and `values`,
-//! the labels of object properties, and advice for common mistakes.
+//! Formats a check's expected and observed values for the learner. It uses the check's `wanted`, `unit` and `values`
+//! keys, the labels of object properties, and the lab author's advice for common mistakes.
 
 use std::collections::BTreeMap;
 

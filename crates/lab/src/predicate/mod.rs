@@ -15,8 +15,8 @@ use crate::object_kind::{ObjectKind, Property};
 use crate::table::{Sink, Table, cut, describe, list};
 use crate::{limits, table};
 
-/// The length from which a list with duplicates is shown as a count per value, which is easier to read than sixty
-/// separate responses.
+/// A list with duplicates is shown as a count per value if it has at least this many elements. Counts are easier to
+/// read than sixty separate responses.
 const COUNTED_FROM: usize = 6;
 
 /// The condition names that a predicate accepts.
@@ -29,7 +29,7 @@ pub const PREDICATE_KEYS: &[&str] = &[
 #[derive(Debug, Clone)]
 pub struct Predicate {
     conditions: Vec<Condition>,
-    /// The message settings of the check that owns this predicate.
+    /// The settings for wording the result of the check that owns this predicate.
     pub(crate) feedback: Feedback,
 }
 
@@ -72,7 +72,8 @@ impl Predicate {
         Self { conditions, feedback: Feedback::default() }
     }
 
-    /// Creates a predicate without conditions, for a check that has message settings but no `expect`.
+    /// Creates a predicate without conditions, for a check that has no `expect` but has settings for the wording of its
+    /// result.
     pub(crate) fn anything() -> Self {
         Self::from_conditions(Vec::new())
     }
@@ -89,7 +90,8 @@ impl Predicate {
         Self::from_conditions(known.iter().filter_map(condition).collect())
     }
 
-    /// Sorts the expected lists. An object's lists are sorted too, so authors can write them in any order.
+    /// Sorts the expected lists. The observed lists are sorted too, so authors can write a list's elements in any
+    /// order.
     fn sort_lists(&mut self) {
         let values = self.conditions.iter_mut().flat_map(|condition| match condition {
             Condition::Eq(value) | Condition::Ne(value) => core::slice::from_mut(value),

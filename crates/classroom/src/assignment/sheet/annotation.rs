@@ -1,4 +1,4 @@
-//! Comments in a sheet that tell the replay how a command ran in the student's terminal.
+//! Comments in an answer sheet that tell the grader how a command ran in the student's terminal.
 //!
 //! ```text
 //! manager1$ docker service create --name t busybox  # Ctrl-C after 2.5 s
@@ -12,13 +12,13 @@ use core::time::Duration;
 
 const SHELL: &str = "# shell ";
 
-/// The meaning of a comment at the end of a command.
+/// The meaning of a comment at the end of a command in an answer sheet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Annotation {
     /// The student interrupted the command after this time.
     Interrupted(Duration),
-    /// The student waited this long before the command succeeded, so it may fail if it is replayed sooner.
+    /// The student waited this long before the command succeeded, so the command may fail if the grader runs it sooner.
     Waited(Duration),
 }
 
@@ -38,7 +38,8 @@ impl Annotation {
 
     /// Returns `command` with this annotation appended.
     pub fn append_to(self, command: &str) -> String {
-        // The last line of a here-document must contain only its delimiter.
+        // Put the annotation of a multi-line command on its own line, because the last line of a here-document must
+        // contain only its delimiter.
         let gap = if command.contains('\n') { "\n" } else { "  " };
         match self {
             Self::Interrupted(time) => format!("{command}{gap}# Ctrl-C after {:.1} s", time.as_secs_f64()),
@@ -47,8 +48,8 @@ impl Annotation {
     }
 }
 
-/// Returns the annotation that makes a replay switch to another shell on the same node. Each shell has its own working
-/// directory and variables. A replay starts in shell 1.
+/// Returns the annotation that makes the grader run the following commands in another shell on the same node. Each
+/// shell has its own working directory and variables. The grader starts in shell 1.
 pub fn switch_to_shell(number: usize) -> String {
     format!("{SHELL}{number}")
 }

@@ -14,7 +14,8 @@ use crate::text::cut;
 
 /// The maximum number of lines to search for the end of a loop or a quoted string.
 const MAX_CONTINUATION: usize = 200;
-/// How long a replay runs a command whose pasted output ends with `^C`. The sheet doesn't record the real duration.
+/// How long the grader lets a command run if its pasted output ends with `^C`. The answer sheet doesn't record the real
+/// duration.
 const PASTED_INTERRUPT: Duration = Duration::from_secs(10);
 /// Characters that word processors substitute for `"`, `'` and `-`. They aren't converted back, because the original is
 /// ambiguous: `–` can be `-` or `--`.
@@ -73,7 +74,8 @@ impl Block<'_> {
         let bare = self.is_bare();
         let mut commands: Vec<Found> = Vec::new();
         let mut node = self.default_node.to_owned();
-        // Track whether the current line follows a command, and whether that command's output could look like commands.
+        // Track whether the current line follows a command, and whether that command might print lines that look like
+        // commands.
         let (mut in_output, mut ambiguous) = (false, false);
         let mut next = 0;
         while let Some(line) = self.lines.get(next).map(|line| line.trim_start_matches(is_invisible)) {
@@ -125,7 +127,7 @@ impl Block<'_> {
                 }
                 continue;
             } else if in_output && line.starts_with(' ') && text.starts_with("docker swarm join --token") {
-                // This is output of `docker swarm init` or `join-token`.
+                // Skip this line: it isn't a command, but output of `docker swarm init` or `docker swarm join-token`.
                 continue;
             } else if bare || !ambiguous && prompt::is_command(text) {
                 text
@@ -212,7 +214,7 @@ impl Block<'_> {
             };
             match c {
                 _ if offset < skip_to => {}
-                // Nodes have no `sudo`, and every command runs as root.
+                // Remove `sudo`: nodes don't have it, and every command already runs as the root user.
                 's' if syntax && starts("sudo") && after_sudo(rest).is_some() => {
                     skip_to = text.len() - after_sudo(rest).map_or(0, str::len);
                 }
@@ -255,8 +257,8 @@ impl Block<'_> {
             ["swarmlab", "shell", name, "--", _, ..] if self.is_node(name) => {
                 moved(name, found.text.split_once("--").map_or("", |(_, command)| command.trim_start()).to_owned())
             }
-            // A `docker` command without a prompt runs on the default node, even if an earlier line had the `lab$`
-            // prompt of the student's own machine.
+            // A `docker` command without a prompt runs on the default node, even if an earlier line had the prompt
+            // `lab$`, which stands for the student's own machine.
             ["docker", ..]
                 if found.node == LAB_NODE
                     && self.lines.get(found.line_index).is_some_and(|l| self.prompt(l).is_none()) =>

@@ -43,7 +43,7 @@ pub const FILE: &str = "sheet.md";
 pub struct Sheet {
     /// The assignment id in the header.
     pub assignment: Option<String>,
-    /// The edition in the header.
+    /// The assignment's version, from the header's `Edition` line.
     pub edition: Option<String>,
     /// The student id in the header.
     pub student: Option<String>,
@@ -69,7 +69,8 @@ impl From<&Command> for Typed {
 }
 
 impl Sheet {
-    /// Parses as much of a sheet as possible, and reports any problems. `edition` can be the edition of any student.
+    /// Parses as much of an answer sheet as possible, and reports any problems. `edition` can be any student's version
+    /// of the assignment.
     pub fn read(path: &str, text: &str, assignment: &Assignment, edition: &Edition) -> (Self, Vec<Diagnostic>) {
         let (text, mut found) = close_fences(path, text);
         let text = text.as_str();
@@ -253,7 +254,7 @@ fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec
 fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
     let mut found = Vec::new();
     let mut lines: Vec<&str> = text.lines().collect();
-    // The current block's starting line and its first blank line.
+    // The line on which the open code block starts, and the first blank line in that block.
     let mut open: Option<(usize, Option<usize>)> = None;
     for index in 0..=lines.len() {
         let line = lines.get(index).copied();

@@ -94,7 +94,7 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
     };
     let (before, command) = (before.trim_end(), command.trim());
     if before.is_empty() {
-        // `# docker ...` is more often a comment than a root prompt.
+        // A leading `#` is more often a comment marker than the root user's prompt, as in `# docker ...`.
         let prompt = !line.starts_with('#') && is_command(command) || line == "$";
         return prompt.then_some(Prompt { host: None, command });
     }
@@ -123,8 +123,8 @@ pub(super) fn is_command(line: &str) -> bool {
     }
 }
 
-/// Returns whether a line starts with a `docker` command. Misspellings count, so that the student sees the shell's
-/// error.
+/// Returns whether a line starts with a `docker` command. A misspelled command also counts, so that it runs and the
+/// student sees the shell's error.
 pub(super) fn runs_docker(line: &str) -> bool {
     let mut words = line.split_whitespace().skip_while(|word| *word == "sudo");
     let (Some(first), Some(second)) = (words.next(), words.next()) else { return false };
@@ -141,8 +141,8 @@ pub(super) fn runs_docker(line: &str) -> bool {
 /// Returns whether a `docker` command follows an unrecognised prompt, as in `PS C:\> docker ...` or `1. docker ...`.
 pub(super) fn hides_command(line: &str) -> bool {
     line.find("docker ").and_then(|at| line.split_at_checked(at)).is_some_and(|(before, command)| {
-        // Docker's own output mentions commands after a word, as in `Run 'docker ...'` and `Usage: docker ...`. Such a
-        // line isn't a command.
+        // Docker's own messages quote commands, as in `Run 'docker ...'` and `Usage: docker ...`. Don't take such a
+        // line for a command.
         let message =
             before.trim_end().ends_with(':') || before.ends_with(['\'', '"', '`']) && before.trim().contains(' ');
         before.split_whitespace().count() <= 3 && !message && runs_docker(command)

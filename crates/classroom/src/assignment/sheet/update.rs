@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 use super::{Sheet, Typed, close_fences, fenced, head_key, hints_line, prompted, visit_blocks};
 use crate::assignment::Edition;
 
-/// Returns the sheet `text` with its answers, student id and hint counts updated.
+/// Returns the answer sheet `text` with its answers, student id and hint counts updated.
 ///
-/// Exercises that aren't in `answers` keep their blocks. If a new answer only adds commands to the old one, they are
-/// appended to the existing block.
+/// Exercises that aren't in `answers` keep their blocks. If a new answer only adds commands to the old answer, the
+/// added commands are appended to the existing block.
 pub fn update(
     text: &str,
     edition: &Edition,
