@@ -18,7 +18,7 @@ pub struct Config {
     pub description: NodeDescription,
     /// The managers that the node learned about when it joined the swarm or during its last session.
     pub managers: Vec<ManagerPeer>,
-    /// The seed for random choices (backoff and the order of managers).
+    /// The seed for random choices: backoff delays and the order in which managers are tried.
     pub seed: u64,
 }
 
@@ -42,7 +42,7 @@ pub struct Agent {
 /// The state of the connection and session.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Link {
-    /// Disconnected. The next attempt is at `until`, or never if no manager is known.
+    /// Disconnected. The agent tries to connect again at `until`, which is `None` if no manager is known.
     Waiting { until: Option<Timestamp> },
     /// A connection was requested.
     Connecting { deadline: Timestamp },
@@ -307,8 +307,8 @@ impl Agent {
         self.schedule_heartbeat(now);
     }
 
-    /// Sets the heartbeat period, clamped in case the manager is broken. Zero would cause a busy loop, and a period of
-    /// years would make the node look dead.
+    /// Sets the heartbeat period, clamped in case a faulty manager sends an extreme value. Zero would cause a busy
+    /// loop, and a period of years would make the node look dead.
     fn set_period(&mut self, period: Duration) {
         self.heartbeat.period = period.clamp(Duration::from_millis(10), Duration::from_secs(24 * 3600));
     }
@@ -348,8 +348,8 @@ impl Agent {
         self.with_worker(|worker, reporter, out| worker.unassign_all(now, reporter, out));
     }
 
-    /// Sends pending task statuses and, if the node is leaving the swarm, finishes leaving when it can. Runs after each
-    /// input or tick.
+    /// Sends pending task statuses. If the node is leaving the swarm, also finishes leaving as soon as that is
+    /// possible. Runs after each input or tick.
     fn flush(&mut self, now: Timestamp) {
         if let (Link::Open, Some(session)) = (&self.link, self.session) {
             loop {

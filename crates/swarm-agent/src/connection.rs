@@ -15,8 +15,8 @@ pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// The timeout for opening a session. A new leader may have many session requests to answer.
 pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The known managers, tried in rounds. Each is tried once per round in random order, so a live manager is found
-/// quickly however many are down.
+/// The known managers, which the agent tries to connect to in rounds. Each manager is tried once per round in random
+/// order, so a live manager is found quickly even if many are down.
 #[derive(Debug)]
 pub(crate) struct Managers {
     known: Vec<ManagerPeer>,
@@ -56,8 +56,8 @@ impl Managers {
         self.hint = leader;
     }
 
-    /// Returns the manager to try next: the redirect target if there is one, otherwise one not yet tried in this round.
-    /// A new round doesn't start with the manager that ended the previous one.
+    /// Returns the manager to try next: the redirect target if there is one, otherwise a manager that hasn't been tried
+    /// in this round. A new round doesn't start with the manager that was tried last in the previous round.
     pub fn next(&mut self, random: &mut IdSource) -> Option<ManagerPeer> {
         let choice = match self.hint.take() {
             Some(leader) => leader,

@@ -24,7 +24,7 @@ pub enum Input {
     },
     /// The tasks restored from disk. Send this once at startup, because the agent does nothing until it arrives.
     Restored(Vec<StoredTask>),
-    /// The node's description changed (resources, plugins or labels).
+    /// The node's resources, plugins or labels changed. Contains the node's new description.
     Description(Box<NodeDescription>),
     /// A list of managers obtained outside a session.
     Managers(Vec<ManagerPeer>),
@@ -40,8 +40,8 @@ pub enum RuntimeEvent {
         /// The container ID.
         container_id: String,
     },
-    /// The container couldn't be created, for example because its image is missing. A response to `Prepare` that
-    /// rejects the task.
+    /// The container couldn't be created, for example because its image is missing. A response to `Prepare`. The agent
+    /// then marks the task as `REJECTED`.
     PrepareFailed {
         /// The engine's error message, such as `No such image: web:9`.
         reason: String,
@@ -60,16 +60,17 @@ pub enum RuntimeEvent {
     },
     /// The health check succeeded.
     Healthy,
-    /// The health check exhausted its retries, so the agent stops the container.
+    /// The health check failed too many times in a row. The agent reacts by stopping the container.
     Unhealthy,
     /// The container couldn't be started. A response to `Start`.
     StartFailed {
         /// The engine's error message. The agent prefixes it with `starting container failed: `.
         reason: String,
-        /// The exit code that Docker reports for such a container (126, 127 or 128), or 0 if there is none.
+        /// The exit code that Docker reports for a container that failed to start (126, 127 or 128), or 0 if there is
+        /// no exit code.
         exit_code: i32,
     },
-    /// The container exited for any reason. Also a response to `Stop` or `Recover`.
+    /// The container exited, for whatever reason. This event can be unsolicited or a response to `Stop` or `Recover`.
     Exited {
         /// The exit code, or 128 + n if the container was killed by signal n.
         code: i32,
@@ -170,14 +171,15 @@ pub struct StoredTask {
 pub struct SessionFacts {
     /// The managers' record of the node.
     pub node: Box<Node>,
-    /// The managers that the node can connect to. Persist them for the next start.
+    /// The managers that the node can connect to. The daemon should save this list to disk for its next start.
     pub managers: Vec<ManagerPeer>,
     /// The encryption keys for overlay networking.
     pub network_keys: Vec<EncryptionKey>,
     /// The UDP port for VXLAN traffic, or 0 for the default of 4789.
     pub data_path_port: u32,
-    /// The root certificate to trust, in PEM.
+    /// The root CA certificate to trust, in PEM.
     pub trust_root: String,
-    /// During a root rotation, the public key (DER) of the CA that must have issued the node's certificate.
+    /// During a root CA rotation, the new CA's public key in DER. If a different CA issued the node's certificate, the
+    /// node must renew the certificate.
     pub issuer: Option<Vec<u8>>,
 }

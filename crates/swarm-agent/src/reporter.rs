@@ -50,7 +50,8 @@ impl Reporter {
             .collect()
     }
 
-    /// Drops the statuses that the managers acknowledged. A status that has since been replaced stays queued.
+    /// Drops the statuses that the managers acknowledged. If a task has a newer status by now, the newer status stays
+    /// queued.
     pub fn stored(&mut self, tasks: &[(TaskId, TaskState)]) {
         for (task, state) in tasks {
             if self.pending.get(task).is_some_and(|r| r.sent && r.status.state <= *state) {

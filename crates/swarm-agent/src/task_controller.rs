@@ -152,8 +152,8 @@ impl TaskController {
                 }
                 self.container_status().container_id = container_id;
                 if self.status.state > TaskState::Ready && !self.status.state.is_terminal() {
-                    // The stored status says that the task started, but the runtime says that its container hasn't, so
-                    // the status must date from before a crash.
+                    // The stored status says that the task started, but the container runtime says that the container
+                    // was never started. The status must have been stored before a crash, so fail the task.
                     self.fail(now, TaskState::Failed, "task: container was not started".to_owned());
                 }
                 true
@@ -210,7 +210,7 @@ impl TaskController {
         container.pid = pid;
         self.status.host_ports = ports;
         match self.container {
-            // The container is already being stopped, so it doesn't matter that it started.
+            // The container is already being stopped or removed, so ignore the report that it has started.
             Container::Stopping | Container::Removing => {}
             _ if self.status.state.is_terminal() => self.container = Container::Up,
             _ if health_check && self.status.state < TaskState::Running => {
@@ -237,7 +237,7 @@ impl TaskController {
         container.exit_code = code;
         container.pid = 0;
         if stop_requested && !unhealthy {
-            // `drive` reports the shutdown.
+            // Don't change the task's state here, because `drive` sets it to `SHUTDOWN`.
             return false;
         }
         if code == 0 {

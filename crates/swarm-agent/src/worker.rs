@@ -83,7 +83,8 @@ impl Worker {
             self.drive(now, task, Change::Assignment, reporter, outputs);
         }
         if complete {
-            // Restored tasks may have been waiting for their dependencies.
+            // Advance every task, because tasks restored from disk may have been waiting for their networks, secrets or
+            // configs.
             let waiting: Vec<TaskId> = self.tasks.keys().copied().collect();
             for task in waiting {
                 self.drive(now, task, Change::None, reporter, outputs);
@@ -214,7 +215,7 @@ impl Worker {
         outputs.extend(effects.commands.into_iter().map(Output::Runtime));
     }
 
-    /// Reports every task's status again, because a new leader may not have the latest ones.
+    /// Reports every task's status again, because a new leader may not have the latest statuses.
     pub fn report_all(&self, reporter: &mut Reporter) {
         for (id, task) in &self.tasks {
             if task.is_assigned() && task.status().state > TaskState::Assigned {

@@ -14,7 +14,8 @@ use swarm_manager::manager::{Manager, ManagerConfig, Output};
 use swarm_manager::store::StoreAction;
 use swarm_types::*;
 
-/// The (nodes, tasks) cases. The targets for the last two are 1 s and 15 s.
+/// The benchmark cases, as (number of nodes, number of tasks). The last two cases should finish within 1 s and 15 s
+/// respectively.
 const CASES: [(u64, u64); 4] = [(1_000, 1_000), (1_000, 10_000), (1_000, 100_000), (100_000, 1_000_000)];
 /// The number of nodes created per write.
 const BATCH_SIZE: u64 = 1_000;

@@ -43,6 +43,6 @@ pub trait Component {
 /// The maximum number of actions in one proposal.
 ///
 /// A component with more actions returns the first batch and is polled again after that batch is applied. SwarmKit
-/// allows 200 changes per transaction, each carrying a whole task. Our limit is higher because actions that share data
-/// are compact in the log, and each proposal costs a scan of all nodes and a disk write.
+/// allows 200 changes per transaction, each carrying a whole task. Our limit is higher for two reasons: similar actions
+/// are stored compactly in the Raft log, and each proposal costs a scan of all nodes and a disk write.
 pub const MAX_ACTIONS: usize = 4_000;

@@ -4,8 +4,9 @@ use std::net::IpAddr;
 
 use swarm_types::Cidr;
 
-/// Returns the first and last host addresses as integers. Except in the smallest subnets, this excludes the first
-/// address (the network address, or IPv6's subnet-router anycast address) and IPv4's broadcast address.
+/// Returns the subnet's first and last usable addresses as integers. Except in the smallest subnets, two addresses are
+/// not usable: the lowest address (the network address, or IPv6's subnet-router anycast address) and IPv4's broadcast
+/// address.
 pub(crate) fn hosts(subnet: Cidr) -> (u128, u128) {
     let (first, last) = numbers(subnet);
     match (subnet.is_ipv6(), last - first) {
@@ -21,7 +22,7 @@ pub(crate) fn numbers(subnet: Cidr) -> (u128, u128) {
     (Cidr::number(first), Cidr::number(last))
 }
 
-/// Returns the first subnet in `pool` with prefix length `size` that doesn't overlap any in `used`.
+/// Returns the first subnet in `pool` that has prefix length `size` and doesn't overlap any subnet in `used`.
 pub(crate) fn first_free_subnet(pool: Cidr, size: u8, used: &[Cidr]) -> Option<Cidr> {
     if size < pool.prefix {
         return None;

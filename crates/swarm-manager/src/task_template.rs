@@ -27,7 +27,7 @@ impl TaskContext {
     /// Creates the context for a task. `hostname` and `architecture` describe its node.
     pub fn of(task: &Task, hostname: &str, architecture: &str) -> Self {
         let node = task.node_id.map(|id| id.to_string()).unwrap_or_default();
-        // Tasks of global services have no slot, so the node ID takes its place, as it does in task names.
+        // Tasks of global services have no slot number, so use the node ID instead, as task names do.
         let slot = if task.slot == 0 { node.clone() } else { task.slot.to_string() };
         let data = json!({
             "Service": {
@@ -140,7 +140,8 @@ fn join(texts: &[&str]) -> Result<String, String> {
     }
 }
 
-/// Returns an environment variable from the spec. As in Docker, a missing variable is empty.
+/// Returns the value of an environment variable from the container spec. As in Docker, a missing variable yields an
+/// empty string.
 fn variable(spec: &ContainerSpec, name: &str) -> String {
     let mut pairs = spec.env.iter().filter_map(|entry| entry.split_once('='));
     pairs.find(|(key, _)| *key == name).map_or("", |(_, value)| value).to_owned()

@@ -1,4 +1,5 @@
-//! Invariants for addresses and ports: none is allocated twice, and every object that needs one has one.
+//! Invariants for addresses and ports: no address or port is allocated twice, and every object has the addresses and
+//! ports that it needs.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -39,7 +39,7 @@ enum Subject {
 enum KnownState {
     /// The service has existed since store version `since` and has at least this revision.
     Exists { since: Version, revision: u64 },
-    /// The client asked to remove the service and doesn't know the outcome yet.
+    /// The client asked to remove the service and doesn't know yet whether the removal succeeded.
     Unknown,
     /// The service was removed at store version `since`.
     Removed { since: Version },
@@ -52,7 +52,8 @@ pub(crate) struct Client {
     revisions: u64,
     known: BTreeMap<ServiceId, KnownState>,
     waiting: BTreeMap<(usize, RequestId), Subject>,
-    /// When to create the last service. Set once the faults have stopped.
+    /// When to create the final service, which checks how tasks are spread over the nodes. Set once fault injection has
+    /// stopped.
     final_phase: Option<Timestamp>,
     last_created: bool,
     /// The number of role changes whose outcome is unknown.
@@ -142,7 +143,8 @@ impl Client {
         // other services must converge.
         let failing = store.services().iter().find(|s| {
             let image = s.spec.task.container.image.as_str();
-            // A service stays pending forever if another request took its port or network in the meantime.
+            // Also remove services that are stuck pending, which happens if another request took their port or network
+            // first.
             let waits =
                 store.service_tasks(s.id).any(|t| t.status.state <= TaskState::Pending && !t.status.err.is_empty());
             (waits || !is_healthy(image)) && !self.is_being_removed(s.id)
@@ -440,12 +442,12 @@ impl Client {
         version: Version,
         now: Timestamp,
     ) -> Option<String> {
-        // A read or an immediately rejected request may be answered before it is added to `waiting`. That is harmless,
-        // because neither changes any state.
+        // A read, or a request that is rejected immediately, may be answered before it is added to `waiting`. That is
+        // harmless, because such requests don't change any state.
         let subject = self.waiting.remove(&(host, request))?;
         let outcome = match &answer {
             Ok(_) => WriteOutcome::Done,
-            // The change may or may not be in the Raft log.
+            // The outcome is unknown, because the change may or may not have reached the Raft log.
             Err(error) if error.kind == ControlErrorKind::Unavailable => WriteOutcome::Unknown,
             Err(_) => WriteOutcome::Refused,
         };
@@ -479,8 +481,8 @@ impl Client {
         None
     }
 
-    /// Checks that each acknowledged change is present in every store that has reached the version at which the change
-    /// was acknowledged.
+    /// Checks that no acknowledged change was lost. Each change must be present in every store that has reached the
+    /// version at which the change was acknowledged.
     pub fn check_durability(&self, managers: &[(usize, &Manager)]) -> Result<(), String> {
         for (host, manager) in managers {
             let store = manager.store();

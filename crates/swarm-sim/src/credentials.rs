@@ -1,17 +1,19 @@
-//! A model of mutual TLS between nodes, reduced to each node's certificate issuer and trusted root.
+//! A model of mutual TLS between nodes. For each node, it tracks only which root CA issued the node's certificate and
+//! which root CA the node trusts.
 //!
 //! Not modelled: the certificate's subject and expiry.
 
 use swarm_types::{Cluster, RootCa};
 
-/// A node's certificate chain and trusted root.
+/// A node's certificate chain and the root CA that the node trusts.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Credentials {
-    /// The root that signed the node's certificate.
+    /// The root CA that signed the node's certificate.
     root: String,
-    /// The previous root, if it cross-signed `root`. The node presents the cross-signed certificate as an intermediate.
+    /// The previous root CA, if it cross-signed `root`. The node presents the cross-signed certificate as an
+    /// intermediate certificate.
     cross_signer: Option<String>,
-    /// The root that the node trusts.
+    /// The root CA that the node trusts.
     pub trusts: String,
     /// The signer's public key, as the node reports it.
     pub issuer: Vec<u8>,
@@ -31,7 +33,7 @@ impl Credentials {
         }
     }
 
-    /// Trusts the root announced by the managers. Returns whether it changed.
+    /// Makes the node trust the root CA that the managers announced. Returns whether the trusted root CA changed.
     pub fn trust(&mut self, root: &str) -> bool {
         !root.is_empty() && std::mem::replace(&mut self.trusts, root.to_owned()) != root
     }
@@ -42,8 +44,8 @@ impl Credentials {
         format!("{}{}", self.root, cross_signer.unwrap_or_default())
     }
 
-    /// Installs a new certificate. If the node has a session, it keeps its trusted root, because the managers may have
-    /// announced a newer root in that session.
+    /// Installs a new certificate. A node that has a session keeps trusting its current root CA, because the managers
+    /// may have announced a newer root CA in that session.
     pub fn renew(&mut self, new: Self, in_session: bool) {
         let trusts = if in_session { std::mem::take(&mut self.trusts) } else { new.trusts.clone() };
         *self = Self { trusts, ..new };
@@ -51,7 +53,8 @@ impl Credentials {
 
     /// Returns whether two nodes accept each other's certificates.
     pub fn accept(&self, other: &Self) -> bool {
-        // If a node's certificate comes from a new root that the old root cross-signed, the node trusts both roots.
+        // If a node's certificate was issued by a new root CA that the old root CA cross-signed, the node trusts both
+        // CAs.
         let trusted = |one: &Self, by: &Self| {
             let shown = [Some(&one.root), one.cross_signer.as_ref()];
             shown.contains(&Some(&by.trusts)) || by.cross_signer.is_some() && shown.contains(&Some(&by.root))

@@ -3,7 +3,7 @@
 use swarm_manager::store::Event;
 use swarm_types::Object;
 
-/// A non-cryptographic hash: FNV-1a over whole words.
+/// A non-cryptographic hash: FNV-1a, applied to 64-bit words instead of bytes.
 #[derive(Debug)]
 pub(crate) struct Digest(u64);
 

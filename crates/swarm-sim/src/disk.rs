@@ -29,7 +29,7 @@ impl ManagerDisk {
         self.tail.push(persist);
     }
 
-    /// Completes write `number`. If it has `sync` set, it and all earlier writes become durable.
+    /// Completes write `number`. If that write has `sync` set, it becomes durable along with all earlier writes.
     pub fn done(&mut self, number: u64) {
         // Use a binary search, because every heartbeat adds an empty write, so `tail` has thousands of entries after an
         // idle hour.
@@ -70,7 +70,8 @@ fn apply(state: &mut PersistedState, persist: Persist) {
     }
 }
 
-/// An agent's task store. Writes are synced one by one, and a power failure may lose the last few.
+/// The simulated disk on which an agent stores its tasks. Writes are synced in order but with a lag, so a power failure
+/// may lose the last few writes.
 #[derive(Debug, Default)]
 pub(crate) struct AgentDisk {
     synced: BTreeMap<TaskId, StoredTask>,

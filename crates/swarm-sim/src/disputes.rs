@@ -1,6 +1,7 @@
-//! Tracks addresses that have two owners, which is unavoidable for a while after a restore from a backup.
+//! Tracks IP addresses that have two owners. Such duplicates are unavoidable for a while after a restore from a backup.
 //!
-//! Traffic to such an address may reach either owner, so the simulator's checks allow that for these addresses only.
+//! The simulator's checks allow traffic to such an address to reach either owner. All other addresses must lead to
+//! exactly one owner.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -14,11 +15,11 @@ use crate::gossip::GossipSim;
 pub(crate) struct Disputes(BTreeSet<(NetworkId, IpAddr)>);
 
 impl Disputes {
-    /// Finds the addresses that belong to two endpoints, or to an endpoint and a service. Withdrawn endpoints count as
-    /// long as some host still knows them.
+    /// Finds the addresses that belong to two endpoints, or to an endpoint and a service. A withdrawn endpoint still
+    /// counts as long as any host has a record of it.
     ///
-    /// One task on two nodes counts as two endpoints. This happens when a restored manager reschedules a task that was
-    /// pending in the backup.
+    /// A task that runs on two nodes counts as two endpoints. This happens when a restored manager reschedules a task
+    /// that was pending in the backup.
     pub fn find(gossip_sim: &GossipSim) -> Self {
         let published = gossip_sim
             .members

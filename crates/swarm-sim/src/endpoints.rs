@@ -1,5 +1,5 @@
-//! Builds the endpoint records that a host gossips. Like a real node's `networking` module, it derives them from the
-//! running containers, their tasks and the node's own addresses.
+//! Builds the endpoint records that a simulated host publishes through gossip. As in a real node's `networking` module,
+//! the records are derived from the running containers, their tasks and the node's own addresses.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;

@@ -22,7 +22,7 @@ const PORT: u16 = 7946;
 const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
 /// A host that started less than this long ago may not have republished all of its records.
 const REPUBLISH_TIME: Duration = Duration::from_secs(30);
-/// A host that can reach a manager for this long is assumed to have contacted it.
+/// A host is assumed to have contacted a manager once that manager has been reachable for this long.
 const CONTACT_TIME: Duration = Duration::from_secs(5);
 /// How long superseded records are remembered.
 const HISTORY_RETENTION: Duration = Duration::from_secs(5);
@@ -56,13 +56,13 @@ pub(crate) struct HostGossip {
     pub past: VecDeque<(Timestamp, EndpointRecord)>,
     /// The endpoints that this host has published and then withdrawn.
     withdrawn: BTreeSet<Key>,
-    /// Endpoints of other nodes that this host knows were withdrawn.
+    /// Endpoints that other nodes have withdrawn and whose withdrawal this host has seen.
     seen_withdrawn: BTreeSet<(NodeId, Key)>,
     /// `true` from when the host starts until it first publishes its endpoints.
     restarted: bool,
     /// The number of gossip events received from other hosts.
     pub events_received: u64,
-    /// The host's change counters at the time it last published.
+    /// The values of the host's change counters when it last published its endpoints, used to detect new changes.
     seen: (u64, u64),
     managers: Vec<ManagerPeer>,
     /// When the host first contacted a known manager after starting. Until then it knows no peers because, as in
@@ -206,8 +206,8 @@ impl GossipSim {
         }
     }
 
-    /// Records which hosts have been partitioned or degraded until now and need time to resync. Call this before
-    /// changing the network.
+    /// Records the pairs of hosts whose link has been partitioned or degraded until now, because they will need time to
+    /// resync. Call this before changing the simulated network.
     pub fn record_disruption(&mut self, network: &Network, now: Timestamp) {
         let now = self.now.max(now);
         let count = self.members.len();
@@ -235,15 +235,15 @@ impl GossipSim {
         }
     }
 
-    /// Returns the time from which two hosts have been able to learn about each other, or `None` if they can't now.
-    /// They need a healthy link, and both must have contacted a manager.
+    /// Returns the time since which two hosts have been able to learn about each other, or `None` if they currently
+    /// can't. They need a healthy link, and both must have contacted a manager.
     pub fn connected_since(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         let introduced = |host: usize| self.members.get(host).and_then(|member| member.introduced);
         Some(self.linked_since(one, other, network)?.max(introduced(one)?).max(introduced(other)?))
     }
 
-    /// Returns the time from which two hosts have both been gossiping over a healthy link, or `None` if they aren't
-    /// now.
+    /// Returns the time since which two hosts have both been gossiping over a healthy link, or `None` if that isn't
+    /// currently the case.
     fn linked_since(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         if !network.is_calm() || !network.reaches(one, other) {
             return None;
@@ -377,7 +377,8 @@ impl GossipSim {
         self.now
     }
 
-    /// Checks that every pair of hosts can learn about each other through gossip. The error names a pair that can't.
+    /// Checks that every pair of hosts can learn about each other through gossip. On failure, the error names two hosts
+    /// that can't.
     pub fn check_all_connected(&self, network: &Network) -> Result<(), String> {
         let hosts = 0..self.members.len();
         let strangers = |one: usize| hosts.clone().find(|other| self.connected_since(one, *other, network).is_none());

@@ -15,8 +15,8 @@ use swarm_types::{ServiceId, Timestamp};
 
 use crate::linear::{Call, RegisterOp, is_linearizable};
 
-/// How long an isolated manager can still believe that it is the leader. It checks its quorum every ten ticks, so it
-/// steps down within twenty ticks.
+/// How long an isolated manager can keep believing that it is the leader. A leader checks every ten ticks that it still
+/// has a quorum, so an isolated leader steps down within twenty ticks.
 const MAX_STALE_READ: Duration = Duration::from_secs(21);
 /// The revision number that stands for a removed service.
 pub(crate) const REMOVED: u64 = u64::MAX;

@@ -28,7 +28,8 @@ pub(crate) struct Host {
     pub manager: Option<Manager>,
     pub disk: AgentDisk,
     pub manager_disk: Option<(ManagerConfig, ManagerDisk)>,
-    /// The Raft group that the manager's disk belongs to. Each `--force-new-cluster` starts a new group.
+    /// The number of the Raft group that the manager's on-disk state belongs to. Each `--force-new-cluster` starts a
+    /// new group.
     pub group: u64,
     pub runtime: Runtime,
     /// Incremented whenever the host's processes start or are killed, so that events for an earlier process don't reach
@@ -41,7 +42,8 @@ pub(crate) struct Host {
     pub manager_generation: u64,
     /// The agent's connection number and the host that it is connected to.
     pub connection: Option<(u64, usize)>,
-    /// A connection that lost a message. Nothing more arrives on it, and the agent eventually times out.
+    /// The number of a connection that lost a message. No further messages arrive on that connection, and the agent
+    /// eventually times out.
     pub severed: Option<u64>,
     /// The latest arrival time per connection and direction, used to deliver messages in order.
     pub arrival: BTreeMap<(u64, bool), Timestamp>,
@@ -61,7 +63,7 @@ pub(crate) struct Host {
     pub facts: NetworkAssignments,
     /// The Lamport time of the newest network key received.
     pub newest_key: u64,
-    /// The node's certificate and trusted root.
+    /// The node's certificate and the root CA that the node trusts.
     pub credentials: Credentials,
     /// The issuer that the node's certificate should have, according to the latest session message.
     pub expected_issuer: Option<Vec<u8>>,
@@ -116,13 +118,13 @@ impl Host {
         self.is_manager() && self.lock.is_some()
     }
 
-    /// Returns whether the host is a member of the Raft group, or was one when it went down.
+    /// Returns whether the host is a member of the Raft group, or was a member when it went down.
     pub fn is_manager(&self) -> bool {
         self.manager_disk.is_some()
     }
 
-    /// Returns whether the Raft ID on this manager's disk differs from the ID that the cluster has for it, or the
-    /// cluster has no ID for it. This happens if the manager was demoted and promoted again while it was down.
+    /// Returns whether the Raft ID on this manager's disk is outdated: the cluster has a different Raft ID for the
+    /// manager, or none at all. This happens if the manager was demoted and promoted again while it was down.
     pub fn has_stale_raft_id(&self) -> bool {
         self.manager_disk.as_ref().is_some_and(|(config, _)| self.assigned_raft_id != Some(config.raft_id))
     }
@@ -168,8 +170,8 @@ impl Host {
         Timestamp::from_nanos(now.as_nanos() + self.clock)
     }
 
-    /// Returns the earliest timeout of the host's processes in simulation time, and whether that timeout is the
-    /// manager's rather than the agent's.
+    /// Returns the earliest timeout of the host's processes, in simulation time. The flag is `true` if it is the
+    /// manager's timeout and `false` if it is the agent's.
     pub fn timeout(&self) -> Option<(Timestamp, bool)> {
         let manager = self.manager.as_ref().map(|manager| (manager.poll_timeout(), true));
         let agent = self.agent.as_ref().and_then(|agent| agent.poll_timeout()).map(|at| (at, false));
@@ -249,6 +251,6 @@ impl Host {
 }
 
 pub(crate) fn node_id(number: usize) -> NodeId {
-    // Like real IDs, these are far apart and not ordered by host number.
+    // Like real node IDs, the simulated IDs look random and aren't ordered by host number.
     Id::from_bits(u128::from(IdSource::from_seed(number as u64 + 1).next_u64()) << 40 | number as u128)
 }

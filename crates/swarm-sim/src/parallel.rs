@@ -16,7 +16,8 @@ use swarm_sim::{Report, Reproducer, Scenario, Violation, run, shrink};
 const HOUR: Duration = Duration::from_secs(3600);
 /// The interval between progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of runs spent on shrinking a failing scenario. This many runs take a minute or two.
+/// The maximum number of simulation runs spent on shrinking a failing scenario. Reaching this limit takes a minute or
+/// two.
 const MAX_SHRINK_RUNS: usize = 1_500;
 /// The time limit for shrinking. Without it, day-long scenarios would take hours.
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(300);

@@ -8,13 +8,13 @@ use std::time::Duration;
 use swarm_agent::{RuntimeCommand, RuntimeEvent};
 use swarm_types::*;
 
-/// An image that runs until it is stopped. Each image is named after its behaviour.
+/// An image whose containers run until they are stopped. Each fake image is named after its behaviour.
 pub(crate) const STEADY: &str = "steady";
 pub(crate) const CRASHING: &str = "crashing";
 pub(crate) const UNHEALTHY: &str = "unhealthy";
 pub(crate) const SLOW: &str = "slow";
 pub(crate) const MISSING: &str = "missing";
-/// An image that exits successfully after a while. Jobs use it.
+/// An image whose containers exit successfully after a while. It is used for jobs.
 pub(crate) const FINISHING: &str = "finishing";
 /// The images for services, weighted towards `STEADY`.
 pub(crate) const IMAGES: [&str; 8] = [STEADY, STEADY, STEADY, STEADY, CRASHING, UNHEALTHY, SLOW, MISSING];
@@ -82,7 +82,7 @@ enum TimerKind {
 /// The result of a command or a timer.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
-    /// Events for the agent, delivered only if it is running.
+    /// Events for the agent. They are delivered only if the agent is running.
     pub events: Vec<(TaskId, RuntimeEvent)>,
     /// Timers to pass to [`Runtime::due`] after the given delay.
     pub due: Vec<(Duration, Timer)>,
@@ -222,7 +222,7 @@ impl Runtime {
         RuntimeEvent::Started { container_id: container_id(task), pid: 7, host_ports: Vec::new(), health_check }
     }
 
-    /// Fires a timer, unless the container has changed state since it was set.
+    /// Fires a timer, unless the container has changed state since the timer was set.
     pub fn due(&mut self, due: Timer) -> Outcome {
         let mut outcome = Outcome::default();
         let Some(container) = self.containers.get_mut(&due.task).filter(|c| c.nonce == due.nonce) else {
@@ -278,8 +278,8 @@ fn exited(code: i32) -> RuntimeEvent {
     RuntimeEvent::Exited { code, oom: false, message: String::new() }
 }
 
-/// Returns the ID of a task's container. As with real IDs, the first characters differ, because interface names are
-/// derived from them.
+/// Returns the ID of a task's container. As with real IDs, different containers have different leading characters. This
+/// matters because interface names are derived from those characters.
 pub(crate) fn container_id(task: TaskId) -> String {
     format!("{:0<64}", format!("{:032x}", task.bits()))
 }

@@ -146,11 +146,12 @@ pub struct Reproducer<'a>(pub &'a Scenario, pub &'a Violation);
 /// One day in milliseconds.
 const DAY: u64 = 24 * 3_600_000;
 
-/// The number of users that pause between reading a service and updating it.
+/// The number of simulated users who pause between reading a service and updating it.
 pub(crate) const SLOW_USERS: usize = 3;
 
 impl Scenario {
-    /// Generates the scenario for `seed`. Requests and faults are injected for `time`, and then the swarm must recover.
+    /// Generates the scenario for `seed`. Requests and faults are injected for the duration `time`, and then the swarm
+    /// must recover.
     pub fn of(seed: u64, time: Duration) -> Self {
         let mut random = IdSource::from_seed(seed);
         let mut draw = |below: u64| random.below(below);
@@ -205,7 +206,7 @@ impl Scenario {
         Self { seed, managers, workers, acts, pace: 1 }
     }
 
-    /// Spreads the same operations over a day, so that keys and certificates age between them.
+    /// Spreads the scenario's operations over a day, so that keys and certificates age between operations.
     pub fn in_a_day(mut self) -> Self {
         let last = self.acts.iter().map(|(at, _)| *at).max().unwrap_or(0);
         self.pace = u32::try_from(DAY / last.clamp(1, DAY)).unwrap_or(1);

@@ -110,7 +110,7 @@ impl FromStr for Cidr {
     fn from_str(text: &str) -> Result<Self, InvalidCidr> {
         let read = || {
             let (address, prefix) = text.split_once('/')?;
-            // Match Go's parser, which accepts only digits and no leading zeros.
+            // Match Go's parser, which requires the prefix length to be plain digits without leading zeros.
             let plain = prefix.bytes().all(|b| b.is_ascii_digit()) && (prefix == "0" || !prefix.starts_with('0'));
             Self::new(address.parse::<IpAddr>().ok()?, prefix.parse().ok().filter(|_| plain)?)
         };

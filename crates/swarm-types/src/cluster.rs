@@ -39,7 +39,7 @@ pub struct ExternalCa {
     pub url: String,
     /// Additional options. They are stored but never used.
     pub options: BTreeMap<String, String>,
-    /// The root certificate that this CA signs for, in PEM. If empty, the swarm's current root is assumed.
+    /// The root certificate of this external CA, in PEM. If empty, the swarm's current root certificate is assumed.
     pub certificate: String,
 }
 
@@ -115,34 +115,36 @@ pub struct RootCa {
     pub digest: String,
     /// The join tokens.
     pub join_tokens: JoinTokens,
-    /// The root rotation in progress, if any.
+    /// The root CA rotation in progress, if any.
     #[serde(default)]
     pub rotation: Option<RootRotation>,
 }
 
-/// The new root CA during a rotation. It replaces the old root once it has issued every node's certificate.
+/// The new root CA during a rotation. It replaces the old root CA once every node has a certificate from the new CA.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct RootRotation {
     /// The new root certificate in PEM.
     pub certificate: String,
     /// The private key in PEM, or empty if an external CA holds it.
     pub key: SecretString,
-    /// The new root cross-signed by the old one, in PEM. With this intermediate, peers that trust only the old root
-    /// accept newly issued certificates.
+    /// The new root certificate, cross-signed by the old root CA, in PEM. This intermediate certificate lets peers that
+    /// trust only the old CA accept newly issued certificates.
     pub cross_signed: String,
     /// The certificate's digest, in the form `sha256:<hex>`.
     pub digest: String,
-    /// The new root's public key in DER. Nodes identify their certificate's issuer by its public key.
+    /// The new root CA's public key in DER. Nodes use the public key to identify which CA issued their certificate.
     pub public_key: Vec<u8>,
-    /// The digest of the old root.
+    /// The digest of the old root certificate.
     pub replaces: String,
-    /// The join tokens that take effect when the rotation completes. They need new secrets, because the only other part
-    /// of a token is the root's digest, which is public.
+    /// The join tokens that take effect when the rotation completes. Their secret parts must be new. The only other
+    /// part of a token is the root certificate's digest, which is public, so anyone with an old token could otherwise
+    /// derive the new token.
     #[serde(default)]
     pub join_tokens: JoinTokens,
 }
 
-/// A key that encrypts manager state at rest or traffic between nodes, depending on its subsystem.
+/// An encryption key. Depending on its `subsystem`, it protects either the manager state on disk or the traffic between
+/// nodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct EncryptionKey {
     /// The key's purpose: `networking:gossip`, `networking:ipsec` or `unlock`.
@@ -176,7 +178,8 @@ pub struct Cluster {
     pub subnet_size: u32,
     /// The VXLAN port; default 4789.
     pub data_path_port: u32,
-    /// Removed nodes and the expiry times of their certificates. Each certificate is rejected until it expires.
+    /// The revocation list: removed nodes and the expiry times of their certificates. Managers reject these
+    /// certificates even though they haven't expired yet.
     #[serde(default)]
     pub revoked_nodes: Vec<(NodeId, Timestamp)>,
 }

@@ -56,12 +56,12 @@ pub enum DispatcherMessage {
         /// The UDP port for VXLAN traffic, or 0 for the default of 4789.
         #[serde(default)]
         data_path_port: u32,
-        /// The maximum time between heartbeats. The node is marked down after three periods without one.
+        /// The maximum time between heartbeats. The node is marked down after three periods without a heartbeat.
         heartbeat_period: Duration,
         /// The root certificate to trust, in PEM.
         trust_root: String,
-        /// During a root rotation, the new root's public key in DER. A node whose certificate has a different issuer
-        /// must renew it.
+        /// During a root CA rotation, the new CA's public key in DER. A node must renew its certificate if a different
+        /// CA issued it.
         #[serde(default)]
         issuer: Option<Vec<u8>>,
     },
@@ -107,8 +107,8 @@ pub enum AssignmentsKind {
     },
 }
 
-/// The tasks that a node should run, and the networks, secrets and configs that they need. A node receives nothing that
-/// it doesn't need.
+/// The tasks that a node should run, and the networks, secrets and configs that those tasks need. A node receives only
+/// the objects that it needs.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Assignments {
     /// Whether this message is complete or incremental.

@@ -1,4 +1,5 @@
-//! Records that nodes exchange about endpoints on swarm networks: containers and each node's load balancer.
+//! The records that nodes exchange about endpoints on swarm networks. An endpoint is a container or a node's load
+//! balancer.
 //!
 //! Each node is the only writer of its own endpoint records. `swarm-gossip` distributes them, and `overlay-network`
 //! uses them for DNS and the data plane. None of this depends on the managers.
@@ -27,9 +28,10 @@ pub struct NetworkPeer {
 pub enum EndpointKind {
     /// A task's container.
     Task,
-    /// A container that `docker run --network` or `docker network connect` attached.
+    /// A standalone container, attached with `docker run --network` or `docker network connect`.
     Container,
-    /// A node's load balancer. Its address is the source address of connections that the node forwards for virtual IPs.
+    /// A node's load balancer. When the node forwards a connection from a virtual IP to a task, it uses the load
+    /// balancer's address as the source address.
     LoadBalancer,
 }
 

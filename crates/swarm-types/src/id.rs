@@ -73,7 +73,7 @@ impl<K> Id<K> {
     }
 }
 
-// Every store lookup compares IDs, so these methods are `#[inline]` to avoid a cross-crate call.
+// Every store lookup compares IDs, so the trait methods below are `#[inline]` to avoid cross-crate calls.
 impl<K> Clone for Id<K> {
     #[inline]
     fn clone(&self) -> Self {
@@ -187,7 +187,7 @@ pub struct IdSource {
 }
 
 impl IdSource {
-    /// Creates a source whose output depends only on `seed`.
+    /// Creates a generator whose output depends only on `seed`.
     pub const fn from_seed(seed: u64) -> Self {
         Self { state: seed }
     }

@@ -5,8 +5,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// A request for the logs of specific tasks and services. With the `follow` option, it also covers tasks that those
-/// services create later.
+/// A request for the logs of specific tasks and services. With the `follow` option, the request also covers tasks that
+/// are created for those services later.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct LogRequest {
     /// The tasks to read logs from.

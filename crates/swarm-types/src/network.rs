@@ -4,8 +4,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::*;
 
-/// The label that marks a swarm network as a placeholder for a predefined node-local network. Users can't set this
-/// label, and don't see the networks that have it.
+/// The label that marks a swarm network as a placeholder for a predefined node-local network, such as `host` or
+/// `bridge`. Users can't set this label, and networks that have it are hidden from users.
 pub const PREDEFINED_LABEL: &str = "com.docker.swarm.predefined";
 
 /// The user's specification of a network.

@@ -1,4 +1,5 @@
-//! Nodes: the operator's spec, the node's own description, and the status that managers observe.
+//! Node types: the spec that the operator sets, the description that the node reports, and the status that the managers
+//! observe.
 
 use std::collections::BTreeMap;
 
@@ -112,7 +113,7 @@ pub struct NodeDescription {
     pub tls: NodeTlsInfo,
 }
 
-/// The certificates that a node uses.
+/// A node's TLS information: the root CA that it trusts, and the issuer of its certificate.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct NodeTlsInfo {
     /// The trusted root certificate in PEM.
@@ -137,8 +138,8 @@ pub enum Reachability {
 
 /// A manager's status in the Raft group.
 ///
-/// `raft_id` and `addr` are stored. The leader observes `leader` and `reachability` and fills them in when a node is
-/// read.
+/// Only `raft_id` and `addr` are kept in the store. The current leader fills in the `leader` and `reachability` fields
+/// when a client reads the node.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ManagerStatus {
     /// The manager's Raft ID.

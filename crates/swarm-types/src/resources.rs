@@ -1,4 +1,4 @@
-//! Resources that tasks request and nodes provide: CPU, memory and generic resources.
+//! The resources that nodes provide and that tasks can request: CPU, memory and generic resources.
 
 use serde::{Deserialize, Serialize};
 

@@ -1,4 +1,4 @@
-//! Secrets and configs: data that tasks read as files.
+//! Secrets and configs: data that is made available to containers as files.
 
 use std::fmt;
 

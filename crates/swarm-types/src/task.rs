@@ -39,7 +39,7 @@ pub enum TaskState {
     Failed = 704,
     /// The agent couldn't set up the task.
     Rejected = 768,
-    /// The task's service was removed, and the task will be too.
+    /// The task's service was removed, so the task will be removed too.
     Remove = 800,
     /// The task's node has been unreachable for a day.
     Orphaned = 832,
@@ -93,7 +93,8 @@ impl TaskState {
 /// The state that the managers want a task to reach. It never moves backward.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum DesiredState {
-    /// Prepare the task but don't start it, because it is waiting for a restart delay or its turn in an update.
+    /// Prepare the task but don't start it yet. The task is waiting for a restart delay to pass or for its turn in an
+    /// update.
     Ready,
     /// Run the task.
     Running,
@@ -336,7 +337,7 @@ pub const DEFAULT_RESTART_DELAY: Duration = Duration::from_secs(5);
 pub struct Placement {
     /// Constraints such as `node.role==manager`. A node must satisfy all of them.
     pub constraints: Vec<String>,
-    /// Labels such as `node.labels.zone` to spread tasks over, in order of precedence.
+    /// The labels over whose values tasks are spread, such as `node.labels.zone`, in order of precedence.
     pub preferences: Vec<PlacementPreference>,
     /// The platforms that the image supports. Empty means any platform.
     pub platforms: Vec<Platform>,
@@ -378,7 +379,8 @@ pub struct TaskSpec {
     pub networks: Vec<NetworkAttachmentConfig>,
     /// The log driver, or `None` for the cluster's default.
     pub log_driver: Option<Driver>,
-    /// A counter that is incremented to replace tasks even though nothing else changed.
+    /// A counter that is incremented to force tasks to be replaced when nothing else has changed (`docker service
+    /// update --force`).
     pub force_update: u64,
     /// The runtime: `container` or empty. Other runtimes are rejected.
     #[serde(default)]
@@ -388,8 +390,8 @@ pub struct TaskSpec {
     pub attachment: Option<AttachmentSpec>,
 }
 
-/// A standalone container attached to a swarm network with `docker run --network` or `docker network connect`. SwarmKit
-/// calls this a network attachment task.
+/// The spec of a network attachment task, as SwarmKit calls it. Such a task represents a standalone container that was
+/// attached to a swarm network with `docker run --network` or `docker network connect`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct AttachmentSpec {
     /// The container's ID on its node, 64 hex digits.

@@ -10,7 +10,7 @@ use crate::subnet::{hosts, numbers};
 /// The owner of an address.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// The network itself, which owns the gateway and the addresses that its spec reserves.
+    /// The network itself, which owns the gateway address and any addresses reserved in the network's spec.
     Network,
     /// A service, which owns its virtual IP.
     Service(ServiceId),
@@ -32,8 +32,8 @@ pub(super) struct Pool {
     first: u128,
     last: u128,
     used: BTreeMap<u128, Owner>,
-    /// The allocation cursor. Addresses are allocated round-robin so that a freed address isn't reused immediately,
-    /// because conntrack and resolvers remember the previous owner for a while.
+    /// The next address to try (the allocation cursor). Addresses are allocated round-robin so that a freed address
+    /// isn't reused immediately, because conntrack entries and DNS caches refer to the previous owner for a while.
     next: u128,
 }
 

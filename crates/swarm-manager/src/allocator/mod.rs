@@ -84,9 +84,9 @@ impl Allocator {
         }
     }
 
-    /// Frees the virtual IPs that neither the service nor any of its live tasks still uses.
+    /// Frees the virtual IPs that are no longer used by the service or by any of its live tasks.
     ///
-    /// A task keeps serving on the virtual IP that it was created with until it terminates, even if its service is
+    /// Until a task terminates, it keeps serving on the virtual IP that it was created with, even if its service is
     /// updated or removed.
     fn release_virtual_ips(&mut self, service: ServiceId, endpoint: &ServiceEndpoint, store: &Store) {
         let current = || store.services().get(service).and_then(|service| service.endpoint.as_ref());
@@ -172,7 +172,8 @@ impl Allocator {
         }
     }
 
-    /// Allocates the endpoint that a service's spec requests. Also returns the newly reserved addresses.
+    /// Allocates the ports and virtual IPs requested in a service's spec. Returns the resulting endpoint and the newly
+    /// reserved addresses.
     fn allocate_endpoint(
         &mut self,
         service: &Service,
@@ -217,7 +218,7 @@ impl Allocator {
     }
 
     fn task_actions(&mut self, now: Timestamp, store: &Store, actions: &mut Vec<StoreAction>) {
-        // Cache the endpoints, because all tasks of a service share one.
+        // Cache each service's endpoint, because all of the service's tasks share it.
         let mut endpoints = BTreeMap::new();
         while actions.len() < MAX_ACTIONS {
             let Some(id) = self.new_tasks.pop_first() else { break };
@@ -299,7 +300,7 @@ impl Allocator {
     /// yet.
     fn endpoint_for_tasks(&mut self, service: &Service, store: &Store) -> Result<Arc<ServiceEndpoint>, Blocked> {
         if !has_endpoint(service, store) {
-            // If the service is blocked, report the same reason for the task.
+            // If the service's own allocation is blocked, report the reason as the task's error too.
             if self.blocked_services.contains(&service.id) {
                 let (_, fresh) = self.allocate_endpoint(service, store)?;
                 self.roll_back(&fresh);
@@ -455,7 +456,8 @@ impl Allocator {
             }
         }
         if awaits_allocation(new) {
-            // Don't retry just because the allocator wrote its own error message to the task.
+            // Retry the allocation unless the task's error message changed, because that change was made by the
+            // allocator itself.
             if old.status.err == new.status.err {
                 self.blocked_tasks.remove(&new.id);
                 self.new_tasks.insert(new.id);

@@ -183,7 +183,7 @@ impl Networks {
             return Err(NetworkError::TooManySubnets);
         }
         if ipam.configs.iter().all(is_ipv6) {
-            // The network needs an IPv4 subnet even if the user only specified IPv6.
+            // Add an IPv4 subnet, because every network needs one even if the user specified only IPv6 subnets.
             ipam.configs.insert(0, IpamConfig::default());
         }
         if network.spec.ipv6 && !ipam.configs.iter().any(is_ipv6) {
@@ -216,7 +216,8 @@ impl Networks {
         known.chain(proposed.subnets.iter().copied())
     }
 
-    /// Chooses one VXLAN ID per IPv4 subnet: first those requested in the driver options, then the next free ones.
+    /// Chooses one VXLAN ID per IPv4 subnet. IDs requested in the driver options are used first, followed by the next
+    /// free IDs.
     fn choose_vxlan_ids(&self, network: &Network, count: usize, proposed: &Proposed) -> Result<Vec<u32>, NetworkError> {
         let mut ids: Vec<u32> = Vec::new();
         let free = |id: u32| !self.vxlan_ids.contains_key(&id) && !proposed.vxlan_ids.contains(&id);
@@ -263,7 +264,7 @@ fn pool(config: &IpamConfig) -> Option<Pool> {
     Some(pool)
 }
 
-/// Fills in a config's missing subnet and gateway, and returns the subnet.
+/// Fills in the subnet and gateway of an IPAM config if they are missing, and returns the subnet.
 fn complete(config: &mut IpamConfig, used: &[Cidr], store: &Store) -> Result<Cidr, NetworkError> {
     let subnet = if config.subnet.is_empty() {
         address_pools::free_ipv4(store, used).ok_or(NetworkError::NoSubnet)?

@@ -46,7 +46,7 @@ impl Ports {
         self.used.len()
     }
 
-    /// Allocates the ports that a service's spec requests. Previously assigned ports keep their numbers.
+    /// Allocates the ports requested in a service's spec. Previously assigned ports keep their numbers.
     pub fn allocate(
         &self,
         service: ServiceId,

@@ -12,7 +12,7 @@ use swarm_types::{Cluster, NodeRole, SecretBytes, SecretString};
 
 pub use rotation::RootRotator;
 
-/// The length of the root digest in a token: 256 bits in base 36.
+/// The length of the root CA certificate's digest in a join token: 256 bits written in base 36.
 pub const DIGEST_DIGITS: usize = 50;
 
 /// The length of a token's secret: 128 bits in base 36.
@@ -27,7 +27,8 @@ pub struct JoinToken {
     pub secret: SecretString,
 }
 
-/// The error returned for a malformed join token. It omits the input, which may be a real token with a typo.
+/// The error returned for a malformed join token. The error doesn't include the input, because the input may be a real,
+/// secret token with a typo.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error("invalid join token")]
 pub struct InvalidToken;

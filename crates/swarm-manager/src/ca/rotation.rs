@@ -1,10 +1,10 @@
 //! Completes a root CA rotation (`docker swarm ca --rotate`).
 //!
-//! During a rotation, the new root signs all new certificates. Each comes with a copy of the new root that the old root
-//! has cross-signed, so it is valid under both roots. The dispatcher asks every node to renew its certificate. Once all
-//! nodes have done so, this component replaces the old root, and nodes receive the new trust root through their
-//! sessions. A node that is down blocks the rotation until it returns or is removed, because it would otherwise be
-//! locked out.
+//! During a rotation, the new root CA signs all new node certificates. Each node certificate comes with a copy of the
+//! new root certificate, cross-signed by the old CA, so peers accept it whichever root they trust. The dispatcher asks
+//! every node to renew its certificate. Once all nodes have done so, this component replaces the old root CA, and nodes
+//! receive the new root certificate through their sessions. A node that is down blocks the rotation until the node
+//! returns or is removed, because completing the rotation would lock that node out.
 
 use std::sync::Arc;
 
@@ -48,7 +48,7 @@ impl Component for RootRotator {
     }
 }
 
-/// Returns the cluster with the new root installed, or `None` if a node still depends on the old root.
+/// Returns the cluster with the new root CA installed, or `None` if a node still depends on the old root CA.
 fn finished(store: &Store) -> Option<Cluster> {
     let cluster = store.cluster()?;
     let new = cluster.root_ca.rotation.as_ref()?;

@@ -106,7 +106,7 @@ impl Storage for Log {
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let meta = self.snapshot.get_metadata();
-        // A follower ignores a snapshot that does not list it as a member.
+        // Don't send a snapshot that doesn't list the follower as a member, because the follower would ignore it.
         if meta.index == 0 || meta.index < request_index || !meta.get_conf_state().voters.contains(&to) {
             return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }

@@ -72,7 +72,7 @@ pub struct PersistedHardState {
 pub struct PersistedSnapshot {
     /// The index of the last entry in the snapshot.
     pub index: u64,
-    /// The term of that entry.
+    /// The term of the last entry in the snapshot.
     pub term: u64,
     /// `true` if the snapshot came from the leader, which invalidates all entries on disk. `false` if it was created
     /// locally, in which case the entries after `keep_after` are kept.
@@ -139,7 +139,7 @@ pub struct SnapshotData {
     /// The Raft IDs of former members that were dropped by `--force-new-cluster`.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub left_behind: BTreeSet<u64>,
-    /// The objects.
+    /// All objects in the store.
     pub store: StoreSnapshot,
 }
 
@@ -186,8 +186,9 @@ pub enum ConsensusError {
         /// The decoder's error message.
         reason: String,
     },
-    /// The disk is missing entries that this member has acknowledged. The member must stop participating, because it
-    /// has also lost its votes (Ongaro and Ousterhout, section 5.2, require both on stable storage).
+    /// The disk is missing log entries that this member has acknowledged. The member must stop participating in Raft,
+    /// because it has also lost the record of its votes. Raft requires both the log and the votes to be on stable
+    /// storage (Ongaro and Ousterhout, section 5.2).
     #[error(
         "this manager's Raft log ends at entry {last}, but it previously acknowledged entry {committed}: its disk is \
          damaged or was restored from an older copy. Run \"docker node demote\" and then \"docker node promote\" \
@@ -196,7 +197,7 @@ pub enum ConsensusError {
     Forgotten {
         /// The index of the last entry in this member's log.
         last: u64,
-        /// An index that the leader knows this member once had.
+        /// The index of an entry that, according to the leader, this member once had.
         committed: u64,
     },
     /// The `raft` crate returned an error.
@@ -215,8 +216,8 @@ pub struct Consensus {
     ids: IdSource,
     timeout_of: Option<(u64, StateRole)>,
     timeout: usize,
-    /// The remaining ticks in which this member campaigns without waiting for the election timeout. See
-    /// [`Self::campaign_early`].
+    /// The number of ticks left during which this member may start an election without waiting for the election
+    /// timeout. See [`Self::campaign_early`].
     early_campaign_ticks: usize,
     applied: (u64, u64),
     // This member's own proposals and their terms, by log index. They are kept so that they can be applied without
@@ -310,7 +311,7 @@ impl Consensus {
         let voters = raw.store().conf_state.voters.clone();
         let early_campaign_ticks = if voters.len() > 1 && voters.contains(&raft_id) { election_tick } else { 0 };
         if voters == [raft_id] {
-            // A sole voter doesn't need to wait for an election timeout.
+            // A member that is the only voter can elect itself immediately, without waiting for an election timeout.
             raw.campaign().map_err(raft_error)?;
         }
         let mut consensus = Self {
@@ -339,7 +340,8 @@ impl Consensus {
         Ok(consensus)
     }
 
-    /// Applies new Raft settings from `docker swarm update`. The tick counts take effect at the next restart.
+    /// Applies new Raft settings from `docker swarm update`. Changes to the heartbeat interval and election timeout
+    /// take effect at the next restart.
     pub fn configure(&mut self, spec: &RaftSpec) {
         self.snapshot_interval = spec.snapshot_interval.max(1);
         self.old_snapshots = spec.keep_old_snapshots;
@@ -443,8 +445,8 @@ impl Consensus {
         self.advance()
     }
 
-    /// Reports that a message to a member wasn't delivered. Stops pipelining to that member and resends any pending
-    /// snapshot.
+    /// Reports that a message to a member wasn't delivered. This stops pipelining entries to that member, and causes
+    /// any pending snapshot to be resent.
     pub fn unreachable(&mut self, raft_id: u64) {
         self.raw.report_unreachable(raft_id);
         if self.snapshots_sent.remove(&raft_id).is_some() {
@@ -528,7 +530,8 @@ impl Consensus {
         self.committed.pop_front()
     }
 
-    /// Returns whether a snapshot is due, either because enough entries were applied or because a new member needs one.
+    /// Returns whether a snapshot is due, either because enough entries were applied or because a new member needs a
+    /// snapshot.
     pub fn wants_snapshot(&self) -> bool {
         let last = self.raw.store().snapshot.get_metadata();
         let behind = self.applied.0.saturating_sub(last.index) >= self.snapshot_interval;
@@ -649,7 +652,8 @@ impl Consensus {
 
     fn send(&mut self, messages: Vec<Message>) {
         for message in messages {
-            // Encoding only fails above 2 GiB, far beyond `MAX_MESSAGE_BYTES`, and Raft resends lost messages.
+            // An encoding error can be ignored: it only occurs above 2 GiB, far beyond `MAX_MESSAGE_BYTES`, and Raft
+            // resends lost messages.
             if let Ok(bytes) = message.write_to_bytes() {
                 if message.get_msg_type() == MessageType::MsgSnapshot {
                     self.snapshots_sent.insert(message.to, 0);

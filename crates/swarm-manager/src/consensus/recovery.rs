@@ -1,8 +1,8 @@
 //! Creates a single-member Raft group from one member's disk state, to recover from a permanent loss of quorum
 //! (`--force-new-cluster`).
 //!
-//! Every log entry is kept, even if this member doesn't know that it was committed. The entry may have been
-//! acknowledged to a user, and this member would have committed it if it had been elected.
+//! Every log entry is kept, even if this member doesn't know whether the entry was committed. A user may have been told
+//! that the write succeeded, and this member would have committed the entry if it had been elected leader.
 
 use std::collections::BTreeSet;
 

@@ -13,7 +13,8 @@ use crate::store::{Store, StoreAction};
 /// The minimum certificate lifetime. With a shorter lifetime, nodes would renew their certificates constantly.
 const MIN_CERT_EXPIRY: Duration = Duration::from_secs(3600);
 
-/// How long a removed node's ID is remembered after its certificate expires, to allow for clock skew.
+/// How long the ID of a removed node stays on the revocation list after the node's certificate expires, to allow for
+/// clock skew.
 const REVOKED_GRACE: Duration = Duration::from_secs(7 * 24 * 3600);
 
 /// The maximum heartbeat period. A larger value is almost certainly a mistake in the unit.
@@ -76,7 +77,8 @@ pub(super) fn update(
         cluster.unlock_key = Some(EncryptionKey { subsystem: "unlock".to_owned(), key, lamport_time });
     }
     if let Some(root) = new_root {
-        // The manager that generated this root certificate didn't know yet that the previous rotation had completed.
+        // Reject a root CA certificate that was generated to replace an outdated root CA. This happens if the manager
+        // that generated it didn't know yet that the previous rotation had completed.
         if root.replaces != current.root_ca.digest {
             return Err(out_of_sequence());
         }
@@ -123,7 +125,7 @@ fn check(spec: &ClusterSpec, current: &ClusterSpec) -> Result<(), ControlError> 
         ));
     }
     for authority in &spec.external_cas {
-        // Check the URL now. Docker doesn't detect a non-HTTPS URL until it first needs a certificate.
+        // Reject a non-HTTPS URL now. Docker only detects this mistake later, when it first needs a certificate.
         if !authority.url.starts_with("https://") {
             return Err(invalid(format!("external CA {}: invalid HTTP scheme: it must be https", authority.url)));
         }
@@ -154,7 +156,7 @@ fn no_token(reason: &str) -> ControlError {
     ControlError::new(ControlErrorKind::Internal, format!("cannot create a join token: {reason}"))
 }
 
-/// Drops removed nodes whose certificates expired more than `REVOKED_GRACE` ago.
+/// Removes nodes from the revocation list if their certificates expired more than `REVOKED_GRACE` ago.
 pub(super) fn forget_expired(cluster: &mut Cluster, now: Timestamp) {
     cluster.revoked_nodes.retain(|(_, until)| now <= until.plus(REVOKED_GRACE));
 }

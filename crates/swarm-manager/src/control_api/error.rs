@@ -52,8 +52,8 @@ pub(super) fn name_taken(holder: ObjectId, name: &str) -> ControlError {
     }
 }
 
-/// Converts a store rejection to an error for the client. The store rejects a request's actions if its state changed
-/// after the request was validated but before the actions were applied.
+/// Converts a rejection by the store into an error for the client. The store rejects a request's actions if the store's
+/// contents changed after the request was validated but before the actions were applied.
 pub fn refusal(request: &ControlRequest, refused: &Refused) -> ControlError {
     match refused {
         Refused::Stale { .. } | Refused::Backwards { .. } => out_of_sequence(),

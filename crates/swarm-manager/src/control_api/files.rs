@@ -57,7 +57,8 @@ pub(super) fn update_secret(
     spec: &SecretSpec,
 ) -> Result<Decision, ControlError> {
     let current = lookup::secret(store, text)?;
-    // A client that read the secret sends it back with an empty value. Don't treat that as a change to the value.
+    // Secrets are returned without their values, so a client that reads a secret and sends it back submits an empty
+    // value. Don't treat that as a change to the value.
     let same_value = spec.data.0.is_empty() || spec.data == current.spec.data;
     only_labels_differ(&spec.annotations, &current.spec.annotations, same_value)?;
     if current.meta.version != version {

@@ -176,7 +176,7 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     Ok(())
 }
 
-/// Checks that the gateway and the reserved addresses are distinct host addresses.
+/// Checks that the gateway and the reserved addresses are usable addresses in the subnet and differ from each other.
 fn check_own_addresses(config: &IpamConfig, subnet: Cidr) -> Result<(), ControlError> {
     let (first, last) = hosts(subnet);
     let mut taken = BTreeSet::new();

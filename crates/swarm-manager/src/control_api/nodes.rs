@@ -59,8 +59,8 @@ fn check_demotion(store: &Store, view: &ClusterView, node: &Node) -> Result<(), 
     Ok(())
 }
 
-/// Marks a node as down immediately. Docker has no equivalent. Labs use it to skip the heartbeat timeout for a machine
-/// that is known to be off.
+/// Marks a node as down immediately. Docker has no equivalent. swarmlab's labs use this to avoid waiting for the
+/// heartbeat timeout when a machine is known to be off.
 pub(super) fn mark_down(store: &Store, text: &str) -> Result<Decision, ControlError> {
     let node = lookup::node(store, text)?;
     let message = "heartbeat failure".to_owned();
@@ -92,8 +92,8 @@ pub(super) fn remove(
     cluster.revoked_nodes.push((id, node.certificate.not_after));
 
     let mut actions = vec![StoreAction::Update(Object::Cluster(Arc::new(cluster)))];
-    // The removed node will never report on its tasks again. Mark them as `ORPHANED` in the same proposal so that none
-    // is missed.
+    // The removed node will never report on its tasks again. Mark the tasks as `ORPHANED` in the proposal that removes
+    // the node, so that no task is missed.
     for task in store.node_tasks(id).filter(|task| !task.status.state.is_terminal()) {
         let status = TaskStatus {
             timestamp: now,

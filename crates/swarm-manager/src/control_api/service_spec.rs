@@ -18,8 +18,8 @@ const MAX_REPLICAS: u64 = 1_000_000;
 const MIN_NANO_CPUS: i64 = 1_000_000;
 const MIN_MEMORY: i64 = 4 * 1024 * 1024;
 
-/// The networks that exist locally on each node. A task can use one only if the swarm has a predefined network of the
-/// same name.
+/// The networks that exist locally on each node. A task can use such a network only if the swarm has a predefined
+/// network of the same name.
 const NODE_NETWORKS: [&str; 3] = ["bridge", "host", "none"];
 
 /// Validates a spec without consulting the store.
@@ -44,7 +44,7 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), ControlError> {
 }
 
 fn check_mode(mode: &ServiceMode) -> Result<(), ControlError> {
-    // A negative number in the request has wrapped around to a very large `u64` by this point.
+    // If the request contained a negative number, that number has already wrapped around to a very large `u64`.
     let negative = |number: u64| i64::try_from(number).is_err();
     match *mode {
         ServiceMode::Replicated { replicas } => {

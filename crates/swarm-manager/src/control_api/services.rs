@@ -61,8 +61,8 @@ pub(super) fn update(
     if spec.endpoint != current.spec.endpoint {
         check_ports_free(store, &spec, Some(current.id))?;
     }
-    // As in Docker, a rollback succeeds even if its secrets or configs were removed. The new tasks report what is
-    // missing.
+    // As in Docker, a rollback succeeds even if the previous spec refers to secrets or configs that have been removed.
+    // The new tasks then report which secret or config is missing.
     if !rollback {
         check_against_store(store, &spec)?;
     }

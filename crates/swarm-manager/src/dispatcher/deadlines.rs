@@ -7,7 +7,7 @@ use swarm_types::{NodeId, Timestamp};
 /// The kind of timeout that a node's deadline represents.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum DeadlineKind {
-    /// The node has a session and is marked down if it misses its heartbeats.
+    /// The node has a session. It is marked down unless it sends a heartbeat by the deadline.
     Session,
     /// The node was known to the previous leader. It is marked down unless it connects to the new leader by the
     /// deadline.

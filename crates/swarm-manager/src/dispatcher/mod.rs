@@ -41,8 +41,8 @@ const MAX_REPORTS: usize = 200;
 const SILENT_PERIODS: u32 = 3;
 /// The number of heartbeat periods that a node has to reconnect after a leader change.
 const UNKNOWN_PERIODS: u32 = 2 * SILENT_PERIODS;
-/// How long a node must be down before its tasks are orphaned. A day gives the operator time to fix the machine. Its
-/// tasks may still be running until then, so their volumes and addresses aren't reused.
+/// How long a node must be down before its tasks are orphaned. A day gives the operator time to fix the machine. Until
+/// then the tasks may still be running, so their volumes and addresses aren't reused.
 const ORPHAN_AFTER: Duration = Duration::from_secs(24 * 3600);
 
 /// The identity of an agent, as established by its certificate and connection.
@@ -74,7 +74,7 @@ pub struct Dispatcher {
     managers: Vec<ManagerPeer>,
     /// Nodes whose assignments need to be sent.
     dirty: BTreeSet<NodeId>,
-    /// When the first of the nodes in `dirty` was added to that set.
+    /// The time at which `dirty` went from empty to non-empty.
     dirty_since: Option<Timestamp>,
     messages: VecDeque<(NodeId, DispatcherMessage)>,
 }
@@ -182,7 +182,8 @@ impl Dispatcher {
             let id = self.ids.id();
             self.sessions.insert(node, Session::new(id));
         } else if let Some(session) = self.sessions.get_mut(&node) {
-            // The agent may have reconnected and missed messages on the old connection, so resend everything.
+            // The agent may have reconnected and missed messages on the old connection, so resend all of its
+            // assignments.
             session.sent = assignment::Sent::default();
             session.dirty.clear();
         }

@@ -22,8 +22,8 @@ impl Session {
     }
 }
 
-/// A node may open `SESSIONS_IN_WINDOW` sessions in this period, as in SwarmKit. Otherwise an agent in a crash loop
-/// would flood the Raft log with node updates.
+/// A node may open at most `SESSIONS_IN_WINDOW` sessions in this period, as in SwarmKit. Without this limit, an agent
+/// in a crash loop would flood the Raft log with node updates.
 const WINDOW: Duration = Duration::from_secs(8);
 const SESSIONS_IN_WINDOW: u32 = 3;
 

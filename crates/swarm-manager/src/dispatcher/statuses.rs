@@ -21,8 +21,8 @@ pub(super) struct Statuses {
 impl Statuses {
     /// Buffers a node's status reports.
     ///
-    /// Returns the reports that won't be stored, because the task is gone, belongs to another node or has an invalid
-    /// state. The caller acknowledges them so that the agent stops resending them.
+    /// Returns the reports that won't be stored, because the task is gone, the task belongs to another node, or the
+    /// reported state is invalid. The caller acknowledges these reports so that the agent stops resending them.
     pub fn receive(
         &mut self,
         node: NodeId,

@@ -6,12 +6,12 @@ use super::RequestId;
 use crate::control_api::{ControlRequest, ControlResponse};
 use crate::store::ProposalId;
 
-/// A source of proposals. Each source has at most one proposal in flight.
+/// The part of the manager that makes a proposal. Each proposer has at most one proposal in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Proposer {
     /// The component at this index of `Components`.
     Component(usize),
-    /// The role manager.
+    /// The code that promotes and demotes nodes (`reconcile_roles`).
     Roles,
     /// Write requests from users.
     Users,
@@ -24,7 +24,7 @@ pub(super) enum Proposer {
 pub(super) enum Pending {
     /// A user's write, which is answered with `response`.
     Control { request: Box<ControlRequest>, response: ControlResponse },
-    /// A write that the manager's caller requested directly, or a Raft membership change.
+    /// A write submitted through `Manager::write`, or a Raft membership change.
     Applied,
 }
 

@@ -10,8 +10,8 @@ use crate::store::ProposalId;
 #[derive(Debug, Default)]
 pub(super) struct MemberChanges {
     pub waiting: VecDeque<MemberChange>,
-    /// The request ID and Raft ID of a manager that is rejoining. The request is answered once this manager has
-    /// confirmed that it is still the leader.
+    /// The request ID and Raft ID of a manager that is rejoining the Raft group. The request is answered once the local
+    /// manager has confirmed that it is still the leader.
     pub confirming: Option<(ProposalId, u64)>,
 }
 
@@ -63,7 +63,7 @@ impl Manager {
         }
     }
 
-    /// Answers the request for a change that was applied or turned out to be unnecessary.
+    /// Answers the request for a membership change after the change was applied or turned out to be unnecessary.
     pub(super) fn member_changed(&mut self, id: ProposalId, raft_id: u64) {
         if let Some((request, _)) = self.in_flight.settled(id) {
             let members = self.consensus.members().clone();

@@ -36,7 +36,7 @@ use roles::Leaving;
 pub use crate::consensus::Persist;
 pub use keys::{KEY_BYTES, KEY_ROTATION, KEY_SUBSYSTEMS, first_network_keys};
 
-/// The length of a Raft tick. Docker's default heartbeat interval (1) and election timeout (10) are counted in
+/// The length of a Raft tick. Docker's default heartbeat interval (1 tick) and election timeout (10 ticks) assume
 /// one-second ticks.
 pub const TICK: Duration = Duration::from_secs(1);
 
@@ -131,8 +131,8 @@ pub struct Manager {
     tick: Duration,
     components: Components,
     in_flight: InFlight,
-    // The Raft members to remove, cached once no other role changes are pending. Reset to `None` whenever a node or a
-    // member changes.
+    // The Raft members to remove. The value is cached when no other role changes are pending, and is reset to `None`
+    // whenever a node or a member changes.
     leaving: Option<Leaving>,
     keys_due: Timestamp,
     // The term in which this manager started its components as the leader.
@@ -169,8 +169,8 @@ impl Manager {
     }
 
     /// Converts a member's on-disk `state` into the state of a single-manager cluster, for `--force-new-cluster`. The
-    /// result keeps all objects, has this manager at `addr` as its only member, and uses `spec` as the swarm's
-    /// settings.
+    /// new cluster keeps all objects and uses `spec` as its settings. Its only Raft member is this manager, with the
+    /// address `addr`.
     pub fn state_of_one(
         now: Timestamp,
         config: &ManagerConfig,
@@ -294,8 +294,8 @@ impl Manager {
     pub fn tick(&mut self, now: Timestamp) -> Result<(), ConsensusError> {
         while self.next_tick <= now {
             self.consensus.tick()?;
-            // Skip the ticks missed during a long pause, such as a suspended laptop. Replaying them would trigger an
-            // election even though no member was down.
+            // Skip the ticks missed during a long pause, for example while a laptop was suspended. Running all of them
+            // now would trigger an election even though no member was down.
             self.next_tick = self.next_tick.plus(self.tick).max(now);
             if self.next_tick == now {
                 self.next_tick = now.plus(self.tick);
@@ -412,8 +412,8 @@ impl Manager {
         self.consensus.propose(Proposal { id, now, atomic, actions }).ok().map(|()| id)
     }
 
-    /// Proposes a non-atomic batch on behalf of `proposer`. Returns `false` if the batch is empty or Raft isn't
-    /// accepting proposals, in which case the proposer recomputes it later.
+    /// Proposes a non-atomic batch of actions on behalf of `proposer`. Returns `false` if the batch is empty or Raft
+    /// isn't accepting proposals. The proposer then recomputes the batch later.
     fn propose_for(&mut self, proposer: Proposer, now: Timestamp, actions: Vec<StoreAction>) -> bool {
         let id = if actions.is_empty() { None } else { self.propose(now, actions, false) };
         if let Some(id) = id {

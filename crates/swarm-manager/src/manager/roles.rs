@@ -42,8 +42,8 @@ impl Manager {
             self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
-        // Don't remove a demoted member until every node's manager status is in the store, because storing the statuses
-        // is what tells the connected nodes which managers exist.
+        // Don't remove a demoted member until every node's manager status is in the store. Connected nodes only learn
+        // which managers exist when those statuses are stored.
         self.remove_leaving_member(Leaving { demoted: None, ..leaving })?;
         Ok(self.propose_for(Proposer::Roles, now, actions))
     }
@@ -77,7 +77,7 @@ impl Manager {
 
     /// Removes a demoted or removed node from the Raft group, if there is such a node and removing it is safe.
     fn remove_leaving_member(&mut self, Leaving { demoted, removed }: Leaving) -> Result<(), ConsensusError> {
-        // Keep a demoted member until every node has reconnected to this leader and learned the remaining managers.
+        // Keep a demoted member until every node has reconnected to this leader and learned which managers remain.
         // Don't wait for the demoted node itself if it is unreachable.
         let known = |(node, raft_id): &(NodeId, u64)| {
             let is_reachable = self.consensus.recently_active(*raft_id).unwrap_or(false);
@@ -102,7 +102,7 @@ impl Manager {
         let members = self.members().len();
         let reachable = |id: &u64| self.consensus.recently_active(*id).unwrap_or(false);
         let rest = self.members().keys().filter(|id| **id != raft_id && reachable(id)).count();
-        // The remaining members must have a quorum, and the last member is never removed.
+        // Don't remove the last member, or a member that the others need for a quorum.
         if members < 2 || rest < (members - 1) / 2 + 1 {
             return Ok(());
         }

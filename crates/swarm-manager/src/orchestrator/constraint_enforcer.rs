@@ -1,8 +1,8 @@
 //! Rejects tasks whose node no longer meets their requirements because the node's labels, role or resources changed.
 //!
 //! The enforcer sets the observed state to `REJECTED` and leaves the desired state alone. The orchestrator then
-//! replaces the task like any other terminated task. The orchestrator also handles drained nodes, and paused nodes keep
-//! their tasks.
+//! replaces the task like any other terminated task. The enforcer ignores drained nodes, which the orchestrator
+//! handles, and paused nodes, which keep their tasks.
 
 use std::collections::BTreeSet;
 

@@ -35,7 +35,8 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
             continue;
         }
         if slot.active().next().is_none() && slot.newest().is_some_and(|task| !should_restart(service, &slot, task)) {
-            // This slot has used up its restart attempts. The job can't complete, but its other slots continue.
+            // This slot has used up its restart attempts. The job can no longer complete, but the tasks in its other
+            // slots keep running.
             failed += 1;
             taken.insert(slot.key);
             continue;

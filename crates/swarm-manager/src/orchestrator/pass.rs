@@ -85,9 +85,9 @@ impl<'a> Pass<'a> {
         self.wake = Some(self.wake.map_or(at, |wake| wake.min(at)));
     }
 
-    /// Returns whether `wait` has elapsed since a stored timestamp, and schedules another pass if it hasn't.
+    /// Returns whether `wait` has elapsed since the timestamp `since`. If not, schedules another reconciliation pass.
     ///
-    /// A timestamp more than `wait` in the future means that the clock was set back, so it counts as elapsed.
+    /// If `since` is more than `wait` in the future, the clock must have been set back, so the wait counts as elapsed.
     pub fn has_elapsed(&mut self, since: Timestamp, wait: Duration) -> bool {
         let end = since.plus(wait);
         let elapsed = self.now >= end || since.since(self.now) > wait;

@@ -42,7 +42,8 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
                 || task.node_id.is_some_and(|id| must_leave(pass.store.nodes().get(id)))
         });
     }
-    // If the proposal isn't full yet, all other work is done, and only the new slots still need tasks.
+    // Record whether all of the actions so far fit in the proposal. If they did, the only work left is to create tasks
+    // for the new slots.
     let only_new = !pass.truncated;
     let mut added = added.into_iter();
     while let Some(key) = added.next() {
@@ -73,8 +74,8 @@ fn free_numbers(used: &[&Slot<'_>], count: usize) -> BTreeSet<SlotKey> {
     (1..).map(SlotKey::Number).filter(|key| !taken.contains(key)).take(count).collect()
 }
 
-/// Sorts slots so that the best ones to keep when scaling down come first. The order favours keeping one slot on each
-/// node over keeping a second slot on any node. Ties go to slots with a running task, and then to lower slot numbers.
+/// Sorts slots for scaling down, with the slots to keep first. One slot from each node comes before a second slot from
+/// any node. Within that order, slots with a running task come first, and then lower slot numbers.
 fn sort_to_keep(slots: &mut Vec<&Slot<'_>>) {
     let runs = |slot: &Slot<'_>| slot.active().any(|task| task.status.state == TaskState::Running);
     slots.sort_by_key(|slot| (!runs(slot), slot.key));

@@ -13,8 +13,8 @@ use swarm_types::*;
 use super::pass::Pass;
 use super::slot::{Slot, is_active, is_lost};
 
-/// The maximum time that a replacement waits for the old task to stop. A node that hangs but still sends heartbeats
-/// must not block the service forever.
+/// The maximum time that a replacement task waits for the old task to stop. Without this limit, a node that hangs but
+/// still sends heartbeats would block the service forever.
 const OLD_TASK_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Returns whether to replace a task that terminated or must leave its node. `slot` supplies the restart history.
@@ -41,8 +41,8 @@ pub(super) fn should_restart(service: &Service, slot: &Slot<'_>, task: &Task) ->
     (counted as u64) < policy.max_attempts
 }
 
-/// Returns the times of the restarts that led to `task`, newest first. These are the creation times of the consecutive
-/// tasks with the same spec version and job iteration, excluding the first.
+/// Returns the times of the restarts that led to `task`, newest first. Among consecutive tasks with the same spec
+/// version and job iteration, the creation of each task except the first counts as a restart.
 fn restarts_until<'a>(slot: &'a Slot<'_>, task: &'a Task) -> impl Iterator<Item = Timestamp> + 'a {
     let end = slot.tasks.iter().position(|t| t.id == task.id).map_or(slot.tasks.len(), |position| position + 1);
     let same = move |t: &Task| t.spec_version == task.spec_version && t.job_iteration == task.job_iteration;
@@ -70,8 +70,8 @@ pub(super) fn restart_or_start(
     }
 }
 
-/// Shuts a task down and, if the policy allows, creates its replacement in the same slot. Returns `false` without doing
-/// so if the task's own restart delay hasn't passed.
+/// Shuts a task down and, if the restart policy allows, creates its replacement in the same slot. Does nothing and
+/// returns `false` if the task's own restart delay hasn't passed yet.
 fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task) -> bool {
     if task.desired_state == DesiredState::Ready {
         // The task failed before its restart delay was over. Wait for the rest of the delay, because otherwise a task

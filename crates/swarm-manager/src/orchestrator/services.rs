@@ -1,4 +1,4 @@
-//! The component that drives replicated and global services and jobs.
+//! The orchestrator component that manages the tasks of replicated services, global services and jobs.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,8 +33,8 @@ pub struct ServiceOrchestrator {
 struct Filling {
     /// The empty slots that still need a task, in reverse order.
     slots: Vec<SlotKey>,
-    /// The number of tasks that the service should have once all slots are filled. If the actual number differs, a
-    /// proposal was lost.
+    /// The number of tasks that the service should have once all slots are filled. If the actual number is different at
+    /// that point, a Raft proposal must have been lost.
     tasks: usize,
 }
 
@@ -228,8 +228,8 @@ impl Component for ServiceOrchestrator {
 
     fn clock_set(&mut self, offset_nanos: i64) {
         self.updates.values_mut().for_each(|run| run.clock_set(offset_nanos));
-        // Recompute these deadlines instead of shifting them, because they are based on timestamps in the store, and
-        // the clock adjustment didn't change those.
+        // Recompute these deadlines instead of shifting them, because they are based on timestamps in the store, which
+        // a clock adjustment doesn't change.
         let waiting = std::mem::take(&mut self.wakes);
         self.mark_dirty(waiting.into_keys());
     }

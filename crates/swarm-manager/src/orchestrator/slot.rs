@@ -26,7 +26,7 @@ impl SlotKey {
     }
 }
 
-/// A slot's tasks in creation order, including history but excluding tasks marked for removal.
+/// A slot's tasks in creation order. Includes terminated tasks, but not tasks that are marked for removal.
 #[derive(Debug, Clone)]
 pub(super) struct Slot<'a> {
     pub key: SlotKey,

@@ -39,8 +39,8 @@ impl TaskReaper {
     }
 }
 
-/// Returns whether a task can be deleted: it is known not to be running, and it is either marked for removal or a
-/// network attachment task.
+/// Returns whether a task can be deleted. The task must be known not to be running, and must either be marked for
+/// removal or be a network attachment task.
 fn is_removable(task: &Task) -> bool {
     (task.desired_state == DesiredState::Remove || task.service_id.is_none()) && is_finished(task)
 }
@@ -80,9 +80,9 @@ fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
 
 /// Returns whether the orchestrator still needs a terminated task.
 ///
-/// The orchestrator needs the completed tasks of a job's current run, and the last task of each slot, to tell that
-/// those slots need no new task. It needs the predecessor of a waiting task to determine the restart delay. Without
-/// these tasks, the orchestrator would redo the work or skip the delay.
+/// The completed tasks of a job's current run, and the last task of each slot, show the orchestrator which slots need
+/// no new task. The predecessor of a waiting task determines that task's restart delay. If these tasks were deleted,
+/// the orchestrator would redo the work or skip the delay.
 fn is_still_needed(service: &Service, task: &Task, slot: &[&Arc<Task>]) -> bool {
     let run = service.job_status.map(|job| job.iteration);
     let completed = service.spec.mode.is_job() && task.status.state == TaskState::Complete && task.job_iteration == run;

@@ -27,9 +27,9 @@ const DEFAULT_MONITOR: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 pub(super) struct UpdateProgress {
     spec_version: Version,
-    /// The tasks that the update created, and when each was first seen running or terminated.
+    /// The tasks that the update created, each with the time at which it was first seen to be running or terminated.
     created: BTreeMap<TaskId, Option<Timestamp>>,
-    /// The created tasks that count as failures.
+    /// The tasks that the update created and that count as failures.
     failed: BTreeSet<TaskId>,
     /// The number of slots that the update covers.
     slots: usize,
@@ -162,7 +162,8 @@ fn complete(
     run: &mut Option<UpdateProgress>,
 ) {
     let last = run.as_ref().map_or(Timestamp::ZERO, |run| run.last_started);
-    // If the delay is at least as long as the monitoring period, extend monitoring so that it outlasts the delay.
+    // If the delay between updates is at least as long as the monitoring period, extend the monitoring period so that
+    // it ends after the delay.
     let monitoring = if config.delay >= monitor { config.delay + Duration::from_secs(1) } else { monitor };
     let done = last.plus(config.delay).plus(monitoring);
     if !last.is_zero() && pass.now < done {
@@ -190,7 +191,7 @@ fn pause_or_roll_back(pass: &mut Pass<'_>, service: &Service, action: FailureAct
         return false;
     }
     if rolling_back {
-        // A rollback is never rolled back.
+        // If a rollback fails, pause it instead of rolling back again.
         let message = format!("rollback paused due to failure or early termination of task {task}");
         set_status(pass, service, UpdateState::RollbackPaused, &message);
         return false;
@@ -203,7 +204,7 @@ fn pause_or_roll_back(pass: &mut Pass<'_>, service: &Service, action: FailureAct
     };
     let mut reverted = service.clone();
     reverted.spec = previous.clone();
-    // Use a new version so that the rollback's tasks can be distinguished from the original ones.
+    // Use a new spec version so that tasks created by the rollback can be distinguished from the original tasks.
     reverted.spec_version = Version(service.spec_version.0 + 1);
     reverted.previous_spec = None;
     reverted.previous_spec_version = None;
@@ -255,9 +256,11 @@ impl UpdateProgress {
         run
     }
 
-    /// Records which tasks have started, drops those that are gone, and schedules a pass for when a delay ends.
+    /// Records which of the update's tasks have started, and forgets tasks that no longer exist. Schedules a
+    /// reconciliation pass for the end of the update delay.
     fn observe_tasks(&mut self, pass: &mut Pass<'_>, delay: Duration) {
-        // All earlier proposals were applied or dropped, so a task that isn't in the store never will be.
+        // Forget tasks that aren't in the store. They will never appear there, because all earlier proposals have
+        // already been applied or dropped.
         self.created.retain(|id, _| pass.store.tasks().get(*id).is_some());
         for (id, started) in &mut self.created {
             let Some(task) = pass.store.tasks().get(*id) else { continue };

@@ -111,7 +111,7 @@ impl Usage {
             && demand.generic.iter().all(|(kind, count)| self.left(offered, kind) >= *count)
     }
 
-    /// Returns whether all host ports in `demand` are free.
+    /// Returns whether all of the host-mode ports in `demand` are free on the node.
     pub fn ports_free(&self, demand: &Demand) -> bool {
         demand.host_ports.iter().all(|port| !self.host_ports.contains_key(port))
     }

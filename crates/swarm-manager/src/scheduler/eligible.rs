@@ -88,8 +88,8 @@ impl Requirements {
         Ok(())
     }
 
-    /// Returns whether a node that passed `check` has room for another task. The filters that aren't repeated here
-    /// can't be affected by placing tasks.
+    /// Returns whether a node that passed `check` has room for another task. Only the filters whose result can change
+    /// when tasks are placed are checked again.
     pub fn still_fits(&self, info: &NodeInfo) -> bool {
         info.usage.has_room(info.offered(), &self.demand)
             && info.usage.ports_free(&self.demand)
@@ -153,7 +153,7 @@ impl Rejections {
         self.counts[filter as usize] += 1;
     }
 
-    /// Formats the reasons as SwarmKit does, most frequent first.
+    /// Formats the reasons why nodes were rejected, most frequent first, as SwarmKit does.
     pub fn explain(&self) -> String {
         let order = [
             Filter::Ready,

@@ -353,7 +353,8 @@ impl Component for Scheduler {
             }
             Event::Created(Object::Node(node)) => {
                 self.nodes.put(node.clone());
-                // A removed node that returns with the same ID may still have tasks.
+                // Count the node's existing tasks, because a node that was removed and rejoins with the same ID may
+                // still have some.
                 let tasks: Vec<Arc<Task>> = store.node_tasks(node.id).cloned().collect();
                 tasks.iter().for_each(|task| self.account(task, true));
                 self.retry = true;
@@ -364,8 +365,8 @@ impl Component for Scheduler {
             }
             Event::Removed(Object::Node(node)) => {
                 self.nodes.remove(node.id);
-                // Removing a node can't help a task fit, but it changes the node counts in the "no suitable node"
-                // messages.
+                // Retry the unplaced tasks. Removing a node can't help them fit, but the node counts in their "no
+                // suitable node" messages need updating.
                 self.retry = true;
             }
             _ => {}

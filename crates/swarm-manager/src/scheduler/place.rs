@@ -1,9 +1,9 @@
 //! Places a group of identical tasks. One pass filters and ranks the nodes, and then a heap picks a node for each task.
 //!
-//! A task goes to the node with the fewest tasks of its service, then the fewest tasks overall, then the lowest ID.
-//! Nodes on which the service has recently failed repeatedly come last. Placement preferences take precedence over all
-//! of this: they split the nodes into branches by label value, and each task goes to the branch with the fewest tasks
-//! of its service.
+//! A task goes to the node that has the fewest tasks of the same service. Ties are broken by the total number of tasks,
+//! and then by the lowest node ID. Nodes on which the service has recently failed several times come last. Placement
+//! preferences take precedence over all of this: they split the nodes into branches by label value, and each task goes
+//! to the branch with the fewest tasks of the same service.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
@@ -154,7 +154,8 @@ fn explain(nodes: &NodeSet, requirements: &Requirements) -> String {
 /// An eligible node. Better candidates sort first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Candidate {
-    /// The number of recent failures, or zero if it is below `MAX_FAILURES`.
+    /// The number of recent failures of the service's tasks on this node, or zero if that number is below
+    /// `MAX_FAILURES`.
     failures: u32,
     service_tasks: u32,
     active: u32,
@@ -237,7 +238,7 @@ impl Branch {
     }
 }
 
-/// A preference to spread tasks over a label's values.
+/// A placement preference, which spreads tasks evenly over the values of a label.
 enum Preference {
     NodeLabel(String),
     EngineLabel(String),

@@ -152,7 +152,7 @@ pub enum Refused {
         /// The object's current version.
         current: Version,
     },
-    /// A state would move backward.
+    /// The action would move a state back to an earlier point in its lifecycle.
     #[error("{id} cannot move backward from {from} to {to}")]
     Backwards {
         /// The object's ID.

@@ -133,7 +133,7 @@ impl Store {
         reindex(&mut self.tasks_on_node, node(old), node(new), id);
     }
 
-    /// Inserts an object without changing its metadata, and returns the object that it replaces.
+    /// Inserts an object without changing its metadata, and returns the previous object with the same ID, if any.
     fn put(&mut self, object: Object) -> Option<Object> {
         match object {
             Object::Cluster(o) => self.clusters.put(o).map(Object::Cluster),

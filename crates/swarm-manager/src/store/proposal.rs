@@ -18,7 +18,8 @@ use swarm_types::*;
 
 use super::action::StoreAction;
 
-/// The number of recent templates that an action is compared with before it becomes a new template.
+/// The number of recent templates to search for a match when encoding an action. If none matches, the action becomes a
+/// new template.
 const MAX_COMPARED_KINDS: usize = 200;
 
 /// An entry in the Raft log.
@@ -29,7 +30,8 @@ pub struct Proposal {
     pub id: ProposalId,
     /// When the proposal was created. Becomes the `updated_at` of the affected objects.
     pub now: Timestamp,
-    /// Whether the actions are all-or-nothing (user requests) or independent (components).
+    /// `true` if the actions succeed or fail together, as for user requests. `false` if each action is independent, as
+    /// for proposals from control plane components.
     pub atomic: bool,
     /// The changes, in order.
     pub actions: Vec<StoreAction>,
@@ -40,7 +42,8 @@ pub struct Proposal {
 pub struct ProposalId {
     /// The proposer's Raft ID.
     pub proposer: u64,
-    /// The proposer's counter. It is seeded from the start time, so it is unique across restarts.
+    /// The proposer's serial number for this proposal. Numbering begins at the time the proposer started, so numbers
+    /// are unique across restarts.
     pub serial: u64,
 }
 
@@ -174,8 +177,8 @@ fn from_template(
     Some(action)
 }
 
-/// Returns whether two tasks differ only in their [`OwnFields`]. The exhaustive pattern ensures that a new field isn't
-/// overlooked.
+/// Returns whether two tasks differ only in their [`OwnFields`]. The destructuring pattern lists every field, so a
+/// field added to `Task` can't be overlooked here.
 fn same_shared_fields(kind: &Task, task: &Task) -> bool {
     let Task {
         id: _,

@@ -22,7 +22,7 @@ use crate::endpoints::Local;
 pub(crate) enum Stop {
     /// The daemon crashed.
     Crashed,
-    /// The network is not available yet and will be retried.
+    /// The network can't be set up yet, so the daemon will try again later.
     Retry,
     /// The model kernel rejected a step as invalid, which means that the plan has a bug.
     Invalid(String),
@@ -280,8 +280,8 @@ impl Reconciler<'_> {
         Ok(())
     }
 
-    /// Removes the namespaces of networks that this node no longer uses, left behind by a daemon that crashed before
-    /// cleaning up.
+    /// Removes the namespaces of networks that this node no longer uses. They are left behind when a daemon crashes
+    /// before cleaning up.
     fn retain(&mut self) -> Result<(), Stop> {
         let kept = |id: &NetworkId| {
             self.daemon.desired.contains_key(id)

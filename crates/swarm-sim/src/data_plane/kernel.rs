@@ -143,8 +143,8 @@ impl Overlay {
         }
     }
 
-    /// Returns the container and interface connected to a bridge port, if the link is up and the interface has this MAC
-    /// address.
+    /// Returns the container and interface that are connected to a bridge port, provided that the link is up and the
+    /// interface has the given MAC address.
     pub fn behind<'a>(&self, kernel: &'a Kernel, port: &str, mac: Mac) -> Option<(&'a ContainerNamespace, &str)> {
         let (pid, interface) = self.veths.get(port)?;
         let inside = kernel.containers.get(pid)?;

@@ -50,12 +50,13 @@ pub(crate) struct Plane {
     boots: u64,
     since: Timestamp,
     audited: Timestamp,
-    /// The change counters that the daemon's inputs had at the last reconciliation pass.
+    /// The values of the change counters of the daemon's inputs at the last reconciliation pass, used to detect whether
+    /// the inputs have changed.
     seen: Option<(u64, u64, u64)>,
     /// The networks that were unavailable in the last pass.
     retry: BTreeSet<NetworkId>,
-    /// The networks that had a simulated manual change since the daemon last compared the kernel with the desired
-    /// state.
+    /// The networks whose kernel state was modified by a simulated manual change since the daemon last compared the
+    /// kernel with the desired state.
     drifted: BTreeSet<NetworkId>,
     /// Whether the daemon has applied all of the host's current network information to the kernel.
     pub reconciled: bool,
@@ -168,7 +169,8 @@ impl Plane {
             self.daemon = Daemon::default();
         }
         let retry = self.work(&inputs, None, injector, |work| match work.reconcile(on_hold, audit) {
-            // A resource that one network was waiting for may have been released during the pass.
+            // Retry the unavailable networks now, because a resource that they were waiting for may have been released
+            // during the reconciliation pass.
             Ok(retry) if !retry.is_empty() => work.reconcile(on_hold, audit),
             other => other,
         });

@@ -80,8 +80,8 @@ impl Plane {
                     _ => backends.extend(found),
                 }
             }
-            // If the service has no virtual IP in an IP family, the kernel has no load balancing rules for that family,
-            // so take those backends from `view`.
+            // If the service has no virtual IP in one IP family (IPv4 or IPv6), the kernel has no load balancing rules
+            // for that family, so take that family's backends from `view`.
             let of_another = |one: &&IpAddr| !service.virtual_ips.iter().any(|vip| vip.is_ipv4() == one.is_ipv4());
             backends.extend(service.backends.iter().filter(of_another).copied());
             services.push(ServiceView { backends: backends.into_iter().collect(), ..service.clone() });
@@ -240,7 +240,8 @@ impl Planes {
         Ok(())
     }
 
-    /// Checks that packets to the host's known neighbours either stay in the network or are dropped.
+    /// Checks that a packet sent to any of the host's known neighbours either stays within the same overlay network or
+    /// is dropped.
     fn check_no_leaks(&self, from: usize, network: NetworkId) -> Result<(), String> {
         let Some((_, overlay)) = self.overlay(from, network) else { return Ok(()) };
         for known in overlay.namespace.neighbors(VXLAN) {
@@ -257,8 +258,8 @@ impl Planes {
         Ok(())
     }
 
-    /// Checks the converged state: hosts have namespaces only for their own networks, and no network can reach
-    /// another's endpoints.
+    /// Checks the state after convergence. Each host must have namespaces only for the networks that it uses, and no
+    /// network may reach another network's endpoints.
     pub fn at_rest(&self, gossip_sim: &GossipSim, hosts: &[Host]) -> Result<(), String> {
         for (number, host) in hosts.iter().enumerate() {
             let Some(plane) = self.hosts.get(number) else { continue };

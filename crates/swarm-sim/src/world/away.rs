@@ -9,17 +9,18 @@ use swarm_types::*;
 use crate::world::World;
 use crate::world::invariants::converged_without;
 
-/// The time limit for marking a node as down: three missed heartbeat periods, plus one message and one write.
+/// The time limit for marking a node as down: three missed heartbeat periods, plus the time to deliver one message and
+/// commit one write.
 const DOWN_TIMEOUT: Duration = Duration::from_secs(16);
-/// The time limit for marking a node as down if it was the leader. It covers an election (10 to 20 s, or twice that
-/// after a split vote), then six heartbeat periods for nodes to reconnect to the new leader.
+/// The time limit for marking a node as down if it was the leader. The limit covers an election (10 to 20 s, or twice
+/// that after a split vote), plus six heartbeat periods for nodes to reconnect to the new leader.
 const LEADER_DOWN_TIMEOUT: Duration = Duration::from_secs(16 + 2 * 20 + 30);
 /// The time limit for recreating tasks after their restart delay, scheduling them and starting them.
 const RESCHEDULE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for a returning host to resume its role and remove its old tasks.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Takes one host down and brings it back. A manager is chosen only if the others keep a quorum.
+/// Takes one host down and brings it back. That host is a manager only if the remaining managers still have a quorum.
 pub(crate) fn take_one_host_down(world: &mut World<'_>) -> Result<(), String> {
     let leader = world.leader().ok_or("there is no leader")?;
     let members = world.hosts[leader].manager.as_ref().map_or(0, |manager| manager.members().len());
@@ -52,7 +53,7 @@ pub(crate) fn take_one_host_down(world: &mut World<'_>) -> Result<(), String> {
     wait_for_convergence(world, None, RETURN_TIMEOUT)
 }
 
-/// Waits for the swarm to converge. `away` is the node that was taken down, if any, and is ignored.
+/// Waits for the swarm to converge. If a node was taken down, pass it as `away` so that the wait ignores it.
 fn wait_for_convergence(world: &mut World<'_>, away: Option<NodeId>, timeout: Duration) -> Result<(), String> {
     let deadline = world.now.plus(timeout);
     loop {

@@ -25,8 +25,8 @@ const RETURN_DELAY: Duration = Duration::from_secs(10);
 /// The interval at which the operator checks the node list.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The time allowed after the nodes reconnect for them to stop tasks that the managers don't know about, and for lost
-/// nodes to be dropped.
+/// After a restore, the time that reconnected nodes have to stop tasks that the managers don't know about. Lost nodes
+/// must also be dropped within this time.
 const CATCH_UP_TIME: Duration = Duration::from_secs(60);
 
 /// Tracks the period after a restore in which duplicate addresses are tolerated.
@@ -109,7 +109,8 @@ fn start_single_manager(
     version: Version,
 ) -> Result<(), String> {
     let (now, addr) = (world.clock(host), world.hosts[host].manager_addr());
-    // A new process needs a new seed. Otherwise it would give new members the Raft IDs of the old ones.
+    // Give the new manager process a new random seed. With the old seed, it would assign the Raft IDs of former members
+    // to new members.
     let config = ManagerConfig { seed: world.random.next_u64(), ..config };
     // This stands in for the cluster spec that `docker swarm init` builds from its flags.
     let spec = new_cluster().spec;

@@ -208,7 +208,7 @@ fn check_job_completions(store: &Store, service: &Service) -> Result<(), String>
     Ok(())
 }
 
-/// Checks that a container is prepared with exactly the secrets and configs that its task references.
+/// Checks that a container is prepared with exactly the secrets and configs referenced by its task.
 pub(crate) fn check_secrets_and_configs(command: &RuntimeCommand) -> Result<(), String> {
     let RuntimeCommand::Prepare { task, secrets, configs, .. } = command else { return Ok(()) };
     let container = &task.spec.container;

@@ -22,8 +22,8 @@ use crate::world::{Event, World};
 
 /// The interval between retries of a request.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a manager that seems to have no Raft ID waits before requesting an ID. The wait avoids a needless request,
-/// because usually an ID has just been assigned.
+/// How long a manager that seems to have no Raft ID waits before requesting one. Usually an ID has just been assigned,
+/// so waiting avoids a needless request.
 const RECHECK_DELAY: Duration = Duration::from_secs(5);
 /// The interval between the operator's steps.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,8 +39,8 @@ pub(crate) struct Membership {
     renewals: BTreeMap<RequestKey, (usize, u64, NodeRole, Credentials)>,
     /// The node replacements in progress, by host.
     replacements: BTreeMap<usize, Replacement>,
-    /// Hosts that no longer know any current manager even though they weren't marked as down. The simulated operator
-    /// doesn't give these hosts new manager addresses.
+    /// Hosts that know none of the current managers even though their nodes were never marked as down. The swarm should
+    /// have prevented this, so the simulated operator doesn't give these hosts new manager addresses.
     abandoned: BTreeSet<usize>,
     replaced: u128,
 }
@@ -259,7 +259,7 @@ pub(crate) fn lose_manager(world: &mut World<'_>, host: usize) {
     rejoin_as_new_node(world, host, NodeRole::Manager);
 }
 
-/// Takes the host out of the swarm. The operator then removes its node and admits it as a new one.
+/// Takes the host out of the swarm. The operator then removes the host's old node and admits the host as a new node.
 pub(crate) fn rejoin_as_new_node(world: &mut World<'_>, host: usize, role: NodeRole) {
     remove_from_swarm(world, host);
     begin(world, host, role, Step::Remove);

@@ -84,8 +84,8 @@ pub(crate) fn run_in(world: &mut World<'_>, scenario: &Scenario) -> Result<Repor
     })
 }
 
-/// The delay before the client creates the last service of a run. By then, every node hit by a fault has either
-/// returned or been marked as down.
+/// The delay before the client creates the last service of a run. By then, every node that was hit by a fault has
+/// either come back or been marked as down.
 const SETTLE_TIME: Duration = Duration::from_secs(32);
 /// The interval between full checks while operations are being applied.
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
@@ -214,15 +214,15 @@ pub(crate) struct World<'a> {
     /// The latest backup of a manager's disk.
     pub backup: Option<Backup>,
     pub recovery: Recovery,
-    /// The number of the current Raft group. A manager from an earlier group finds out that it was dropped when it
-    /// contacts a member of this group.
+    /// The number of the current Raft group, which changes with each `--force-new-cluster`. When a manager from an
+    /// earlier group contacts a member of this group, the manager finds out that it was dropped.
     pub group: u64,
     /// The number of root certificates generated.
     pub roots: u64,
     /// A host that is down and must not be restarted yet.
     pub away: Option<usize>,
     next_check: Timestamp,
-    /// The stores last found to be consistent, as (host, manager generation, version).
+    /// The stores that were last compared and found to be consistent, as (host, manager generation, store version).
     compared: Vec<(usize, u64, Version)>,
     last_op: Timestamp,
     trace: &'a mut dyn FnMut(&str),
@@ -418,7 +418,7 @@ impl<'a> World<'a> {
             }
         }
         if self.now >= self.next_check {
-            // Check less often the longer the swarm has been idle.
+            // The longer the swarm has been idle, the less often the checks run.
             let quiet = self.now.since(self.last_op) / 4;
             self.next_check = self.now.plus(quiet.clamp(CHECK_INTERVAL, CHECK_INTERVAL * 12));
             self.check_stores()?;
@@ -446,7 +446,7 @@ impl<'a> World<'a> {
                     }
                     return self.on_manager(to, |manager, now| match manager.handle_raft(now, &bytes) {
                         Err(error @ ConsensusError::Forgotten { .. }) => Err(error),
-                        // Other errors only mean that a message for a former member was rejected.
+                        // Ignore other errors, which only mean that a message for a former Raft member was rejected.
                         _ => Ok(()),
                     });
                 }

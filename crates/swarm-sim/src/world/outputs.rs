@@ -106,7 +106,7 @@ impl World<'_> {
             AgentOutput::Connect(peer) => {
                 self.connections += 1;
                 let connection = self.connections;
-                // Like a real node, connect to the leader if the local manager knows it.
+                // If this host's own manager knows the leader, connect directly to the leader, as a real node does.
                 let leader = self.hosts[host].manager.as_ref().and_then(|manager| manager.leader().cloned());
                 let peer = leader.unwrap_or(peer);
                 // Look up the host by address, because its node ID may have changed.

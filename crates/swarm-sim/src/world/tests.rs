@@ -82,9 +82,9 @@ fn a_new_leader_marks_a_previously_dead_node_down() {
     }
 }
 
-/// The leader dies, and its successor dies before the grace period ends. The third leader restarts the grace period, so
-/// a dead node can stay unknown for more than six periods. It is still marked as down eventually, and its tasks are
-/// rescheduled.
+/// The leader dies, and its successor dies before the grace period for nodes to reconnect has ended. The third leader
+/// restarts the grace period, so a dead node can stay `UNKNOWN` for more than six heartbeat periods. The node is still
+/// marked as down eventually, and its tasks are rescheduled.
 #[test]
 fn a_second_leader_change_delays_marking_a_dead_node_down() {
     for seed in 0..3 {
@@ -385,8 +385,8 @@ fn a_removed_service_disappears_from_all_views() {
     );
 }
 
-/// Returns, from the leader's store, the number of running tasks, the number of starting tasks with the latest spec,
-/// and the update state.
+/// Returns three values from the leader's store: the number of running tasks, the number of tasks that are starting
+/// with the latest spec, and the state of the update.
 fn progress(world: &World<'_>, name: &str) -> Option<(usize, usize, Option<UpdateState>)> {
     let store = world.hosts[world.leader()?].manager.as_ref()?.store();
     let service = store.services().by_name(name)?;

@@ -80,7 +80,7 @@ pub(crate) fn check(
         .check_paths(gossip_sim, hosts, now, grace, disputes, &|one, other| near(gossip_sim, network, now, one, other))
 }
 
-/// Returns whether host `one` must know all endpoints of host `other`.
+/// Returns whether host `one` is expected to know all of the endpoints of host `other`.
 fn near(gossip_sim: &GossipSim, network: &Network, now: Timestamp, one: usize, other: usize) -> bool {
     one == other || gossip_sim.connected_since(one, other, network).is_some_and(|since| now.since(since) >= RESYNC_TIME)
 }
@@ -125,8 +125,8 @@ impl<'a> HostView<'a> {
         published.chain(past.map(|(_, record)| (record, false)))
     }
 
-    /// Checks the host's peers and their records. `all` means that no other host is up or has changed recently, so the
-    /// host must have no peers besides the expected ones.
+    /// Checks the host's peers and their records. If `all` is set, no other host is up or has changed recently, so the
+    /// host must have exactly the expected peers.
     fn check_peers(&self, all: bool) -> Result<(), String> {
         let number = self.number;
         for (other, member) in &self.near {
@@ -177,7 +177,7 @@ impl<'a> HostView<'a> {
     fn check_backends(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
         let mut wanted: BTreeMap<ServiceId, ExpectedService<'_>> = BTreeMap::new();
         let synced = self.near.values().flat_map(|member| self.expected_records(member));
-        // Records from hosts that may be unreachable are allowed but not required.
+        // The view may contain records from hosts that could be unreachable, but it doesn't have to.
         let near: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
         let others = self.records.iter().filter(|(owner, _)| !near.contains(owner)).map(|(_, record)| (*record, false));
         for (record, sure) in synced.chain(others).filter(|(record, _)| record.network == id) {

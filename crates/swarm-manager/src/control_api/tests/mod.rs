@@ -1,4 +1,4 @@
-//! Tests that send requests to a store and compare the errors with Docker's.
+//! Tests that send requests to the control API and compare its errors with Docker's.
 
 mod attachments;
 mod cluster_and_nodes;

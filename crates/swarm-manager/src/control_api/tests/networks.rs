@@ -194,7 +194,8 @@ fn a_network_in_use_cannot_be_removed() {
     let message = leader.refused(&ControlRequest::RemoveNetwork("n".into()));
     assert!(message.ends_with(&format!("is in use by service {web}")), "{message}");
     leader.ask(&ControlRequest::RemoveService("web".into())).unwrap();
-    // The task is still running, but `docker stack rm` doesn't wait for it to stop.
+    // The network can be removed while the task is still running, because `docker stack rm` doesn't wait for tasks to
+    // stop.
     leader.ask(&ControlRequest::RemoveNetwork("n".into())).unwrap();
 }
 

@@ -326,8 +326,8 @@ impl World {
         if task.slot == 0 { node } else { format!("{} {node}", task.slot) }
     }
 
-    /// Formats a service's tasks as slot, node, image, and desired and observed state. Sorted by slot or node, oldest
-    /// first.
+    /// Formats each of a service's tasks as its slot, node, image, desired state and observed state. The tasks are
+    /// sorted by slot or node, and then oldest first.
     pub fn show(&self, service: &str) -> Vec<String> {
         let mut lines: Vec<(u64, String, String)> = self
             .tasks_of(service)
