@@ -1,16 +1,16 @@
 //! `cargo bench --bench cluster`: benchmarks whole clusters, and compares them with Docker Engine in the same run if
-//! possible (requires root and `dockerd`).
+//! possible (requires root privileges and `dockerd`).
 //!
 //! Both engines are measured from outside, through the CLI and the Docker API: booting and joining five nodes, starting
-//! 10 and 50 tasks, replacing the 50, deploying a stack, and the memory of an idle node and of a container's shim. The
-//! CPU usage of an open, idle console is measured for our engine only.
+//! 10 and 50 tasks, replacing those 50 tasks, deploying a stack, and the memory of an idle node and of a container's
+//! shim. The CPU usage of an idle `swarmlab console` is measured for our engine only.
 //!
 //! Prints a table and one line of JSON per figure, and writes the figures to `target/bench/cluster.json`. The scheduler
 //! is benchmarked in `crates/swarm-manager/benches/scheduler.rs`, and networking in `network.rs`.
 //!
-//! Our engine has the lab images built in, so Docker Engine isn't charged for them. They are packed during an
-//! unmeasured boot and loaded after each measured one. Memory means the private memory (what is freed on exit) of the
-//! measured cluster's processes.
+//! Our engine has the lab images built in, so Docker Engine's boot time doesn't include loading them. The images are
+//! packed during an unmeasured boot and loaded after each measured boot. Memory means the private memory (what is freed
+//! on exit) of the measured cluster's processes.
 
 mod common;
 

@@ -1,9 +1,9 @@
-//! `cargo bench --bench grading`: the time to grade 120 answer sheets for each chapter, or for selected ones (`-- 6
-//! 11`). Requires root, because grading enforces resource limits on untrusted commands.
+//! `cargo bench --bench grading`: measures the time to grade 120 answer sheets for each chapter, or for selected
+//! chapters (`-- 6 11`). Requires root privileges, because grading enforces resource limits on untrusted commands.
 //!
 //! Every student answers every exercise. One answer in three is a known wrong answer, and the rest are the solution and
-//! its alternatives. All answers are distinct, which is the worst case because identical answers are replayed only
-//! once. The run fails if any answer gets the wrong verdict.
+//! its alternatives. All answers are distinct. This is the worst case, because the grader runs identical answers only
+//! once. The benchmark fails if any answer gets the wrong verdict.
 //!
 //! Memory is the peak drop in available memory per cluster while at least five clusters are running.
 
@@ -76,8 +76,7 @@ fn available_memory() -> u64 {
     line.unwrap_or(0)
 }
 
-/// Grades a chapter. Returns the time taken, and the memory in MiB for each answer that is being graded at the same
-/// time.
+/// Grades a chapter. Returns the time taken, and the memory in MiB per concurrently graded answer.
 fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
     let exercises = exercises(chapter)?;
     let folder = tempfile::tempdir()?;

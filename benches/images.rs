@@ -15,8 +15,9 @@ use common::report::{Figure, Goal, RUNS, is_bench_run, run_parallel};
 use common::{BenchResult, Cluster};
 
 const LAYERS: [&str; 3] = ["system", "packages", "program"];
-/// The number of files and total bytes in each layer.
+/// The number of files in each layer.
 const FILES: usize = 4000;
+/// The total size of each layer's files, in bytes.
 const BYTES: usize = 100 << 20;
 const IMAGE: &str = "localhost:5000/bench:1";
 

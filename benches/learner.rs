@@ -1,8 +1,9 @@
-//! `cargo bench --bench learner`: how long a learner waits at each exercise of the book, or of selected chapters (`-- 6
-//! 11`).
+//! `cargo bench --bench learner`: measures how long a learner waits at each exercise of the book, or of selected
+//! chapters (`-- 6 11`).
 //!
-//! The lab is started at the exercise twice, and the second start is measured. Then `solve` completes the exercise, and
-//! a passing `check` is measured unless one of its checks has a `stable_for`.
+//! For each exercise, the lab is started twice, and the second start is timed. Then `swarmlab solve` completes the
+//! exercise, and a successful `swarmlab check` is timed. The check is skipped if it must keep passing for some time
+//! (`stable_for`).
 
 mod common;
 
@@ -27,8 +28,8 @@ fn swarmlab(home: &Path, args: &[&str]) -> BenchResult<f64> {
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// Starts the lab at `step` twice. Returns the seconds that the second start took, and the seconds that a passing
-/// `check` took (`None` if a check has a `stable_for` period).
+/// Starts the lab at `step` twice. Returns the durations in seconds of the second start and of a successful `swarmlab
+/// check`. The latter is `None` if a check must keep passing for some time (`stable_for`).
 fn measure(home: &Path, chapter: &str, step: &lab::Step) -> BenchResult<(f64, Option<f64>)> {
     let start = ["start", chapter, "--at", &step.id, "--fresh", "--yes"];
     swarmlab(home, &start)?;

@@ -13,8 +13,9 @@ use std::time::{Duration, Instant};
 use common::report::{Figure, Goal, RUNS, run_parallel};
 use common::{BenchResult, Cluster, SWARMLAB, TIMEOUT, socket, write_to};
 
-/// The number of writes per measurement, and the number of clients when concurrent writes are measured.
+/// The number of writes per measurement.
 const WRITES: usize = 200;
+/// The number of clients in the measurement of concurrent writes.
 const CLIENTS: usize = 20;
 
 fn timed_write(socket: &str, name: &str) -> BenchResult<Duration> {

@@ -30,9 +30,10 @@ use common::{BenchResult, Cluster};
 use containers::{Node, Task, virtual_ip};
 use traffic::{Comparison, Rate, Route};
 
-/// The number of rounds, each of which measures both of the compared network paths. The median is reported.
+/// The number of rounds when two network paths are compared. Each round measures both paths, and the median is
+/// reported.
 const ROUNDS: usize = 11;
-/// The port that the load generator listens on inside a task.
+/// The port that the load generator listens on inside a task's container.
 const PORT: u16 = 9000;
 /// The port that is published on all nodes.
 const PUBLISHED: u16 = 8900;

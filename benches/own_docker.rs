@@ -1,5 +1,6 @@
-//! `cargo bench --features docker --bench own_docker`: compares booting a five-node swarm as containers in the
-//! learner's own Docker with starting five idle containers. Requires a running Docker daemon and its CLI.
+//! `cargo bench --features docker --bench own_docker`: measures the time to boot a five-node swarm whose nodes are
+//! containers in the learner's own Docker. The baseline is the time to start five idle containers. Requires a running
+//! Docker daemon and its CLI.
 
 mod common;
 

@@ -1,6 +1,6 @@
 //! `cargo bench --bench serve`: benchmarks the browser version of the book with chapter 2's lab. It measures the
-//! latency from a click to the command's output, and the idle CPU usage of `swarmlab serve`. The page is simulated by a
-//! WebSocket client, so rendering time is not included.
+//! latency from a click to the command's output, and the idle CPU usage of `swarmlab serve`. A WebSocket client stands
+//! in for the browser, so rendering time is not included.
 
 mod common;
 
@@ -24,7 +24,7 @@ const IDLE: Duration = Duration::from_secs(20);
 struct Page(WebSocket<TcpStream>);
 
 impl Page {
-    /// Connects to the book at `HOST/KEY/PAGE`.
+    /// Opens a WebSocket to `swarmlab serve`. `address` is a web page's URL without the scheme: `HOST/ACCESS_KEY/PAGE`.
     fn open(address: &str) -> BenchResult<Self> {
         let (book, _) = address.rsplit_once('/').ok_or("the address has no page")?;
         let (host, _) = book.split_once('/').ok_or("the address has no key")?;
@@ -40,8 +40,8 @@ impl Page {
         Ok(self.0.send(Message::text(message.to_string()))?)
     }
 
-    /// Runs a command as a click in the page would, and waits for it to finish. Returns the milliseconds until its
-    /// first output.
+    /// Runs a command as if the learner had clicked it in the browser, and waits for it to finish. Returns the
+    /// milliseconds until its first output.
     fn click(&mut self, step: &str, command: usize) -> BenchResult<f64> {
         let (began, mut first) = (Instant::now(), None);
         self.send(&json!({ "do": "run", "chapter": "chapter-2", "step": step, "command": command }))?;

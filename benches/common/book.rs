@@ -13,7 +13,7 @@ pub fn chosen_chapters() -> Vec<String> {
     if chosen.is_empty() { (1..=16).map(|number| number.to_string()).collect() } else { chosen }
 }
 
-/// Returns a chapter's exercises, each with its solution, wrong answers and alternatives.
+/// Returns a chapter's exercises, each with its solution, known wrong answers and alternative correct answers.
 pub fn exercises(chapter: &str) -> BenchResult<Vec<(Step, Vec<Example>)>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let id = format!("chapter-{chapter}");

@@ -90,8 +90,8 @@ impl Cluster {
         Ok((Self { engine, name, socket }, took))
     }
 
-    /// Boots a cluster without measuring it, so that the lab images are already packed for Docker Engine in the
-    /// measured boots.
+    /// Boots a cluster once without measuring it. This packs the lab images for Docker Engine, so that the measured
+    /// boots don't have to.
     pub fn pack_images(engine: &'static str) -> BenchResult<()> {
         if engine == "embedded" { Ok(()) } else { Self::up(engine, true).map(drop) }
     }
@@ -126,7 +126,7 @@ impl Cluster {
         Ok(serde_json::from_str(body.get(start..).unwrap_or_default().trim_end())?)
     }
 
-    /// Creates a tiny config through the given manager. Returns whether the write succeeded.
+    /// Creates a tiny swarm config through the given manager. Returns whether the write succeeded.
     pub fn write(&self, manager: &str, name: &str) -> BenchResult<bool> {
         let mut stream = UnixStream::connect(socket(&self.name, manager)?)?;
         write_to(&mut stream, name)
@@ -175,7 +175,7 @@ impl Drop for Cluster {
     }
 }
 
-/// Creates a config over a connection to a manager's API. Returns whether it succeeded.
+/// Creates a swarm config, using an open connection to a manager's API. Returns whether the write succeeded.
 pub fn write_to(stream: &mut UnixStream, name: &str) -> BenchResult<bool> {
     stream.set_read_timeout(Some(TIMEOUT))?;
     let body = format!("{{\"Name\":\"{name}\",\"Data\":\"eA==\"}}");
@@ -226,8 +226,8 @@ pub fn processes() -> Vec<Process> {
     std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(read).collect()
 }
 
-/// Returns the PIDs of the nodes' init processes. In the process tree, the guard (which supervises the sandbox from
-/// outside) has one child, the sandbox's first process, and the nodes' init processes are that process's children.
+/// Returns the PIDs of the nodes' init processes. They are the grandchildren of the guard process, which supervises the
+/// sandbox from outside. The guard's only child is the sandbox's first process.
 pub fn node_inits(cluster: &str, all: &[Process]) -> Vec<u32> {
     let end = format!("/{cluster}");
     let ours = |process: &&Process| process.command.contains("sandbox-init") && process.command.ends_with(&end);

@@ -1,4 +1,4 @@
-//! Benchmark results, reported as a table, as one line of JSON each, and in a JSON file.
+//! Reports benchmark results in three forms: a table, one line of JSON per result, and a JSON file.
 
 use std::path::Path;
 
@@ -7,7 +7,7 @@ use super::BenchResult;
 /// The number of runs per engine.
 pub const RUNS: usize = 3;
 
-/// The target for a figure.
+/// The target value for a measurement.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub enum Goal {
     /// There is no target.

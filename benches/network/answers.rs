@@ -45,7 +45,7 @@ pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> BenchResult<F
     Ok(Figure::new("a new task's first response after RUNNING", "ms", values).goal(Goal::AtMost(100.0)))
 }
 
-/// Adds tasks one at a time and returns each one's time to first response in milliseconds.
+/// Adds swarm tasks one at a time. Returns how many milliseconds each task took to send its first response.
 fn add_tasks(cluster: &Cluster, responses: &FirstResponses) -> BenchResult<Vec<f64>> {
     let scale = |replicas: usize| cluster.docker(&["service", "scale", "-d", &format!("{SERVICE}={replicas}")]);
     let mut values = Vec::new();

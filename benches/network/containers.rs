@@ -1,4 +1,4 @@
-//! Finds the processes, namespaces and addresses of a cluster's nodes and tasks from the host.
+//! Finds the processes, namespaces and addresses of a cluster's nodes and tasks, looking in from outside the cluster.
 
 use std::net::IpAddr;
 use std::path::PathBuf;
@@ -25,7 +25,7 @@ impl Node {
         Ok(Self { init: found.ok_or_else(|| format!("cannot find the init process of node {name}"))? })
     }
 
-    /// Returns the host path of a file inside the node.
+    /// Returns the path at which this process can reach a file that is inside the node.
     pub fn path(&self, path: &str) -> PathBuf {
         PathBuf::from(format!("/proc/{}/root{path}", self.init))
     }
@@ -59,9 +59,9 @@ fn namespace_pids(process: u32) -> Vec<u64> {
     line.split_whitespace().filter_map(|number| number.parse().ok()).collect()
 }
 
-/// A running task.
+/// A running swarm task.
 pub struct Task {
-    /// Its container's network namespace.
+    /// The network namespace of the task's container.
     pub netns: NetNs,
     /// The task's address on the requested network.
     pub address: IpAddr,

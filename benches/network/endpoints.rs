@@ -1,15 +1,16 @@
 //! Measures how long 1,000 endpoints take to reach the kernel tables of all nodes.
 //!
-//! No containers are started for them, because that would measure something else. Instead, each of the five nodes gets
-//! an extra gossip member that uses the swarm's keys and the node's namespace and address, but its own port. All five
-//! simultaneously publish 200 task records each, for ten services of 100 tasks.
+//! No containers are started for the endpoints, because container startup would distort the measurement. Instead, each
+//! of the five nodes gets an extra gossip member that uses the swarm's keys and the node's namespace and address, but
+//! its own port. The five members simultaneously publish 200 task records each, for ten services of 100 tasks.
 //!
-//! Everything after that is real: the encrypted packets, the five daemons, their plans and their kernel updates. A node
-//! treats its own 200 records as local containers, which need no entries. So each node writes 800 neighbour entries,
-//! 800 bridge and 800 VXLAN forwarding entries, and the rules for ten services with 100 backends each.
+//! Everything after that is real: the encrypted packets, the five daemons, their network plans and their kernel
+//! updates. A node treats its own 200 records as local containers, which need no entries. So each node writes 800
+//! neighbour entries, 800 bridge and 800 VXLAN forwarding entries, and the rules for ten services with 100 backends
+//! each.
 //!
-//! The time of a node's last change comes from netlink notifications. Its tables are then read to verify that nothing
-//! is missing.
+//! The time of a node's last change comes from netlink notifications. The node's tables are then read to verify that
+//! nothing is missing.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -217,7 +218,7 @@ impl Gossiper {
     }
 }
 
-/// Records when a namespace's tables last changed.
+/// Records when a network namespace's neighbour, forwarding or nftables entries last changed.
 struct Watch {
     last: Arc<Mutex<Instant>>,
     stop: Arc<AtomicBool>,
@@ -228,8 +229,8 @@ impl Watch {
         let (last, stop) = (Arc::new(Mutex::new(Instant::now())), Arc::new(AtomicBool::new(false)));
         let open = |protocol, groups| -> nix::Result<_> {
             let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
-            // Failing to enlarge the receive buffer is harmless, because a buffer overflow also counts as a
-            // notification.
+            // Failing to enlarge the receive buffer is harmless. Only the time of the last change matters, and a buffer
+            // overflow wakes the reader just as a notification does.
             let _ = setsockopt(&socket, sockopt::RcvBufForce, &(1 << 20));
             bind(std::os::fd::AsRawFd::as_raw_fd(&socket), &NetlinkAddr::new(0, groups))?;
             Ok(socket)

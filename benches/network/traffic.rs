@@ -22,7 +22,7 @@ use crate::common::{BenchResult, cpu_time};
 const IO_TIMEOUT: Duration = Duration::from_secs(5);
 /// The size of each read and write on a stream.
 const BLOCK: usize = 256 * 1024;
-/// The duration of a stream measurement.
+/// How long the throughput of a TCP stream is measured.
 const STREAM: Duration = Duration::from_millis(400);
 /// The number of concurrent clients, and of server threads.
 const CLIENTS: usize = 4;
@@ -105,7 +105,7 @@ fn cpu_seconds() -> f64 {
 }
 
 fn kernel_threads() -> f64 {
-    // Kernel threads have low PIDs.
+    // Kernel threads have low PIDs, so only look at PIDs with up to three digits.
     let low = |entry: &std::fs::DirEntry| entry.file_name().len() <= 3;
     let is_ksoftirqd = |entry: &std::fs::DirEntry| {
         std::fs::read(entry.path().join("comm")).is_ok_and(|name| name.starts_with(b"ksoftirqd/"))
@@ -261,7 +261,7 @@ fn serve(listener: &TcpListener, stop: &AtomicBool) -> io::Result<()> {
     Ok(())
 }
 
-/// Measurements of two network paths, the subject and the baseline. The paths are measured alternately, so that
+/// Measurements of two network paths: the path under test and a baseline. The paths are measured alternately, so that
 /// background load affects both equally.
 pub struct Comparison {
     subject: Vec<Rate>,

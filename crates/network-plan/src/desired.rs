@@ -33,7 +33,7 @@ const ENCRYPTED_OPTION: &str = "encrypted";
 /// The driver option that lists the VXLAN IDs, one per subnet. We use the first ID for all subnets.
 const VXLAN_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
-/// The reason a network received from the managers can't be set up.
+/// The reason why this node can't set up a network that it received from the managers.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Unusable {
     /// The allocator hasn't assigned a VXLAN ID yet.

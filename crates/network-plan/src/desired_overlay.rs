@@ -1,4 +1,5 @@
-//! The desired state of one overlay network on one node, from which its namespace plan and firewall rules are derived.
+//! The desired state of one overlay network on one node. The plan for the network's namespace and its firewall rules
+//! are derived from this state.
 //!
 //! Just after the daemon starts, parts of the desired state are still unknown. The corresponding kernel state is left
 //! as it is. The caller decides when to apply the plans.
@@ -63,8 +64,8 @@ impl DesiredOverlay {
         plan
     }
 
-    /// Removes from `plan` the containers' veth pairs that don't exist in `observed`. A pair may be missing because its
-    /// container has exited, and that can't be determined from the overlay's namespace.
+    /// Removes from `plan` the containers' veth pairs that don't exist in `observed`. Such a pair may belong to a
+    /// container that has exited, and there is no way to tell from inside the overlay's namespace.
     pub fn without_missing_veths(&self, mut plan: NetPlan, observed: &Observed) -> NetPlan {
         for veth in self.ports.keys().map(|endpoint| veth_name(endpoint)) {
             if !observed.links.contains_key(&veth) {

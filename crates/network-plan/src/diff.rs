@@ -165,8 +165,8 @@ fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
     steps.extend(last.map(|cidr| Step::RemoveAddress(link.name.clone(), *cidr)));
 }
 
-/// Returns the entries to remove and to add for each link whose table differs. `survives` says whether an observed
-/// entry will still exist after the earlier steps.
+/// Returns the entries to remove and to add for each link whose neighbour or forwarding table differs from the plan.
+/// `survives` says whether an observed entry will still exist after the earlier steps.
 fn tables<T: Ord + Copy>(
     observed: &BTreeMap<String, BTreeSet<T>>,
     wanted: &BTreeMap<String, BTreeSet<T>>,

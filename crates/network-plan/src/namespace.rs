@@ -1,8 +1,8 @@
 //! The desired and the observed state of a network namespace. The `diff` module computes the steps between them.
 //!
 //! A [`NetPlan`] only affects the links that it names, because the links in a node's namespace have several owners (the
-//! sandbox's `eth0`, the bridges, overlays). For a link that it does name, a plan can own the whole set of neighbours,
-//! forwarding entries or addresses. Entries that the plan doesn't list are then removed.
+//! sandbox's `eth0`, the bridges, overlays). For a link that it does name, a plan can specify the complete set of
+//! neighbours, forwarding entries or addresses. Entries that the plan doesn't list are then removed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -31,16 +31,17 @@ pub enum LinkKind {
     Bridge,
     /// A veth pair.
     Veth {
-        /// The peer's name.
+        /// The name of the pair's other end.
         peer: String,
-        /// The peer's MAC address.
+        /// The MAC address of the pair's other end.
         peer_mac: Option<Mac>,
-        /// The namespace in which the peer is created.
+        /// The namespace in which the pair's other end is created.
         peer_namespace: Namespace,
     },
-    /// A VXLAN link that doesn't learn or flood, and answers ARP requests and neighbour solicitations from its own
-    /// neighbour table. Its UDP packets use the underlay namespace, whichever namespace the link is in. The link is
-    /// recreated if its parameters differ.
+    /// A VXLAN link that doesn't learn MAC addresses or flood frames. It answers ARP requests and neighbour
+    /// solicitations from its own neighbour table. Its UDP packets are sent from the namespace of the underlay (the
+    /// network between the nodes), even if the link is in another namespace. The link is recreated if its parameters
+    /// differ from the plan.
     Vxlan(VxlanPlan),
 }
 
@@ -148,9 +149,9 @@ pub struct ForwardingEntry {
 /// The target of a [`ForwardingEntry`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum ForwardTo {
-    /// An entry in the bridge's FDB that forwards through this port.
+    /// An entry in the bridge's forwarding database that sends the frames out through this bridge port.
     Port,
-    /// An entry in a VXLAN link's FDB that forwards to the VTEP at this address.
+    /// An entry in a VXLAN link's forwarding database that sends the frames to the tunnel endpoint at this address.
     Remote(IpAddr),
 }
 

@@ -1,6 +1,6 @@
-//! Plans for an overlay network on one node: its namespace, and its interfaces inside containers.
+//! Builds the plans for an overlay network on one node: its namespace, and its interfaces inside containers.
 //!
-//! There is no learning or flooding. Every reachable MAC address has a permanent entry, built from gossip. `vxlan0`
+//! There is no MAC learning or flooding. Every reachable MAC address has a permanent entry, built from gossip. `vxlan0`
 //! answers ARP requests and neighbour solicitations locally, so they never travel between nodes, and looking up an
 //! unused address causes no traffic.
 
@@ -20,7 +20,7 @@ pub const VXLAN: &str = "vxlan0";
 /// The name of the interface that connects the ingress namespace to the node's bridge.
 pub const INGRESS: &str = "eth1";
 
-/// Port flags that disable learning and flooding.
+/// Bridge port flags that disable MAC learning and flooding.
 const STATIC: BridgePort = BridgePort { isolated: false, learning: false, flooding: false, hairpin: false };
 
 /// An overlay network's configuration on this node.
@@ -200,8 +200,8 @@ pub fn namespace<'a>(
         sysctls_if_present: settings(&[
             ("net/ipv4/conf/br0/send_redirects", "0"),
             ("net/ipv4/conf/br0/rp_filter", "0"),
-            // Nearly all packets are forwarded, so an early socket lookup is wasted work (see the kernel's ip-sysctl
-            // docs).
+            // Nearly all packets here are forwarded, so looking up a local socket before routing is wasted work (see
+            // the kernel's ip-sysctl docs).
             ("net/ipv4/ip_early_demux", "0"),
             // Bridged traffic between containers bypasses netfilter.
             ("net/bridge/bridge-nf-call-iptables", "0"),
@@ -269,8 +269,8 @@ pub fn interface(network: &OverlayNetwork, port: &OverlayPort) -> NetPlan {
     }
 }
 
-/// Returns the plan for the ingress veth pair, to apply in the node's namespace. `pin` is the path of the ingress
-/// namespace.
+/// Returns the plan for the ingress veth pair, to apply in the node's namespace. `pin` is the path at which the ingress
+/// namespace is bind-mounted.
 pub fn ingress_veth(network: &OverlayNetwork, ingress: &IngressLink, pin: &std::path::Path) -> NetPlan {
     let kind = LinkKind::Veth {
         peer: INGRESS.into(),
@@ -476,7 +476,8 @@ mod tests {
             peer(1, node(2)),
             peer(9, node(2)),
         ];
-        // .8 is a local container, .1 is the gateway, and .9 is this node's load balancer.
+        // The address ending in .8 belongs to a local container, .1 to the gateway, and .9 to this node's load
+        // balancer.
         let plan = planned(&peers, &[port(8)]);
         assert_eq!(known(&plan), [ip(3), ip(21)]);
         assert!(plan.forwarding[VXLAN].iter().all(|entry| entry.mac != Mac::of_ip(ip(8))));

@@ -1,5 +1,5 @@
-//! Checks that the steps from `diff` bring a namespace from any state to the planned state, even if they are
-//! interrupted and recomputed.
+//! Checks that the steps from `diff` bring a namespace from any state to the planned state, even if their execution is
+//! interrupted and the remaining steps are recomputed.
 #![allow(clippy::unwrap_used)]
 
 mod plans;

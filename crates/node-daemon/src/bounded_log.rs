@@ -1,5 +1,6 @@
-//! Limits the size of the daemon's log file. A node's root user can make the daemon write any amount of log output, and
-//! the file is on the host's disk. A full log is truncated rather than rotated, because only the newest lines matter.
+//! Limits the size of the daemon's log file. The limit is needed because a node's root user can make the daemon write
+//! any amount of log output, and the file is on the host machine's disk. A full log is truncated rather than rotated,
+//! because only the newest lines matter.
 
 use std::fs::File;
 use std::io::{self, Write};

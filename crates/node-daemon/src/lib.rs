@@ -36,8 +36,8 @@ pub use crate::tasks::checkpoint::CHECKPOINT;
 use crate::tasks::{EngineTasks, checkpoint};
 use crate::this_node::ThisNode;
 
-/// The environment variable that names a file descriptor. The daemon writes one byte to it when the API socket is
-/// ready.
+/// The environment variable that holds the number of a file descriptor. The daemon writes one byte to that descriptor
+/// when the API socket is ready.
 const READY_FD: &str = "SWARMLAB_READY_FD";
 
 /// The environment variable that holds the log filter, such as `swarm_node=debug`.
@@ -46,8 +46,8 @@ const LOG_FILTER: &str = "SWARMLAB_LOG";
 /// How long a restarted manager waits for a leader before it opens its API anyway. Docker's managers also wait.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The minimum length of a Raft tick. On a busy machine, a manager may have to wait this long for the CPU, and must not
-/// be considered dead because of that.
+/// The minimum length of a Raft tick. A shorter tick could get a manager declared dead merely because it had to wait
+/// for the CPU on a busy machine.
 const MIN_TICK: Duration = Duration::from_millis(20);
 
 /// How long an idle thread stays in Tokio's blocking pool. The time is limited because each thread uses memory. These
@@ -219,8 +219,9 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     outcome
 }
 
-/// Removes the network configuration that the daemon for `state_dir` left in this process's network namespace. Its
-/// containers must have exited. A sandbox's network disappears on its own, but the host's doesn't.
+/// Removes the network configuration that the daemon for `state_dir` left in this process's network namespace. Call it
+/// only after that daemon's containers have exited. This cleanup is needed in the host machine's namespace, whereas a
+/// sandbox's network disappears on its own.
 ///
 /// # Errors
 ///
@@ -231,9 +232,9 @@ pub fn clear_network(state_dir: &Path) -> Result<(), String> {
     runtime.block_on(container_engine::clear_network(state_dir)).map_err(|error| error.to_string())
 }
 
-/// Returns the length of a Raft tick for the given election timeout, which is ten ticks with Docker's settings. Scaling
-/// the tick also scales the heartbeat interval. On a slow machine, the tick is lengthened, at most to Docker's default,
-/// so that a busy leader isn't repeatedly considered dead.
+/// Returns the length of a Raft tick for the given election timeout. With Docker's settings, the election timeout is
+/// ten ticks. Scaling the tick also scales the heartbeat interval. On a slow machine, the tick is lengthened, at most
+/// to Docker's default, so that a busy leader isn't repeatedly considered dead.
 fn tick(election_timeout_ms: u64) -> Duration {
     Duration::from_millis(election_timeout_ms / 10).saturating_mul(swarm_node::clock::calm()).clamp(MIN_TICK, TICK)
 }

@@ -17,12 +17,12 @@ use crate::wire::{
 };
 use crate::{Config, Event, Input, Output, Timings};
 
-/// The largest cluster size at which a node sends each change to its records directly to every member. In larger
-/// clusters, it sends the change to a few members, which forward it.
+/// The largest cluster in which a node sends its record changes directly to every member. In larger clusters, it sends
+/// each change to a few members, which forward it.
 const MAX_DIRECT_MEMBERS: usize = 16;
 /// The number of members to which a change is sent or forwarded in a large cluster.
 const FAN_OUT: usize = 6;
-/// The maximum number of datagrams for one delta (a batch of record changes). A larger delta is sent as one stream.
+/// The maximum number of datagrams for one delta (a batch of record changes). A larger delta is sent over a TCP stream.
 const MAX_DATAGRAMS: usize = 8;
 /// The maximum number of nodes that are sent a `Hello` per round.
 const MAX_HELLOS_PER_ROUND: usize = 4;
@@ -32,7 +32,7 @@ const MAX_REPLIES_PER_SECOND: u32 = 64;
 /// The minimum interval between renewals of this node's identity. A node renews its identity when it is wrongly
 /// declared down.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(100);
-/// The minimum time to wait for the acknowledgement of a stream.
+/// The minimum time to wait for a member to acknowledge changes that were sent over a TCP stream.
 const STREAM_WAIT: Duration = Duration::from_secs(1);
 /// A retransmission round may cover only some of the members whose acknowledgement is overdue. This is the delay before
 /// the others are retried.
@@ -57,7 +57,7 @@ pub struct Gossip {
     ledger: Ledger,
     replicas: BTreeMap<NodeId, Replica>,
     seeds: Vec<SocketAddr>,
-    /// The node that replied at each seed address.
+    /// For each seed address (an initial contact for joining), the node that replied there.
     answered: BTreeMap<SocketAddr, NodeId>,
     choices: IdSource,
     out: VecDeque<Output>,
@@ -215,7 +215,7 @@ impl Gossip {
     fn frame(&mut self, addr: SocketAddr, Frame { from, body }: Frame) -> bool {
         let me = self.membership.me();
         if from.node() == me.node() {
-            // The frame comes from this node's own ID in another epoch. If that epoch is later than the current one,
+            // The frame's sender has this node's ID but a different epoch. If that epoch is later than the current one,
             // switch to an even later epoch.
             if from.epoch > me.epoch {
                 self.renew_beyond(from.epoch);
@@ -287,7 +287,8 @@ impl Gossip {
     fn up(&mut self, identity: Identity) {
         let node = identity.node();
         self.ledger.add_reader(node);
-        // Tell the member which version of its records we have, in case it doesn't know that we considered it down.
+        // Tell the member which version of its records we have. It may not know that we considered it down, and so may
+        // not know that it has to resend them.
         self.acknowledge.insert(node);
         if self.digest_at.is_none() {
             let period = u64::try_from(self.timings.anti_entropy.as_nanos()).unwrap_or(u64::MAX);
@@ -367,10 +368,11 @@ impl Gossip {
         }
     }
 
-    /// Applies a delta from a live member. Returns `false` if it exceeds a limit.
+    /// Applies a delta (a batch of record changes) from a live member. Returns `false` if it exceeds a limit.
     fn delta(&mut self, from: &Identity, delta: Delta) -> bool {
         let owner = delta.owner;
-        // Ignore the delta, whoever sent it, unless its owner is a known live member in the same generation.
+        // Whoever sent the delta, apply it only if the node that owns its records is a live member, and the delta is
+        // from that node's current generation.
         if self.live.get(&owner).is_none_or(|identity| identity.epoch.generation != delta.generation) {
             return true;
         }
@@ -405,7 +407,8 @@ impl Gossip {
         chosen.into_iter().for_each(|member| self.send_to(member, payload.clone()));
     }
 
-    /// Compares a member's digest with the local state, and exchanges whatever either side lacks.
+    /// Compares a member's digest (a summary of the record versions that it has) with the local state, and exchanges
+    /// whatever either side lacks.
     fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, answer: bool) {
         let member = from.node();
         let mut behind_on = Vec::new();
@@ -543,8 +546,9 @@ impl Gossip {
         payloads.into_iter().for_each(|payload| self.send_to(member, payload));
     }
 
-    /// Encodes the changes after `head.after`, which `listing` supplies. Falls back to a full snapshot if tombstones in
-    /// that range have been discarded. Small deltas are split into datagrams, and large ones are sent as one stream.
+    /// Encodes the changes with versions greater than `head.after`. `listing` supplies those changes. Falls back to a
+    /// full snapshot if tombstones in that range have been discarded. Small deltas are split into datagrams, and large
+    /// ones are sent as one stream.
     fn encode_deltas(&self, mut head: Delta, listing: impl Fn(u64) -> Vec<Entry>) -> Vec<Vec<u8>> {
         let mut entries = listing(head.after);
         let mut sizes: Vec<usize> = entries.iter().map(encoded_len).collect();
@@ -555,7 +559,8 @@ impl Gossip {
             sizes = entries.iter().map(encoded_len).collect();
         }
         let empty = Frame { from: self.membership.me().clone(), body: Body::Delta(head.clone()) };
-        // The encoded length of an empty array takes one byte, but the length of a longer array can take three.
+        // Reserve two extra bytes for the array's length prefix, which takes one byte in this empty frame but can grow
+        // to three.
         let room = MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEADER_SIZE + 2);
         let total: usize = sizes.iter().sum();
         let splits = !head.whole && total <= MAX_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
@@ -573,7 +578,7 @@ impl Gossip {
         Some(Summary { owner, generation: replica.generation(), complete: replica.complete(), floor: 0 })
     }
 
-    /// Sends the pending acknowledgements to record owners.
+    /// Sends the pending acknowledgements to the nodes whose record changes were received.
     fn acknowledge(&mut self) {
         for owner in std::mem::take(&mut self.acknowledge) {
             if let Some(summary) = self.summary(owner) {
@@ -582,7 +587,8 @@ impl Gossip {
         }
     }
 
-    /// Runs an anti-entropy round by sending a full digest to a random member.
+    /// Runs an anti-entropy round: sends a random member a summary of the record versions that this node has, so that
+    /// missed changes can be exchanged.
     fn digest(&mut self) {
         let members: Vec<NodeId> = self.live.keys().copied().collect();
         self.digest_at = (!members.is_empty()).then(|| self.now.plus(self.timings.anti_entropy));
@@ -599,7 +605,8 @@ impl Gossip {
         wire::members_digest(self.live.values().chain([self.membership.me()]))
     }
 
-    /// Sends a `Hello` to some of the nodes that should be members but aren't: seeds, and members that are down.
+    /// Sends a `Hello` to some of the nodes that should be live members but aren't: the seeds (initial contacts for
+    /// joining), and members that are down.
     fn greet(&mut self) {
         let known = |addr: &SocketAddr| {
             let answered = self.answered.get(addr).is_some_and(|node| self.live.contains_key(node));
@@ -610,8 +617,8 @@ impl Gossip {
         let replaced = |addr: &SocketAddr| self.live.values().any(|identity| identity.peer.addr == *addr);
         let down = self.membership.down().map(|identity| (identity.peer.addr, Some(identity.node())));
         let down = down.filter(|(addr, _)| !replaced(addr));
-        // If an address is both a seed and a member that is down, the member's entry overwrites the seed's entry. The
-        // `Hello` then tells the member that it is considered down.
+        // If a seed address also belongs to a member that is down, keep the member's entry, so that the `Hello` tells
+        // the member that it is considered down.
         let targets: BTreeMap<SocketAddr, Option<NodeId>> = seeds.chain(down).collect();
         self.greet_at = (!targets.is_empty()).then(|| self.now.plus(self.timings.join));
         for (addr, node) in self.choose(targets.into_iter().collect(), MAX_HELLOS_PER_ROUND) {
@@ -622,7 +629,7 @@ impl Gossip {
         }
     }
 
-    /// Replies with a `Hello` that carries our view of the node's state. Replies are rate-limited.
+    /// Replies to the node `to` with a `Hello` that carries our view of that node's state. Replies are rate-limited.
     fn answer(&mut self, to: &Identity, answer: bool) {
         if self.now.since(self.answers.0) >= Duration::from_secs(1) {
             self.answers = (self.now, MAX_REPLIES_PER_SECOND);
@@ -637,7 +644,7 @@ impl Gossip {
         }
     }
 
-    /// Removes the records of members' earlier generations once their grace period has expired.
+    /// Removes the records that members published before they restarted, once the grace period has expired.
     fn sweep(&mut self) {
         let now = self.now;
         let due = self.replicas.iter_mut().filter(|(_, replica)| replica.sweep_at().is_some_and(|at| at <= now));

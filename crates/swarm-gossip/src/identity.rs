@@ -12,8 +12,8 @@ use crate::limits;
 /// Orders the successive identities of one node. A later epoch replaces an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Epoch {
-    /// Identifies one run of the node's daemon. It is the start time in nanoseconds, or one more than the last
-    /// generation that peers know.
+    /// Identifies one run of the node's daemon. It is the daemon's start time in nanoseconds, raised if necessary to
+    /// exceed every generation of this node that peers know.
     pub generation: u64,
     /// The number of times that the node was declared down in this generation.
     pub renewal: u32,

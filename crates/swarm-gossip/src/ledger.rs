@@ -140,7 +140,8 @@ impl Ledger {
         }
     }
 
-    /// Starts a new generation. Resets every member's progress, so that all records are sent again.
+    /// Starts a new generation of this node. Resets every member's replication progress, so that all records are sent
+    /// again.
     pub(crate) fn begin_generation(&mut self, generation: u64) {
         self.generation = generation;
         let members: Vec<NodeId> = self.readers.keys().copied().collect();

@@ -76,7 +76,7 @@ pub struct Timings {
     pub resend: Duration,
     /// The maximum retransmission timeout.
     pub resend_most: Duration,
-    /// How long the records of a node's previous generation are kept after it restarts.
+    /// How long the records that a node published before a restart are kept after the restart.
     pub restart_grace: Duration,
 }
 
@@ -167,7 +167,8 @@ pub enum Input {
         /// The record's id.
         id: String,
     },
-    /// Replaces the seed addresses. Each is contacted repeatedly until a member is known at that address.
+    /// Replaces the seed addresses (the initial contacts for joining). Each address is contacted repeatedly until a
+    /// member is known there.
     Seeds(Vec<SocketAddr>),
     /// Tells the other members that this node is leaving. The node sends no messages after that.
     Leave,

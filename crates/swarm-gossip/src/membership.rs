@@ -24,7 +24,7 @@ const REMEMBER_DOWN: Duration = Duration::from_secs(24 * 3600);
 const TRANSMISSIONS: NonZeroU8 = NonZeroU8::new(10).expect("not zero");
 /// The number of members that are asked to probe indirectly. foca also uses it as the gossip fan-out.
 const INDIRECT_PROBES: NonZeroUsize = NonZeroUsize::new(3).expect("not zero");
-/// The maximum number of members per round that are told that they are suspected of being down.
+/// The maximum number of suspected members that are notified of the suspicion in one round.
 const MAX_WARNINGS: usize = 16;
 const MAX_PACKET: NonZeroUsize = NonZeroUsize::new(MAX_DATAGRAM - HEADER_SIZE).expect("not zero");
 
@@ -167,8 +167,8 @@ impl Membership {
         self.foca.identity()
     }
 
-    /// Calls into foca, then schedules a gossip round if needed. Callers can ignore foca's errors: they are either
-    /// harmless or report a malformed packet, which changes nothing.
+    /// Calls into foca, then schedules a gossip round if needed. Callers can ignore foca's errors: each error is either
+    /// harmless or reports a malformed packet, which leaves the state unchanged.
     fn drive<R>(
         &mut self,
         now: Timestamp,
@@ -190,8 +190,8 @@ impl Membership {
             return false;
         }
         match self.drive(now, |foca, runtime| foca.handle_data(packet, runtime)) {
-            // `DataFromOurselves` is harmless. A member with a stale view asked this node to contact the node that
-            // previously had this address, so this node received its own packet.
+            // `DataFromOurselves` is harmless. It means that this node sent a packet to itself, because a member with a
+            // stale view asked it to contact the previous owner of its address.
             Ok(()) | Err(foca::Error::DataFromOurselves) => true,
             Err(_) => false,
         }
@@ -242,7 +242,7 @@ impl Membership {
     }
 
     /// Tells suspected members directly that they are suspected. SWIM doesn't guarantee that they find out, because it
-    /// sends each update a limited number of times and a partition may swallow all of them.
+    /// sends each update a limited number of times, and every copy may be lost during a partition.
     fn warn(&mut self) {
         let suspects = self.foca.iter_members().filter(|member| member.state() == State::Suspect);
         let warnings = suspects.take(MAX_WARNINGS).filter_map(|member| {

@@ -17,7 +17,7 @@ pub(crate) type Key = (NetworkId, String);
 /// The maximum number of version ranges that are remembered while earlier versions are still missing.
 const MAX_AHEAD: usize = 64;
 
-/// A change that is visible to the application.
+/// A change to a record, to be reported to the application as an event.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) enum Change {
     Changed(EndpointRecord),
@@ -53,7 +53,7 @@ impl Fresh {
     }
 }
 
-/// This node's copy of one owner's records.
+/// This node's copy of the records of one other node, their owner.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     generation: u64,
@@ -69,10 +69,10 @@ pub(crate) struct Replica {
     sweep_at: Option<Timestamp>,
 }
 
-/// The result of applying a delta.
+/// The result of applying a delta (a batch of record changes).
 #[derive(Debug, PartialEq)]
 pub(crate) enum Applied {
-    /// The delta exceeds the per-owner limits and was ignored.
+    /// The delta was ignored, because it would exceed the limits on one node's records.
     Refused,
     /// The delta contained nothing new.
     Unchanged,
@@ -122,7 +122,7 @@ impl Replica {
         self.sweep_at = (!self.entries.is_empty()).then_some(sweep_at);
     }
 
-    /// Removes the records of earlier generations.
+    /// Removes the records that the owner published before it restarted and hasn't published again.
     pub(crate) fn sweep(&mut self) -> Vec<Change> {
         self.sweep_at = None;
         let generation = self.generation;
@@ -137,8 +137,8 @@ impl Replica {
     pub(crate) fn apply(&mut self, delta: Delta) -> Applied {
         let Delta { after, through, whole, entries, .. } = delta;
         let whole = whole && through > self.complete;
-        // A snapshot lists every record that exists as of `through`, so unlisted entries up to that version were
-        // removed.
+        // A snapshot lists every record that exists as of version `through`. If an entry up to that version isn't
+        // listed, the owner has removed it.
         let listed: Option<BTreeSet<Key>> = whole.then(|| entries.iter().map(|entry| entry.update.key()).collect());
         let generation = self.generation;
         let dead = |key: &Key, stored: &StoredEntry| {
@@ -165,7 +165,8 @@ impl Replica {
         entry.version > self.complete && self.entries.get(&entry.update.key()).is_none_or(later)
     }
 
-    /// Returns whether the owner stays within its limits after adding `fresh` and removing the `dead` entries.
+    /// Returns whether the owner's records stay within the size and count limits after adding `fresh` and removing the
+    /// entries for which `dead` returns `true`.
     fn has_room(&self, fresh: &[Fresh], dead: impl Fn(&Key, &StoredEntry) -> bool) -> bool {
         let within_limits =
             |count: usize, bytes: usize| count <= limits::MAX_ENTRIES && bytes <= limits::MAX_RECORDS_BYTES;

@@ -66,12 +66,12 @@ pub struct NameView {
     pub names: Vec<String>,
     /// The addresses that the names resolve to.
     pub addresses: Vec<IpAddr>,
-    /// The name that a reverse DNS lookup of the addresses returns, without the network's name. `None` if the addresses
-    /// are virtual IPs or belong to another entry.
+    /// The name that a reverse DNS lookup of the addresses returns, without the network name as a suffix. `None` if the
+    /// addresses are virtual IPs or get their reverse name from another entry.
     pub reverse: Option<String>,
 }
 
-/// The length of a container's short ID, which also resolves as a name.
+/// The length of a container's short ID. DNS resolves the short ID as well as the container's name.
 const SHORT_ID_LENGTH: usize = 12;
 
 /// Returns node `me`'s view of `network`.
@@ -146,8 +146,8 @@ impl<'a> MergedService<'a> {
         names.extend(binding.aliases.iter().filter(|alias| **alias != binding.name).cloned());
         let tasks = names.iter().map(|name| format!("tasks.{name}")).collect();
         let backends: Vec<IpAddr> = backends.into_iter().collect();
-        // As in Docker, a reverse DNS lookup never returns a service name. A task's address resolves to the task's
-        // name, and a virtual IP doesn't resolve.
+        // As in Docker, a reverse DNS lookup never returns a service name. For a task's address it returns the task's
+        // name, and for a virtual IP it returns nothing.
         let addresses = if binding.virtual_ips.is_empty() { backends.clone() } else { binding.virtual_ips.clone() };
         view.names.push(NameView { names, addresses, reverse: None });
         view.names.push(NameView { names: tasks, addresses: backends.clone(), reverse: None });

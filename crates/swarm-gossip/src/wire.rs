@@ -87,14 +87,14 @@ pub(crate) enum Body {
     Bye,
     /// Carries changes to one node's records.
     Delta(Delta),
-    /// Summarizes the sender's replicas. A receiver that has newer changes sends them.
+    /// Summarizes which record versions the sender has. A receiver that has newer changes replies with them.
     Digest {
         /// One summary for each node whose records are covered, up to [`MAX_SUMMARIES`].
         summaries: Vec<Summary>,
-        /// A hash of the sender and the members that it considers alive. Only present in a full anti-entropy round.
+        /// A hash of the list of members that the sender considers alive, including itself. Only present in a full
+        /// anti-entropy round.
         members: Option<u64>,
-        /// Whether the receiver should reply with its own summaries for the nodes where it has fewer changes than the
-        /// sender.
+        /// Whether the receiver should reply with its own summary for each node for which the sender has newer changes.
         answer: bool,
     },
 }

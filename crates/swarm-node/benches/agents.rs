@@ -23,7 +23,7 @@ use tokio::runtime::{Builder, Handle};
 use tokio::sync::mpsc;
 
 const NODES: usize = 1_000;
-/// The number of threads that the workers run on.
+/// The number of threads that the worker nodes run on.
 const WORKER_THREADS: usize = 4;
 /// The number of workers that join concurrently.
 const CONCURRENT_JOINS: usize = 50;
@@ -33,7 +33,7 @@ const MANAGER: IpAddr = IpAddr::V4(Ipv4Addr::new(127, 88, 0, 1));
 /// The name of the manager's threads.
 const NAME: &str = "bench-manager";
 
-/// A fake runner that tracks running tasks in a set.
+/// A fake task runner that only keeps the IDs of the running tasks in a set.
 #[derive(Default)]
 struct FakeRunner(Mutex<BTreeSet<TaskId>>);
 
@@ -62,7 +62,7 @@ impl TaskRunner for FakeRunner {
 
     fn events(&self) -> mpsc::UnboundedReceiver<(TaskId, RunnerEvent)> {
         let (sender, receiver) = mpsc::unbounded_channel();
-        // A runner's event channel must stay open.
+        // Leak the sender, because a task runner's event channel must stay open.
         std::mem::forget(sender);
         receiver
     }
@@ -132,7 +132,7 @@ fn manager(dir: &Path) -> (NodeHandle, SecretString) {
     receive.recv().unwrap()
 }
 
-/// Starts a runtime thread for workers.
+/// Starts a thread with a Tokio runtime on which worker nodes can run.
 fn worker_runtime() -> Handle {
     let (send, receive) = blocking::channel();
     std::thread::spawn(move || {

@@ -1,8 +1,8 @@
 //! A node's clock.
 //!
 //! Timeouts need a monotonic clock, but stored timestamps and certificate validity need the system clock. This clock
-//! runs monotonically and catches up with the system clock in explicit steps, so that callers can adjust their
-//! deadlines.
+//! runs monotonically and only catches up with the system clock when asked to, so that callers can adjust their
+//! deadlines at that moment.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};

@@ -60,8 +60,8 @@ pub struct RunningTask {
 /// An asynchronous change in the state of a task's container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RunnerEvent {
-    /// A health check passed, and it is the first to pass since the container started, the daemon restarted, or a check
-    /// failed.
+    /// A health check passed for the first time since the container started, since the daemon restarted, or since a
+    /// check failed.
     Healthy,
     /// The container reached its limit of consecutive failed health checks.
     Unhealthy,

@@ -2,11 +2,11 @@
 //! use it, and `overlay-network/tests/model.rs` checks it against a real kernel.
 //!
 //! The behaviour was observed on Linux 6.18. Where it is surprising, a comment names the kernel function responsible.
-//! The model doesn't forward packets; to trace one, query the tables with [`ModelNamespace::port_of`] and related
+//! The model doesn't forward packets; to trace a packet, query the tables with [`ModelNamespace::port_of`] and related
 //! methods.
 //!
-//! Veth peers and interface indexes aren't modelled, because they span namespaces and so are up to the caller. Neither
-//! are routes that the kernel adds itself, or anything else that plans don't cover.
+//! Veth peers and interface indexes aren't modelled. They span namespaces, so the caller must track them. The model
+//! also omits routes that the kernel adds itself, and anything else that plans don't cover.
 
 mod settings;
 
@@ -27,9 +27,9 @@ const DEFAULT_MTU: u32 = 1500;
 /// The link types that plans can create.
 #[derive(Debug, Clone, PartialEq, Eq)]
 enum Kind {
-    /// A bridge and its FDB, which maps each MAC address to one port.
+    /// A bridge and its forwarding database (FDB), which maps each MAC address to one bridge port.
     Bridge(BTreeMap<Mac, String>),
-    /// A VXLAN link and its FDB, which maps each MAC address to a remote VTEP.
+    /// A VXLAN link and its forwarding database (FDB), which maps each MAC address to a remote tunnel endpoint (VTEP).
     Vxlan(VxlanPlan, BTreeMap<Mac, IpAddr>),
     /// `lo`, or either end of a veth pair.
     Other,
@@ -112,8 +112,8 @@ impl ModelNamespace {
             Step::SetMac(name, mac) => {
                 let link = self.link(name)?;
                 link.mac = Some(*mac);
-                // The kernel flushes permanent entries too (`neigh_changeaddr`, called by `arp_netdev_event` and
-                // `ndisc_netdev_event`).
+                // When the MAC address changes, the kernel flushes all neighbours, even permanent ones
+                // (`neigh_changeaddr`, called by `arp_netdev_event` and `ndisc_netdev_event`).
                 link.neighbors.clear();
                 Ok(())
             }
@@ -195,8 +195,8 @@ impl ModelNamespace {
     pub fn set_down(&mut self, name: &str) -> bool {
         let Some(link) = self.links.get_mut(name).filter(|link| link.up) else { return false };
         link.up = false;
-        // The kernel flushes permanent neighbours too (`neigh_ifdown`), but keeps permanent bridge and VXLAN FDB
-        // entries.
+        // When a link goes down, the kernel flushes all its neighbours, even permanent ones (`neigh_ifdown`). It keeps
+        // the permanent bridge and VXLAN forwarding entries.
         link.neighbors.clear();
         // The kernel drops IPv6 addresses unless `keep_addr_on_down` is set (`addrconf_ifdown`).
         link.addresses.retain(|cidr| !cidr.is_ipv6());
@@ -246,7 +246,7 @@ impl ModelNamespace {
         }
     }
 
-    /// Returns the remote VTEP to which a VXLAN link sends frames for `mac`.
+    /// Returns the address of the remote tunnel endpoint (VTEP) to which a VXLAN link sends frames for `mac`.
     pub fn remote_of(&self, vxlan: &str, mac: Mac) -> Option<IpAddr> {
         match &self.links.get(vxlan)?.kind {
             Kind::Vxlan(_, table) => table.get(&mac).copied(),

@@ -39,8 +39,8 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
     Some(Table { name: TABLE.into(), sets: Vec::new(), chains })
 }
 
-/// Returns whether a fault treats incoming and outgoing packets identically. Only a fault without a peer address can do
-/// so.
+/// Returns whether a fault treats incoming and outgoing packets identically. This is never true of a fault that names a
+/// peer address.
 fn is_symmetric(fault: &FaultRule) -> bool {
     match fault {
         FaultRule::Drop { peer, direction, .. } => peer.is_none() && *direction == Direction::Both,

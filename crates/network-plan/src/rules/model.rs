@@ -9,7 +9,7 @@ use swarm_types::Cidr;
 /// A transport protocol.
 pub use swarm_types::PortProtocol as Protocol;
 
-/// A service as seen from the namespace of one overlay network.
+/// A swarm service, as the load balancer in one overlay network's namespace sees it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct VirtualService {
     /// The service's name. It appears in chain names to make listings readable.
@@ -39,8 +39,8 @@ pub struct ServicePort {
 pub struct OverlayRules {
     /// The network's subnets.
     pub subnets: Vec<Cidr>,
-    /// This node's load balancer addresses on the network, used as the source of every connection forwarded to a
-    /// backend. Connections of an address family that has no load balancer address are refused.
+    /// This node's load balancer addresses on the network. Every connection forwarded to a backend gets one of them as
+    /// its source address. Connections are refused if there is no load balancer address of their IP version.
     pub load_balancer: Vec<IpAddr>,
     /// The services on the network.
     pub services: Vec<VirtualService>,

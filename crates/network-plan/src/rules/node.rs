@@ -102,7 +102,7 @@ pub fn settings(rules: &NodeRules) -> Vec<(String, String)> {
     settings
 }
 
-/// Returns the bridges that external connections may reach.
+/// Returns the bridges that may receive connections from outside.
 fn open_bridges(rules: &NodeRules) -> BTreeSet<&str> {
     let internal: BTreeSet<&str> =
         rules.bridges.iter().filter(|bridge| bridge.internal).map(|bridge| bridge.name.as_str()).collect();
@@ -194,9 +194,10 @@ fn published(ingress: &[IpAddr], has: &impl Fn(&str) -> bool) -> Vec<Rule> {
 
 /// Returns the rules that run before connection tracking.
 ///
-/// With `route_localnet`, any interface accepts packets to and from 127.0.0.0/8, so containers and neighbouring hosts
-/// could reach services that listen only on loopback. These rules drop such packets. Our own NAT traffic doesn't have a
-/// loopback address at this hook. VXLAN isn't tracked, because its packets are never replies to each other.
+/// With `route_localnet`, any interface accepts packets to and from 127.0.0.0/8, so containers and neighbouring
+/// machines could reach services that listen only on loopback. These rules drop such packets. They don't affect our own
+/// NAT traffic, which has no loopback address at this hook. VXLAN is exempt from connection tracking, because its
+/// packets are never replies to each other.
 fn raw_prerouting() -> Vec<Rule> {
     let loopback = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0));
     let foreign = |end| {
@@ -232,8 +233,8 @@ fn forward(has: &impl Fn(&str) -> bool) -> Vec<Rule> {
 }
 
 /// Returns the SNAT rules. Two kinds of connection are always masqueraded, because their replies would otherwise bypass
-/// NAT: connections from the node's loopback address, and hairpin connections. Other connections are masqueraded if the
-/// bridge has `masquerade` set.
+/// NAT: connections from the node's loopback address, and hairpin connections (which return to the bridge that they
+/// came from). Other connections are masqueraded if the bridge has `masquerade` set.
 fn postrouting(bridges: &BTreeMap<&str, &BridgeRules>, has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let mut rules = Vec::new();
     if has(BRIDGES) {

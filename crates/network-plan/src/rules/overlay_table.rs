@@ -198,7 +198,8 @@ fn prerouting(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
 }
 
 /// Returns the rules that reject connections to services without backends. Nothing listens in this namespace, so the
-/// kernel would reject them anyway. Explicit rules are visible in listings, and still apply if something does listen.
+/// kernel would reject those connections anyway. However, explicit rules show up in `nft list`, and still apply if a
+/// process does listen.
 fn refused(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
     let mut conditions = Vec::new();
     if let Some(interface) = ingress

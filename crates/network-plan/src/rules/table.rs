@@ -233,11 +233,11 @@ pub enum Action {
     /// Looks up the packet's fields in the named verdict map and goes to the resulting chain. Does nothing if the map
     /// has no entry.
     Choose(Vec<Field>, String),
-    /// Rewrites the source to the output interface's address.
+    /// Rewrites the packet's source address to the output interface's address.
     Masquerade,
-    /// Rewrites the source to this address (SNAT).
+    /// Rewrites the packet's source address to this address (SNAT).
     Source(IpAddr),
-    /// Rewrites the destination to this address (DNAT).
+    /// Rewrites the packet's destination address to this address (DNAT).
     Destination(IpAddr),
     /// Looks up the packet's fields in the named map and rewrites the destination to the resulting address and port.
     /// Does nothing if the map has no entry.

@@ -23,7 +23,7 @@ use tokio::sync::Semaphore;
 /// The maximum number of metrics connections served concurrently. Further clients wait.
 const METRICS_CLIENTS: usize = 16;
 
-/// Serves the API until the listener fails. Each connection runs in its own task.
+/// Serves the API until the listener fails. Each connection runs in its own Tokio task.
 pub async fn api(listener: UnixListener, api: Arc<Api>) -> std::io::Result<()> {
     loop {
         match listener.accept().await {

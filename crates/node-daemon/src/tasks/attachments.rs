@@ -2,7 +2,8 @@
 //! [`Networking`].
 //!
 //! For a standalone container (`docker run --network`), the node requests addresses from the managers. They create an
-//! attachment task, which only holds the addresses and reaches this node like any other task.
+//! attachment task: a swarm task that runs nothing and only holds the addresses. It is assigned to this node like any
+//! other task.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};

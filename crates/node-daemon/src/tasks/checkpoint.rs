@@ -17,15 +17,15 @@ use super::{EngineTasks, files};
 /// The name of the checkpoint directory within the state directory.
 pub const CHECKPOINT: &str = "checkpoint";
 
-/// Writes a checkpoint. It must run in the daemon's mount namespace.
+/// Writes a checkpoint. The calling process must be in the daemon's mount namespace.
 pub fn write(state_dir: &Path) -> io::Result<()> {
     let checkpoint = state_dir.join(CHECKPOINT);
     fs::DirBuilder::new().mode(0o700).recursive(true).create(&checkpoint)?;
     files::folder(state_dir).filter(|files| files.exists()).map_or(Ok(()), |files| copy_into(&files, &checkpoint))
 }
 
-/// Restarts the containers that were running at the checkpoint, and deletes the checkpoint. These are the containers
-/// that the runtime has marked as exited since the time `opened`.
+/// Restarts the containers that were running at the checkpoint, and deletes the checkpoint. A container counts as
+/// having been running if the runtime marked it as exited at or after the time `opened`.
 pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) -> io::Result<()> {
     let checkpoint = state_dir.join(CHECKPOINT);
     tasks.files.as_deref().map_or(Ok(()), |files| copy_into(&checkpoint, files))?;

@@ -36,7 +36,7 @@ const ARCHITECTURE: &str = std::env::consts::ARCH;
 
 const TASK_LABEL: &str = "com.docker.swarm.task.id";
 
-/// The directory in which network namespaces are pinned, as in Docker.
+/// The directory in which network namespaces are bind-mounted to keep them alive, as in Docker.
 const NETNS_DIR: &str = "/var/run/docker/netns";
 
 /// A task runner backed by the container engine.
@@ -241,8 +241,8 @@ impl TaskRunner for EngineTasks {
         let sender = send.clone();
         let healthy = move |task: TaskId, container: &str| {
             let (serving, sender) = (networking.serve(container, true), sender.clone());
-            // Wait in the background, because the network reconciler can be busy for seconds and the exits of other
-            // tasks must be reported immediately.
+            // Wait for the load balancer update in the background. The network reconciler can be busy for seconds, and
+            // meanwhile the exits of other containers must be reported immediately.
             tokio::spawn(async move {
                 serving.await;
                 let _ = sender.send((task, RunnerEvent::Healthy));
@@ -254,7 +254,7 @@ impl TaskRunner for EngineTasks {
                     Ok(event) => event,
                     Err(RecvError::Lagged(lost)) => {
                         tracing::warn!(lost, "missed some container events; rechecking all tasks");
-                        // Reporting an exit or a health status twice is harmless.
+                        // This may repeat an exit or a health status that was already reported, which is harmless.
                         for container in runtime.list() {
                             let Some(task) = task_of(&container.labels) else { continue };
                             match (container.state.status, container.state.health.as_ref().map(|health| health.status))

@@ -189,7 +189,7 @@ proptest! {
             take(&mut net, step);
         }
         (net.loss, net.copies, net.cut) = (0, 0, Default::default());
-        // Node 0 is the only seed, so it must be running.
+        // Node 0 must be running, because it is the only seed (the node that the others contact to join).
         take(&mut net, &Step::Start(0));
         // Let packets in flight arrive. Otherwise the nodes may agree on an empty state while a publish and its removal
         // are still in transit.

@@ -25,7 +25,7 @@ fn live_entry(version: u64, id: &str) -> Entry {
     Entry { version, update: Update::Here(record(id, 0)) }
 }
 
-/// Returns the generation of the nodes in a new [`Net`].
+/// Returns the generation number that all nodes start with in a new [`Net`].
 fn generation(net: &Net) -> u64 {
     let _ = net;
     1_000_000_000_000_000

@@ -161,8 +161,9 @@ fn nodes_that_missed_membership_updates_find_each_other() {
     net.crash(2);
     net.until(secs(10), "the first two", Net::all_up);
     net.run(secs(3));
-    // While node 1 is partitioned, node 0 gossips about the new node as many times as it is allowed to. The new node
-    // doesn't hear about node 1 either, because the update about node 1 stopped circulating long ago.
+    // While node 1 is partitioned, node 0 uses up all its transmissions of the update about the new node, so node 1
+    // misses it. The new node doesn't hear about node 1 either, because the update about node 1 stopped circulating
+    // long ago.
     net.partition(&[1]);
     net.start(2);
     net.run(ms(1500));

@@ -121,7 +121,7 @@ pub(super) struct Net {
 }
 
 impl Net {
-    /// Creates `count` nodes, all with the first node as their seed.
+    /// Creates `count` nodes that all join by contacting the first node. `seed` is for the random number generator.
     pub fn new(count: usize, seed: u64) -> Self {
         let mut net = Self {
             now: Timestamp::from_secs(1_000_000),

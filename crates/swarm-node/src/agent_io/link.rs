@@ -54,7 +54,7 @@ impl Drop for Link {
     }
 }
 
-/// The source and destination of log streams.
+/// Everything needed to read task logs from the runner and stream them to the manager.
 #[derive(Clone)]
 struct Logs {
     runner: Arc<dyn TaskRunner>,
@@ -120,7 +120,7 @@ async fn run<M>(
         return Err(TransportError::Malformed(refused.message));
     }
     let (sending, mut receiving) = connection.split();
-    // Dropping the link drops this set, which aborts its tasks.
+    // Dropping the link drops this set, which aborts the Tokio tasks in it.
     let mut tasks = JoinSet::new();
     tasks.spawn(send(sending, messages));
     let _ = mailbox.send(wrap(LinkEvent::Up)).await;
@@ -159,7 +159,8 @@ async fn send_log(stream: u64, request: TaskLogRequest, logs: Logs) {
                     Some(messages) => messages,
                     None => break,
                 },
-                // The manager never sends data, so this only completes when it disconnects.
+                // The manager never sends data on a log connection, so this only completes when the manager
+                // disconnects.
                 _ = receiving.receive_bytes() => break,
             };
             sending.send(&messages).await?;

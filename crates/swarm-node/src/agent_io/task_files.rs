@@ -22,8 +22,8 @@ pub struct TaskFiles {
 }
 
 impl TaskFiles {
-    /// Opens or creates the directory. Returns the stored tasks and a warning for each corrupt file, which is moved
-    /// aside.
+    /// Opens or creates the directory, and returns the stored tasks. Each corrupt file is moved aside and reported in a
+    /// warning.
     pub fn open(dir: &Path) -> Result<(Self, Vec<StoredTask>, Vec<String>), StorageError> {
         create_private_dir(dir)?;
         let io = |source| StorageError::Io { action: "list", path: dir.to_owned(), source };

@@ -47,7 +47,8 @@ pub fn node_request(csr: &[u8], peer: Peer) -> Value {
     })
 }
 
-/// Builds the request to cross-sign `root` with the previous root. The CA must have a profile named `CA`.
+/// Builds the request to cross-sign the new root certificate `root` with the previous root CA. The external CA must
+/// have a signing profile named `CA`.
 pub fn cross_request(root: &Root) -> Result<Value, CaError> {
     let failed = CaError::new("request a cross-signed root certificate");
     let der = pem_certificate(&root.certificate)?;

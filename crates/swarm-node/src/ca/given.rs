@@ -46,8 +46,8 @@ pub fn read_root(given: &GivenRoot, now: Timestamp) -> Result<Root, String> {
     }
     let root = Root { certificate: pem("CERTIFICATE", &found[0]), key };
     if !root.key.0.is_empty() {
-        // Issue a trial certificate to check that nodes would accept certificates from this root. They wouldn't if, for
-        // example, the issuer name were encoded differently than in the root.
+        // Issue a trial certificate to check that nodes would accept certificates from this root CA. For example, they
+        // would reject a certificate whose issuer name is encoded differently from the root certificate's subject.
         let (new, node) = (NewKey::create().map_err(text)?, NodeId::from_bits(1));
         let (request, _) = read_request(&new.request).map_err(text)?;
         let cluster = ClusterId::from_bits(1);
@@ -123,8 +123,8 @@ fn read_key(text: &str, public: &[u8]) -> Result<SecretString, String> {
 }
 
 impl Root {
-    /// Checks that `cross_signed` is this root's certificate signed by the `older` root, so that it links this root to
-    /// the older one.
+    /// Checks that `cross_signed` is this root certificate as signed by the `older` root CA, so that nodes that trust
+    /// the older CA also trust this one.
     pub fn is_signed_as(&self, cross_signed: &str, older: &str, now: Timestamp) -> Result<(), CaError> {
         let failed = CaError::new("check the cross-signed root certificate");
         let (root, found, older) =
@@ -149,7 +149,7 @@ impl Root {
         }
     }
 
-    /// Re-signs the certificate `other` with this root as its issuer, leaving all other fields unchanged.
+    /// Re-signs the certificate `other` with this root CA as its issuer, leaving all other fields unchanged.
     pub fn re_sign(&self, other: &str) -> Result<String, CaError> {
         let failed = CaError::new("re-sign a certificate");
         let broken = || failed(&"malformed DER");
@@ -161,7 +161,7 @@ impl Root {
         let sample = elements(sample.der()).ok_or_else(broken)?;
         let algorithm = *sample.get(1).ok_or_else(broken)?;
         let parts = elements(&other).ok_or_else(broken)?;
-        // The fields start with the version, serial number, algorithm and issuer.
+        // The certificate's first fields are the version, serial number, signature algorithm and issuer.
         let mut body =
             parts.first().and_then(|body| elements(body)).filter(|body| body.len() > 6).ok_or_else(broken)?;
         (body[2], body[3]) = (algorithm, root.subject().as_raw());

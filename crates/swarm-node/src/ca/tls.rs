@@ -17,11 +17,11 @@ use super::early::{self, IgnoreNotBefore};
 use super::peer::subject_and_key;
 use super::{CaError, CertificateFacts};
 
-/// A node's TLS credentials: its certificate, its key and the root that it trusts.
+/// A node's TLS credentials: its certificate, its key and the root CA certificate that it trusts.
 #[derive(Debug, Clone)]
 pub struct Credentials {
     /// The node's certificate in PEM format. It may be followed by the issuer's certificate, cross-signed by the
-    /// previous root.
+    /// previous root CA.
     pub certificate: String,
     /// The parsed contents of the certificate.
     pub facts: CertificateFacts,
@@ -45,8 +45,8 @@ impl Credentials {
         let (subject, public_key) = subject_and_key(chain.get(1).unwrap_or(&root_der))?;
         let private = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
         let mut trusted = roots(root)?;
-        // Also trust the cross-signed root that issued this certificate. While this node was offline, that root may
-        // have replaced the old one, and another rotation may have started.
+        // Also trust the cross-signed root CA that issued this node's certificate. While this node was offline, that CA
+        // may have become the swarm's root CA, and another rotation may have started.
         if let Some(issuer) = chain.get(1) {
             trusted.add(issuer.clone()).map_err(|error| failed(&error))?;
         }
@@ -86,7 +86,8 @@ impl Credentials {
 }
 
 impl Credentials {
-    /// Returns a client configuration for an external CA whose certificate chains to one of the `trusted` roots.
+    /// Returns a TLS client configuration for connecting to an external CA. The CA's server certificate must chain to
+    /// one of the `trusted` root certificates.
     pub fn for_authority(&self, trusted: &[&str]) -> Result<Arc<ClientConfig>, CaError> {
         let failed = CaError::new("set up TLS");
         let config = ClientConfig::builder_with_provider(provider())
@@ -98,7 +99,7 @@ impl Credentials {
     }
 }
 
-/// Verifies a PEM node certificate chain with the same checks that a node that trusts `root` would apply.
+/// Verifies a node certificate chain in PEM format, as a node would whose root CA certificate is `root`.
 pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<CertificateFacts, CaError> {
     let failed = CaError::new("check the node's certificate");
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
@@ -114,8 +115,8 @@ pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<Cer
 
 /// Returns a client configuration for a joining node.
 ///
-/// Without `root`, it accepts any server and is only for fetching the root. Otherwise it trusts `root`, which the
-/// caller must have verified against the join token.
+/// If `root` is `None`, the configuration accepts any server and must only be used to fetch the root CA certificate.
+/// Otherwise it trusts `root`, which the caller must have verified against the join token.
 pub fn joiner_config(root: Option<&str>) -> Result<Arc<ClientConfig>, CaError> {
     let failed = CaError::new("set up TLS");
     let provider = provider();
@@ -124,7 +125,8 @@ pub fn joiner_config(root: Option<&str>) -> Result<Arc<ClientConfig>, CaError> {
         .map_err(|error| failed(&error))?;
     let config = match root {
         Some(root) => builder.dangerous().with_custom_certificate_verifier(servers(Arc::new(roots(root)?))?),
-        // The caller verifies the fetched root against the token's digest.
+        // Skipping verification is safe here, because the caller checks the fetched root CA certificate against the
+        // digest in the join token.
         None => builder.dangerous().with_custom_certificate_verifier(known_server::anyone(provider)),
     };
     let mut config = config.with_no_client_auth();

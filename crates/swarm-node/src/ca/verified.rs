@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 /// The maximum number of cached signatures per algorithm. A full cache is cleared.
 const MAX_CACHED: usize = 4096;
 
-/// Returns ring's certificate signature algorithms, each wrapped in a cache.
+/// Returns the `ring` crate's certificate signature algorithms, each wrapped in a cache.
 pub(super) fn algorithms() -> &'static [&'static dyn SignatureVerificationAlgorithm] {
     static OWNED: LazyLock<Vec<CachingVerifier>> = LazyLock::new(|| {
         let all = rustls::crypto::ring::default_provider().signature_verification_algorithms.all;

@@ -43,9 +43,9 @@ pub(super) struct ActiveNode {
     task_files: TaskFiles,
     link: AgentLink,
     link_number: u64,
-    /// What the managers reported about this node in the latest session.
+    /// What the managers reported about this node in the agent's latest session.
     pub facts: Option<Box<SessionFacts>>,
-    /// The networks that the managers have sent to the agent. `None` until they have arrived in a session.
+    /// The networks that the managers have sent to the agent. `None` until the agent has received them.
     networks: Option<Vec<Arc<Network>>>,
     /// The listener on the swarm port. Only managers and nodes being promoted have one.
     pub listener: Option<Listener>,
@@ -63,7 +63,7 @@ pub(super) struct ActiveNode {
     /// Whether to keep the swarm state if the pending init or join request fails. It is kept if it existed before the
     /// request.
     keep: bool,
-    /// Tasks that read Raft messages from other managers. Dropping them closes the connections.
+    /// The Tokio tasks that read Raft messages from other managers. Dropping them closes the connections.
     pub raft_readers: JoinSet<()>,
 }
 
@@ -76,8 +76,8 @@ pub(super) struct GroupJoin {
     /// The address of a manager on which `docker swarm init --force-new-cluster` was run. If set, the join request is
     /// sent to that manager.
     pub new_cluster_addr: Option<String>,
-    /// Whether the cluster created by `--force-new-cluster` failed to add this manager. If so, the next attempt tries
-    /// the old Raft group again.
+    /// Whether this manager failed to join the cluster that `--force-new-cluster` created. If so, it next tries to
+    /// rejoin the old Raft group.
     pub rejoin_old_group: bool,
 }
 
@@ -156,7 +156,7 @@ impl ActiveNode {
     pub fn set_returning(&mut self, reply: Reply<NodeId>, until: Timestamp) {
         self.set_entering(reply, until);
         self.keep = true;
-        // The node only counts as active again once it has a new session.
+        // The node only counts as active again once its agent has a new session with a manager.
         self.facts = None;
     }
 
@@ -219,7 +219,7 @@ impl ActiveNode {
         self.drop_manager(self.context.now());
         self.identity.raft_id = None;
         self.identity.lock_version = Default::default();
-        // Autolock doesn't apply to workers.
+        // Drop the unlock key, because autolock doesn't apply to workers.
         if self.identity.unlock_key.take().is_some() {
             self.store_identity();
         }
@@ -264,7 +264,7 @@ impl ActiveNode {
         self.credentials.borrow().facts.peer.role
     }
 
-    /// Returns whether the node has a manager certificate, even if its manager isn't running.
+    /// Returns whether the node has a manager certificate, even if its control plane isn't running.
     pub fn is_manager(&self) -> bool {
         self.role() == NodeRole::Manager
     }
@@ -524,7 +524,8 @@ impl ActiveNode {
         self.link_number += 1;
         let leader = self.managing.as_ref().and_then(|managing| {
             let members = managing.manager.members();
-            // The sole member of a group becomes leader as soon as its first disk write completes.
+            // Treat the only member of a Raft group as the leader, because it becomes the leader as soon as its first
+            // disk write completes.
             managing.manager.leader().or(members.values().next().filter(|_| members.len() == 1)).cloned()
         });
         let target = leader.unwrap_or(chosen);
@@ -600,8 +601,8 @@ impl ActiveNode {
         }
     }
 
-    /// Returns the warning with which `docker swarm leave` fails unless `--force` is given, or `None` if the node may
-    /// leave without it.
+    /// Returns the warning that makes `docker swarm leave` require `--force`, or `None` if the node may leave without
+    /// that flag.
     pub fn leave_warning(&self) -> Option<NodeError> {
         let managing = self.managing.as_ref();
         let counts = managing.filter(|managing| managing.manager.leader().is_some()).map(|managing| {

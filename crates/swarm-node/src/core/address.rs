@@ -68,7 +68,7 @@ pub(super) fn data_path_addr(text: &str) -> Result<Option<IpAddr>, NodeError> {
 pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
     let mut found: Vec<(String, IpAddr)> = Vec::new();
     for (name, ips) in interfaces() {
-        // Docker ignores its own bridges.
+        // Skip Docker's own bridge interfaces, as Docker does.
         if name.starts_with("docker") || name.starts_with("br-") || name.starts_with("veth") || name == "lo" {
             continue;
         }

@@ -32,7 +32,7 @@ pub(super) async fn certificate_by_token(
     let request = IssueRequest { request, token, availability, node: None };
     let response = connection.ask::<Issued>(Request::Issue(Box::new(request)), 0).await;
     let mut issued = response.map_err(|error| unreachable(&error))??;
-    // Trust the root that was verified against the token, not the one in the response.
+    // Trust the root CA certificate that was verified against the join token, not the one in the response.
     issued.root = root;
     Ok(issued)
 }

@@ -77,7 +77,7 @@ impl ActiveNode {
         if loss.refusal != Some(messages::left_behind()) {
             return managing.manager.unreachable(loss.to);
         }
-        // Ignore a refusal of messages that this manager sent under an earlier Raft ID.
+        // Ignore the failure if it concerns messages that this manager sent under an earlier Raft ID.
         if managing.manager.raft_id() != loss.from {
             return;
         }

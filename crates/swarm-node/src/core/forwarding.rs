@@ -60,7 +60,8 @@ impl ActiveNode {
         }
     }
 
-    /// Generates the new secrets that the request needs if it rotates a join token or key, or enables autolock.
+    /// Generates new secrets if the request needs them, which it does if it rotates a join token or key, or enables
+    /// autolock.
     fn generate_secrets(&self, request: &mut ControlRequest) -> Result<(), NodeError> {
         if let ControlRequest::UpdateCluster { spec, rotate, fresh: fresh @ None, .. } = request
             && self.managing.is_some()

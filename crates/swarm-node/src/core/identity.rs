@@ -40,15 +40,15 @@ pub(super) struct Identity {
     pub data_path: Option<IpAddr>,
     /// The last known managers.
     pub managers: Vec<ManagerPeer>,
-    /// `key` and `raft_key`, encrypted with the unlock key. Only set in the file of a locked manager, where those two
-    /// fields are empty.
+    /// `key` and `raft_key`, encrypted with the unlock key. With autolock, the identity file stores this field and
+    /// leaves those two empty. Otherwise it is `None`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sealed: Option<SecretBytes>,
     /// The key that encrypts `sealed`. It is never written to disk.
     #[serde(skip)]
     pub unlock_key: Option<SecretBytes>,
-    /// The version of the cluster object that `unlock_key` came from. A restarted manager replays older versions first
-    /// and must not lock itself with a key that has since been rotated.
+    /// The version of the cluster object that `unlock_key` came from. While a restarted manager replays its Raft log,
+    /// it sees older versions, and must not lock itself with their outdated unlock keys.
     #[serde(default)]
     pub lock_version: Version,
 }

@@ -32,8 +32,8 @@ struct Granted {
 /// The root CA that signs a certificate.
 struct Signer {
     root: Root,
-    /// During a root CA rotation, the new root certificate cross-signed by the old root. It is appended to each issued
-    /// certificate, so that nodes that only trust the old root accept that certificate.
+    /// During a root CA rotation, the new root certificate as signed by the old root CA. It is appended to each node
+    /// certificate, so that nodes that only trust the old root CA accept the node certificate.
     cross_signed: String,
     /// The root certificates that nodes currently trust.
     trusted: String,
@@ -57,8 +57,8 @@ pub(crate) struct Signed {
 }
 
 impl Signer {
-    /// Chooses the root CA that signs. During a rotation, the new root signs, and its cross-signed certificate is
-    /// appended to the issued certificate.
+    /// Chooses the root CA that signs node certificates. During a rotation this is the new root CA, and its
+    /// cross-signed certificate is appended to each node certificate.
     fn of(ca: &RootCa) -> Self {
         let trusted = ca.certificate.clone();
         match &ca.rotation {
@@ -151,8 +151,8 @@ pub(super) fn current_root(ca: &RootCa) -> Root {
     Root { certificate: ca.certificate.clone(), key: ca.key.clone() }
 }
 
-/// Returns the URLs of the external CAs that sign for `root`. An external CA whose configuration names no root
-/// certificate signs for the swarm's current root.
+/// Returns the URLs of the external CAs that issue certificates under the root certificate `root`. If an external CA's
+/// configuration names no root certificate, the swarm's current one is assumed.
 pub(super) fn authorities(external: &[ExternalCa], root: &str, current: &str) -> Vec<String> {
     let Ok(wanted) = root_digest(root) else { return Vec::new() };
     let signs = |authority: &&ExternalCa| {
@@ -250,7 +250,7 @@ fn record(
     Ok((Issued { node, role, certificate, root: cluster.root_ca.certificate.clone(), managers }, action))
 }
 
-/// Builds the object for a newly admitted node.
+/// Builds the store's `Node` object for a newly admitted node.
 pub(super) fn new_node(
     id: NodeId,
     role: NodeRole,

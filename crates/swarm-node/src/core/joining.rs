@@ -31,14 +31,14 @@ use crate::storage::create_private_dir;
 use crate::transport::wire::Issued;
 use crate::transport::{SWARM_PORT, dial_local_addr};
 
-/// A join that is waiting for its certificate.
+/// A `docker swarm join` request that is waiting for the node's certificate.
 pub(super) struct Joining {
     reply: Option<Reply<NodeId>>,
     until: Timestamp,
     work: AbortHandle,
 }
 
-/// A join that has obtained its certificate.
+/// A `docker swarm join` request that has obtained the node's certificate.
 pub(crate) struct Entered {
     issued: Issued,
     key: SecretString,

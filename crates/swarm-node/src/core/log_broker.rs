@@ -26,7 +26,7 @@ pub(super) const QUEUE: usize = 256;
 pub(super) struct LogBroker {
     next: u64,
     readers: BTreeMap<u64, Reader>,
-    /// Requested streams whose node hasn't connected yet.
+    /// The log streams that have been requested from nodes that haven't connected yet.
     expected: BTreeMap<u64, (NodeId, mpsc::Sender<LogMessage>)>,
     changed: bool,
 }
@@ -47,7 +47,7 @@ impl LogBroker {
         receiver
     }
 
-    /// Takes note of a store event. If a task has changed while clients are reading logs, there may be new logs to
+    /// Handles a store event. If a task has changed while clients are reading logs, notes that there may be new logs to
     /// open.
     pub fn applied(&mut self, event: &Event) {
         self.changed |= !self.readers.is_empty() && matches!(event.object(), Object::Task(_));

@@ -35,8 +35,8 @@ pub(super) struct RunningManager {
     writer: RaftWriter,
     credentials: watch::Receiver<Arc<Credentials>>,
     links: BTreeMap<u64, RaftLink>,
-    /// The Raft members that the leader listed when this manager joined. They are used until this manager's own Raft
-    /// log contains them.
+    /// The Raft members that the leader listed when this manager joined. This list is used until the membership has
+    /// been replicated to this manager's own Raft log.
     known_members: BTreeMap<u64, ManagerPeer>,
     sessions: BTreeMap<NodeId, Session>,
     next_connection: u64,
@@ -60,8 +60,8 @@ struct Session {
 impl Drop for Session {
     fn drop(&mut self) {
         self.tasks[0].abort();
-        // The writer task isn't aborted. It sends its queued messages, which may say why the session ended, and then
-        // exits.
+        // The Tokio task that writes to the connection isn't aborted. It sends its queued messages, which may say why
+        // the session ended, and then exits.
     }
 }
 
@@ -121,7 +121,8 @@ impl RunningManager {
         })
     }
 
-    /// Publishes the current leader, so that forwarded requests stop waiting for a former leader.
+    /// Announces the current leader to the requests that are being forwarded, so that they stop waiting for a former
+    /// leader.
     pub fn publish_leader(&self) {
         let leader = self.manager.leader().map(|peer| peer.node_id);
         self.leader.send_if_modified(|published| std::mem::replace(published, leader) != leader);
@@ -321,7 +322,7 @@ impl RunningManager {
         }
     }
 
-    /// Requests a log from a node. If the node has no session, the stream ends immediately.
+    /// Requests a task's log from a node. If the node's agent isn't connected, the log stream ends immediately.
     pub fn open_log(&mut self, context: &Context, node: NodeId, frame: ManagerFrame) {
         let ManagerFrame::LogOpen { stream, .. } = frame else { return };
         if self.has_session(node) {

@@ -67,7 +67,8 @@ pub fn wrong_unlock_key() -> NodeError {
     NodeError::new(NodeErrorKind::InvalidArgument, "swarm could not be unlocked: invalid key provided")
 }
 
-/// `--force-new-cluster` can't enable autolock, because the new unlock key would never be shown to the user.
+/// `--force-new-cluster` was combined with enabling autolock. This is refused, because the new unlock key would never
+/// be shown to the user.
 pub fn lock_later() -> NodeError {
     NodeError::new(
         NodeErrorKind::InvalidArgument,
@@ -145,8 +146,8 @@ pub fn no_state() -> NodeError {
     )
 }
 
-/// `dir` has a Raft log but not the keys to decrypt it. Continuing would replace the log with the state of an empty
-/// swarm.
+/// `dir` has a Raft log but not the keys to decrypt it. The request is refused, because it would replace the log with
+/// the state of an empty swarm.
 pub fn half_a_backup(dir: &Path) -> NodeError {
     NodeError::new(
         NodeErrorKind::FailedPrecondition,

@@ -170,7 +170,7 @@ impl Context {
     }
 }
 
-/// An event that a background task delivers to the event loop.
+/// An event that background work (network, disk or containers) delivers to the event loop.
 pub(crate) enum LoopEvent {
     /// A new connection to the swarm port.
     Incoming(Box<Incoming>),
@@ -324,8 +324,8 @@ impl Core {
         joining.into_iter().chain(active).min()
     }
 
-    /// Handles a jump of the system clock. Timeouts keep their remaining duration, but certificate renewal follows the
-    /// new time.
+    /// Handles a jump of the system clock. Timeouts keep their remaining duration, but certificate renewal is
+    /// rescheduled according to the new system time.
     fn follow_clock(&mut self) {
         let Some(offset_nanos) = self.context.options.clock.follow() else { return };
         info!("the system clock jumped by {} ms", offset_nanos / 1_000_000);

@@ -29,7 +29,8 @@ impl ActiveNode {
     /// Determines the new root CA that a request asks for, before the request goes to the leader. Returns the request
     /// itself if it doesn't affect the root CA.
     ///
-    /// The decision may involve external CAs, so it runs in the background and then resubmits the request.
+    /// Otherwise returns `None`. The decision may involve external CAs, so it is made in the background, and the
+    /// request is then resubmitted.
     pub(super) fn decide_root(&self, now: Timestamp, mut pending: PendingRequest) -> Option<PendingRequest> {
         let root_change = self.root_change(&mut pending.request);
         let Some(root_change) = root_change else { return Some(pending) };
@@ -74,7 +75,7 @@ fn invalid(message: impl std::fmt::Display) -> NodeError {
 }
 
 impl RootChange {
-    /// Returns the rotation to start, or `None` if the root stays the same.
+    /// Returns the rotation to start, or `None` if the root CA stays the same.
     async fn decide(self, now: Timestamp) -> Result<Option<RootRotation>, NodeError> {
         let given = self.given.as_ref().filter(|given| !given.certificate.trim().is_empty());
         if given.is_none() && self.given.as_ref().is_some_and(|given| !given.key.0.trim().is_empty()) {

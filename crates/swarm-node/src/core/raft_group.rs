@@ -17,8 +17,8 @@ use crate::transport::{TransportError, dial};
 /// The delay before a new manager retries joining the Raft group.
 const GROUP_RETRY: Duration = Duration::from_secs(2);
 
-/// The delay before a manager that is missing from the member list asks to join the Raft group. Usually the manager has
-/// just been added, and the list is stale.
+/// How long a manager that isn't in the member list waits before it asks to join the Raft group. It waits because it
+/// has usually just been added, and the list is merely stale.
 const GROUP_RECHECK: Duration = Duration::from_secs(5);
 
 /// The leader's response to a join request.
@@ -44,8 +44,8 @@ impl ActiveNode {
             Ok(Route::Here) => {
                 let Some(managing) = &self.managing else { return };
                 let known = managing.manager.store().nodes().get(node);
-                // A node that is being demoted must not rejoin between leaving the group and receiving its worker
-                // certificate.
+                // Don't let a node that is being demoted rejoin. It still has a manager certificate for a while after
+                // it has left the Raft group.
                 let is_manager = |node: &Node| [node.role, node.spec.desired_role] == [NodeRole::Manager; 2];
                 if !known.is_some_and(|node| is_manager(node)) {
                     let message = "rpc error: code = FailedPrecondition desc = the node does not have the manager role";

@@ -39,8 +39,8 @@ impl ActiveNode {
         let key = new.key;
         let request = IssueRequest { request: new.request, token: None, availability: Default::default(), node: None };
         // Only the leader handles its own renewal request locally. Any other manager may just have been demoted, in
-        // which case it can't forward requests and may not know the leader. It can still send the request directly,
-        // under its own identity.
+        // which case it can't forward requests and may not know the leader. It therefore sends the request to the
+        // managers as a worker would.
         let route = self.route(0);
         if matches!(route, Ok(Route::Here)) {
             let (reply, answer) = oneshot::channel();

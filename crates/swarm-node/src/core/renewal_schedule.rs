@@ -20,8 +20,8 @@ pub(super) struct Renewal {
 }
 
 impl Renewal {
-    /// Schedules renewal at a random point between 50% and 80% of the certificate's lifetime. This spreads out nodes
-    /// that joined together and leaves time to retry.
+    /// Schedules renewal at a random point between 50% and 80% of the certificate's lifetime. This staggers the
+    /// renewals of nodes that joined together, and leaves time to retry.
     pub fn plan(facts: &CertificateFacts) -> Self {
         let lifetime = facts.not_after.since(facts.not_before);
         let percent = 50 + IdSource::from_seed(seed()).below(31);

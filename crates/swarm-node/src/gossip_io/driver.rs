@@ -1,4 +1,4 @@
-//! The task that drives a node's gossip state machine with commands, packets, keys and timers.
+//! The Tokio task that drives a node's gossip state machine with commands, packets, keys and timers.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
@@ -50,7 +50,7 @@ impl WarningLimiter {
     }
 }
 
-/// The state owned by the gossip task.
+/// The state owned by the Tokio task that runs gossip.
 pub(super) struct Driver {
     pub gossip: Gossip,
     /// This clock is never resynchronized with the system clock, because a member never compares its timestamps with
@@ -66,7 +66,7 @@ pub(super) struct Driver {
     pub unopened: Arc<AtomicU64>,
 }
 
-/// State that is local to the task's loop.
+/// State that is local to the gossip driver's loop.
 #[derive(Default)]
 struct LoopState {
     seeds: Vec<SocketAddr>,
@@ -133,7 +133,7 @@ impl Driver {
         }
     }
 
-    /// Handles a command. Returns `true` if the task should exit.
+    /// Handles a command. Returns `true` if the gossip driver should exit.
     async fn command(&mut self, command: Command, state: &mut LoopState, random: &SystemRandom) -> bool {
         match command {
             Command::Input(input) => {
@@ -185,7 +185,7 @@ impl Driver {
 
     fn unopened(&self, from: SocketAddr, state: &mut LoopState) {
         let count = self.unopened.fetch_add(1, Ordering::Relaxed) + 1;
-        // Decryption failures are expected until the keys have arrived.
+        // Don't warn until the keys have arrived, because decryption is expected to fail before then.
         if self.keys.can_seal() && state.unopened.is_due() {
             tracing::warn!(%from, count, "dropped gossip that none of this swarm's keys can decrypt");
         }
@@ -212,7 +212,8 @@ impl Driver {
         }
     }
 
-    /// Answers callers whose records have been acknowledged, and logs new errors.
+    /// Replies to the callers that are waiting for peers to acknowledge a record, if the peers have done so. Also logs
+    /// new errors.
     fn reply_and_warn(&self, state: &mut LoopState) {
         let settled = |network: &NetworkId, id: &String| self.gossip.acknowledged(*network, id);
         let waiting = std::mem::take(&mut state.waiting);

@@ -1,8 +1,8 @@
 //! The network I/O for `swarm_gossip::Gossip`: encrypted UDP and TCP on port 7946.
 //!
-//! One task (`driver`) owns the state machine, and handles send it commands. `sealing` encrypts every payload, and
-//! `streams` runs each TCP transfer in its own task. The `networking` module supplies the keys and seeds, and
-//! interprets the records.
+//! One Tokio task (`driver`) owns the state machine and receives commands from each [`GossipHandle`]. `sealing`
+//! encrypts every payload, and `streams` runs each TCP transfer in its own Tokio task. The `networking` module supplies
+//! the keys and the seed addresses (the initial contacts for joining), and interprets the records.
 
 mod driver;
 mod sealing;
@@ -38,10 +38,10 @@ const STREAM_QUEUE: usize = 4;
 /// The number of attempts to find an ephemeral port that is free for both UDP and TCP.
 const PORT_TRIES: usize = 16;
 
-/// A handle to a node's gossip task.
+/// A handle to the Tokio task that runs a node's gossip.
 ///
-/// Clones share the task. Dropping the last handle stops it without notifying the peers, which then detect a failure.
-/// Use [`Self::leave`] to leave gracefully.
+/// Clones share the task. Dropping the last handle stops the task without notifying the peers, which then treat this
+/// node as failed. Use [`Self::leave`] to leave gracefully.
 #[derive(Debug, Clone)]
 pub struct GossipHandle {
     commands: mpsc::UnboundedSender<Command>,
@@ -119,7 +119,8 @@ impl GossipHandle {
         self.command(Command::Input(Input::Withdraw { network, id }));
     }
 
-    /// Replaces the seed addresses. A seed is contacted until a member is known at its address.
+    /// Replaces the seed addresses (the initial contacts for joining). Each address is contacted until a member is
+    /// known there.
     pub fn seeds(&self, seeds: Vec<SocketAddr>) {
         self.command(Command::Input(Input::Seeds(seeds)));
     }
@@ -138,7 +139,7 @@ impl GossipHandle {
         let _ = tokio::time::timeout(limit, settled).await;
     }
 
-    /// Tells the peers that this node is leaving, and stops the task for all clones of this handle.
+    /// Tells the peers that this node is leaving, and stops gossip for all clones of this handle.
     pub async fn leave(self) {
         let (reply, left) = oneshot::channel();
         self.command(Command::Leave(reply));
@@ -146,7 +147,7 @@ impl GossipHandle {
     }
 
     fn command(&self, command: Command) {
-        // If the task has stopped, there is nothing to do.
+        // If the gossip driver has stopped, there is nothing to do.
         let _ = self.commands.send(command);
     }
 }

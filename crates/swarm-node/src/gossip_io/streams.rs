@@ -17,7 +17,8 @@ use super::sealing::OVERHEAD;
 
 /// The maximum number of concurrent connections in each direction.
 const MAX_CONNECTIONS: usize = 32;
-/// The maximum number of concurrent connections to one node. Gossip retransmits payloads dropped at this limit.
+/// The maximum number of concurrent connections to one node. At this limit, further payloads are dropped, and gossip
+/// retransmits them later.
 const MAX_CONNECTIONS_PER_PEER: usize = 2;
 /// The timeout for connecting.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);

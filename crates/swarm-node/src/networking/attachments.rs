@@ -39,7 +39,7 @@ pub fn task_networks(task: &Task, networks: &[Arc<Network>]) -> Result<TaskNetwo
     Ok(found)
 }
 
-/// Returns the service binding of a task on one network, or `None` for a standalone container.
+/// Returns the service details that gossip advertises for a task on one network, or `None` for a standalone container.
 fn binding(task: &Task, network: &Network, aliases: &[String]) -> Option<ServiceBinding> {
     let id = task.service_id?;
     let endpoint = task.endpoint.as_deref();

@@ -23,7 +23,7 @@ pub struct NetworkFacts {
     pub data_path: IpAddr,
     /// The UDP port for VXLAN traffic. The default is 4789.
     pub data_path_port: u16,
-    /// The managers' addresses, which serve as gossip seeds.
+    /// The managers' addresses, which the node contacts first to join the gossip cluster.
     pub managers: Vec<IpAddr>,
     /// The network encryption keys.
     pub keys: Vec<EncryptionKey>,
@@ -34,7 +34,8 @@ pub struct NetworkFacts {
 }
 
 impl NetworkFacts {
-    /// Returns whether the node's ID, addresses or data path port differ, which invalidates all existing network state.
+    /// Returns whether `other` has a different node ID, address or data path port. Such a change invalidates all
+    /// existing network state.
     pub(super) fn has_different_identity(&self, other: &Self) -> bool {
         let identity = |facts: &Self| (facts.node, facts.address, facts.data_path, facts.data_path_port);
         identity(self) != identity(other)

@@ -1,10 +1,10 @@
 //! The swarm's networks on this node. This module combines the managers' allocations (addresses and subnets) with
 //! gossip from the other nodes to configure overlays, load balancing and DNS for local containers.
 //!
-//! One task (`reconciler`) owns all the state and handles commands in order. [`Networking`] is its handle. `facts`
-//! persists the managers' allocations, so that a restarted node has its networks even if no manager is reachable.
-//! `plan` converts swarm types to data plane types. Local networks (`bridge`, `docker_gwbridge`) belong to the
-//! container engine, and this module accesses them through [`Gateway`].
+//! One Tokio task (`reconciler`) owns all the state and handles commands in order. [`Networking`] is its handle.
+//! `facts` persists the managers' allocations, so that a restarted node has its networks even if no manager is
+//! reachable. `plan` converts swarm types to data plane types. Local networks (`bridge`, `docker_gwbridge`) belong to
+//! the container engine, and this module accesses them through [`Gateway`].
 
 mod attachments;
 mod facts;
@@ -55,7 +55,7 @@ pub struct Networking {
 pub struct Folders {
     /// The directory that stores the network configuration.
     pub state_dir: PathBuf,
-    /// The directory in which network namespaces are pinned.
+    /// The directory in which network namespaces are bind-mounted to keep them alive.
     pub netns_dir: PathBuf,
     /// The path of the user namespace that should own the network namespaces. Defaults to the daemon's.
     pub users: Option<PathBuf>,

@@ -6,7 +6,7 @@ use swarm_gossip::view::NetworkView;
 
 pub(crate) use network_plan::desired::*;
 
-/// Returns a network's DNS entries. Reverse names are qualified with the network's name.
+/// Returns a network's DNS entries. The names for reverse lookups get the network's name as a suffix.
 pub(super) fn names(view: &NetworkView, network: &str) -> Vec<NameEntry> {
     let entry = |name_view: &swarm_gossip::view::NameView| NameEntry {
         names: name_view.names.clone(),

@@ -1,8 +1,8 @@
-//! The task that owns a node's overlay networks and reconciles the data plane with commands and gossip.
+//! The Tokio task that owns a node's overlay networks. It updates the data plane in response to commands and gossip.
 //!
-//! A network's desired state is always recomputed from the managers' facts, the gossip records and the local endpoints.
-//! The data plane receives all of it and applies the difference. The order of updates therefore doesn't matter, and a
-//! retry repairs any failure.
+//! A network's desired state is always recomputed from the managers' network configuration, the gossip records and the
+//! local endpoints. The data plane receives the whole desired state and applies the difference. The order of updates
+//! therefore doesn't matter, and a retry repairs any failure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -39,12 +39,14 @@ const RESTART_GRACE: Duration = Duration::from_secs(2);
 /// The interval between full reconciliations, which restore links or rules that were removed by hand.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
-/// The maximum time that a stopping task waits for the other nodes to acknowledge its removal from the load balancer.
-/// Docker always waits this long. The acknowledgements usually take milliseconds, unless a node is busy or dead.
+/// The maximum time that a stopping swarm task waits for the other nodes to acknowledge its removal from the load
+/// balancer. Docker always waits this long. The acknowledgements usually take milliseconds, unless a node is busy or
+/// dead.
 const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How much longer a stopping task waits, so that all nodes (including this one) can update their kernel state. The
-/// task must keep serving while connections can still be routed to it.
+/// How long a stopping swarm task waits after the other nodes have acknowledged its removal, so that all nodes
+/// (including this one) can update their kernel state. The task must keep serving while connections can still be routed
+/// to it.
 const DRAIN_DELAY: Duration = Duration::from_millis(500);
 
 /// A request to the reconciler.
@@ -74,7 +76,7 @@ pub(super) struct NetworkReconciler {
     dirty: BTreeSet<NetworkId>,
     /// The networks that have a namespace on this node.
     present: BTreeSet<NetworkId>,
-    /// The ingress rules that the gateway last applied. `None` if they may no longer be in place.
+    /// The ingress rules that were last applied through [`Gateway`]. `None` if they may no longer be in place.
     ingress_rules: Option<Option<IngressRules>>,
     /// Replies to send once the data plane is up to date.
     waiting: Vec<oneshot::Sender<Result<(), String>>>,
@@ -484,9 +486,9 @@ impl NetworkReconciler {
         }
         let view = self.view(id);
         if network.spec.ingress && !self.present.contains(&id) && plan::published(&view).is_empty() {
-            // Defer the ingress namespace until a port is published. Creating or removing a namespace with a bridge
-            // stalls networking on the whole machine, and most lab nodes never need one. `docker_gwbridge` is still
-            // created up front, as in Docker Engine.
+            // Don't create the ingress namespace until a port is published. Creating or removing a namespace with a
+            // bridge stalls networking on the whole machine, and most lab nodes never need the ingress namespace.
+            // `docker_gwbridge` is still created up front, as in Docker Engine.
             self.gateway.ingress_link().await?;
             self.apply_ingress_rules(None).await;
             return Ok(());

@@ -57,7 +57,7 @@ fn the_mtu_leaves_room_for_encapsulation() {
     };
     let underlay = |mtu| ("com.docker.network.driver.mtu", mtu);
     assert_eq!(sizes(&[underlay("1400")]), (1350, false));
-    // As in Docker, the option's value is ignored.
+    // As in Docker, the `encrypted` option enables encryption regardless of its value.
     assert_eq!(sizes(&[("encrypted", "")]), (1416, true));
     assert_eq!(sizes(&[("encrypted", "false"), underlay("1450")]), (1364, true));
     assert_eq!(sizes(&[("encrypted", ""), underlay("9")]), (0, true));

@@ -1,4 +1,4 @@
-//! Kills a writing child process at random moments and checks that every acknowledged write survives.
+//! Kills a child process at random moments while it is writing, and checks that every acknowledged write survives.
 #![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead, BufReader, Write};

@@ -271,7 +271,7 @@ struct Replay {
     snapshot: (u64, u64),
     /// The highest index that the next entry may have.
     next: Option<u64>,
-    /// Whether log records are missing at the current position of the replay.
+    /// Whether log records are missing just before the record that is read next.
     gap: bool,
     stopped: bool,
 }
@@ -288,8 +288,8 @@ impl Replay {
         }
     }
 
-    /// Returns the entries, or none if they conflict with the snapshot. A snapshot from the leader invalidates the log,
-    /// but a crash may have left the old entries in place.
+    /// Returns the entries, or an empty list if they conflict with the snapshot. A snapshot from the leader invalidates
+    /// the log, but a crash may have left the old entries in place.
     fn matching_entries(&mut self) -> Vec<PersistedEntry> {
         let (index, term) = self.snapshot;
         let differs = |entry: &PersistedEntry| entry.index == index && entry.term != term;

@@ -80,8 +80,8 @@ impl Segment {
         self.length
     }
 
-    /// Appends records in a single write. A failed write is rolled back, and if the rollback fails too, that error is
-    /// returned.
+    /// Appends records in a single write. A failed write is rolled back. If the rollback fails too, the rollback's
+    /// error is returned.
     pub fn append(&mut self, key: &SealKey, records: &[Record]) -> Result<(), StorageError> {
         let io = |action| StorageError::io(action, &self.path);
         let mut bytes = Vec::new();

@@ -46,7 +46,7 @@ pub struct Incoming {
     pub request: Request,
     /// The connection on which to respond.
     pub connection: Connection,
-    /// Returns the connection to the listener after the response, so that it can serve another request.
+    /// After the response, send the connection on this channel, so that the listener can read another request from it.
     pub again: oneshot::Sender<Connection>,
 }
 
@@ -123,7 +123,7 @@ async fn accept<M: Send + 'static>(
                 let Ok(connection) = answered.await else { return };
                 received = timeout_at(end, receive_request(connection, peer, addr, &current)).await;
                 // Stop reusing the connection if it is too old or this node's credentials have changed. After such a
-                // change, the root that signed the peer's certificate may no longer be trusted.
+                // change, the root CA that signed the peer's certificate may no longer be trusted.
                 if Instant::now() >= end || !Arc::ptr_eq(&current, &credentials.borrow()) {
                     return;
                 }

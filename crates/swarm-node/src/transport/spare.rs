@@ -1,8 +1,8 @@
 //! Keeps an idle connection to the leader for the next read-only request, because a TLS handshake costs far more than
 //! such a request.
 //!
-//! Only read-only requests may use the connection. If it turns out to be dead, the request may or may not have arrived,
-//! and only a read is safe to retry.
+//! Only read-only requests may use the connection. If the connection turns out to be dead, the request may or may not
+//! have arrived, and only a read is safe to retry.
 
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;

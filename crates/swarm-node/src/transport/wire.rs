@@ -38,7 +38,7 @@ pub enum Request {
     JoinGroup {
         /// The new manager's address.
         addr: String,
-        /// The node on whose behalf a manager forwards the request, or `None` for the sender itself.
+        /// If a manager is forwarding the request, the node that made it. `None` if the request is the sender's own.
         node: Option<NodeId>,
     },
     /// Opens a stream of Raft messages, one per frame. There is no response unless it is refused with an `Answer<()>`.
@@ -74,7 +74,7 @@ pub struct IssueRequest {
     pub token: Option<SecretString>,
     /// The initial availability of a new node.
     pub availability: NodeAvailability,
-    /// The node on whose behalf a manager forwards the renewal, or `None` for the sender itself.
+    /// If a manager is forwarding a renewal request, the node that made it. `None` if the request is the sender's own.
     pub node: Option<NodeId>,
 }
 

@@ -55,7 +55,8 @@ fn only(backup: &Backup, wanted: impl Fn(&str) -> bool) -> Backup {
     backup.clone().into_iter().filter(|(path, _)| wanted(path.to_str().unwrap())).collect()
 }
 
-/// Returns the error from `--force-new-cluster` on a machine with this backup, and asserts that the Raft log is intact.
+/// Restores `backup` on a new node and returns the error with which `--force-new-cluster` fails. Also asserts that the
+/// Raft log is intact.
 async fn refusal(backup: &Backup) -> String {
     let node = restored(backup);
     let forcing = node.handle.swarm_init(forced(&init_options().spec));

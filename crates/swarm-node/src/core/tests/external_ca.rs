@@ -46,7 +46,7 @@ async fn an_external_ca_signs_for_a_root_without_a_local_key() {
     let needed = update_root(&manager, None, |spec| spec.external_cas.clear()).await.unwrap_err();
     assert!(needed.message.ends_with("external CA corresponding to the current CA certificate"), "{needed}");
 
-    // To rotate away from this root, its external CA must cross-sign the new root.
+    // To replace this root CA, the external CA that holds its key must cross-sign the new root certificate.
     update_root(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();
     let next = new_root(&manager, &root.certificate).await;
     assert!(authority.has_signed_for("swarm-ca"));

@@ -61,7 +61,7 @@ async fn force_new_cluster_recovers_from_lost_quorum_and_the_others_rejoin() {
     let cluster = managers[0].cluster().await;
     let survivor = managers.remove(1);
     let id = survivor.handle.swarm_info().await.node_id.unwrap();
-    // Stop both managers at the same time, so that the remaining manager never becomes leader.
+    // Stop the other two managers at the same time, so that the remaining manager never becomes leader.
     let stopped: Vec<StoppedNode> = vec![managers.remove(0).stop().await, managers.remove(0).stop().await];
 
     assert_eq!(force_new_cluster(&survivor).await, id);
@@ -78,7 +78,8 @@ async fn force_new_cluster_recovers_from_lost_quorum_and_the_others_rejoin() {
     };
     timeout(TIMEOUT, tasks).await.expect("all tasks run on the surviving manager");
 
-    // Together, the two restarted managers would form a majority of the old Raft group.
+    // The two restarted managers must join the new group, even though together they are a majority of the old Raft
+    // group.
     let back: Vec<TestNode> = stopped.into_iter().map(StoppedNode::start).collect();
     survivor.wait_for_nodes("three managers again", |nodes| all_ready(3)(nodes) && reachable(nodes) == 3).await;
     let leaders = |nodes: &[Node]| {

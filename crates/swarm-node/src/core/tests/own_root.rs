@@ -25,8 +25,8 @@ pub(super) async fn update_root(
     manager.handle.control(request).await.map(drop)
 }
 
-/// Creates a root as an administrator would, and returns its certificate and key. Unlike our own roots, it has an RSA
-/// key in PKCS #1 format, and a subject with two organizational units.
+/// Creates a root CA as an administrator would, and returns its certificate and key. Unlike the root CAs that a swarm
+/// generates, it has an RSA key in PKCS #1 format, and a subject with two organizational units.
 fn openssl_root() -> (String, String) {
     let directory = tempfile::tempdir().unwrap();
     let openssl = |line: &str| {
@@ -67,7 +67,7 @@ async fn a_supplied_root_is_installed_and_its_key_is_redacted() {
     let manager = manager.restart().await;
     manager.wait_for_nodes("all three nodes", all_ready(3)).await;
 
-    // Supplying the same root again doesn't start a rotation, but going back to a generated root does.
+    // Supplying the same root CA again doesn't start a rotation, but going back to a generated root CA does.
     update_root(&manager, Some((supplied, key)), |_| {}).await.unwrap();
     assert_eq!(manager.cluster().await.root_ca.rotation, None);
     update_root(&manager, None, |spec| spec.ca_force_rotate += 1).await.unwrap();

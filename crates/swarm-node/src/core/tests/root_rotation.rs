@@ -5,7 +5,7 @@ use swarm_manager::control_api::{ControlRequest, Rotate};
 use super::managers::three_managers;
 use super::*;
 
-/// Requests a root rotation.
+/// Requests a rotation of the root CA.
 async fn rotate(manager: &TestNode) {
     let cluster = manager.cluster().await;
     let mut spec = Box::new(cluster.spec);
@@ -50,7 +50,8 @@ async fn rotation_gives_all_nodes_certificates_from_the_new_root() {
     let late = TestNode::start("worker2");
     let refused = late.join(&managers[0], &before.join_tokens.worker).await.unwrap_err();
     assert!(refused.message.contains("remote CA does not match fingerprint"), "{refused}");
-    // The root's digest is public, so anyone with an old token could combine its secret with the new digest.
+    // The root certificate's digest is public, so anyone could combine an old join token's secret with the new digest.
+    // Such a token must be rejected too.
     let (digest, _) = tokens.worker.0.rsplit_once('-').unwrap();
     for old in [&before.join_tokens.worker, &before.join_tokens.manager] {
         let patched = SecretString(format!("{digest}-{}", old.0.rsplit_once('-').unwrap().1));
