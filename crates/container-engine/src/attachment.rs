@@ -9,10 +9,10 @@ use serde::{Deserialize, Serialize};
 use sha2::{Digest, Sha256};
 use swarm_types::{PortProtocol, SwarmAttachment};
 
-/// The routing mesh's network. A container's address on it is only used for inbound connections.
+/// The name of the routing mesh's network. A container's address on this network is only used for inbound connections.
 const INGRESS: &str = "ingress";
 
-/// A container's requested connection to a network.
+/// A container's request to be connected to a network.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub struct Attachment {
@@ -25,7 +25,8 @@ pub struct Attachment {
     pub aliases: Vec<String>,
     /// The requested addresses.
     pub wish: EndpointRequest,
-    /// The network with the highest priority provides the default route.
+    /// The gateway priority. Among the container's networks, the one with the highest priority provides the default
+    /// route.
     pub gateway_priority: i64,
 }
 
@@ -87,13 +88,14 @@ impl Endpoint {
         !(self.is_added_gateway() || self.is_swarm() && self.network == INGRESS)
     }
 
-    /// Returns whether the network provides DNS names. As in Docker, the three predefined networks don't.
+    /// Returns whether containers on this network can look each other up by DNS name. As in Docker, they can't on the
+    /// three predefined networks.
     pub fn has_names(&self) -> bool {
         self.info.is_some() && self.network != "bridge" && self.is_own_address()
     }
 
-    /// Returns whether this endpoint gives the container an embedded DNS server. Endpoints on networks with DNS names
-    /// do, and so do endpoints on the ingress network.
+    /// Returns whether this endpoint gives the container an embedded DNS server. This is true on the ingress network
+    /// and on every network that provides DNS names.
     pub fn has_server(&self) -> bool {
         self.has_names() || self.is_swarm()
     }

@@ -46,8 +46,8 @@ fn changed(settings: &mut Settings, changes: &[String]) -> Result<()> {
 }
 
 impl Engine {
-    /// Creates an image from a container's writable layer and its image's layers. With `pause`, a running container is
-    /// paused during the commit, so that its files are consistent.
+    /// Creates an image that consists of a container's writable layer on top of the container's original image. With
+    /// `pause`, a running container is paused during the commit, so that its files are consistent.
     pub async fn commit(&self, id: &ContainerId, naming: Naming, pause: bool) -> Result<String> {
         let (inspect, record, _) = self.inspect(id)?;
         let runtime = &self.inner.runtime;
@@ -65,7 +65,7 @@ impl Engine {
         let paused = pause && inspect.state.status == Status::Running && runtime.pause(id).await.is_ok();
         let layer = runtime.add_layer(id, import, None).await;
         if paused {
-            // The container may have exited in the meantime.
+            // Ignore errors, because the container may have exited during the commit.
             let _ = runtime.unpause(id).await;
         }
         let (import, layer) = layer?;
@@ -96,7 +96,7 @@ impl Engine {
         Ok(image)
     }
 
-    /// Adds a draft to the store as an image, together with its newly staged layers.
+    /// Adds a draft image to the image store, together with its new layers.
     pub(super) fn store_image(
         &self,
         mut import: ImageImport,

@@ -136,7 +136,8 @@ impl Engine {
         warnings
     }
 
-    /// Creates volumes and bind directories, and converts the mounts to the runtime's type.
+    /// Creates the volumes and bind mount directories that the request needs, and converts its mounts to the container
+    /// runtime's mount type.
     fn resolve_mounts(
         &self,
         request: &mut CreateContainer,

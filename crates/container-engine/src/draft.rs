@@ -20,7 +20,7 @@ pub(super) struct Draft {
     pub history: Vec<Value>,
     /// The diff IDs of the layers, base layer first.
     pub layers: Vec<String>,
-    /// The ID of the base image, or `None` once a step has changed the draft.
+    /// The ID of the base image while the draft is still identical to it, or `None` once a step has changed the draft.
     pub same_as: Option<String>,
 }
 

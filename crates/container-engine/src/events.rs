@@ -28,7 +28,8 @@ pub struct DockerEvent {
     pub attributes: BTreeMap<String, String>,
     /// The scope: `local` or `swarm`.
     pub scope: &'static str,
-    /// The runtime event that caused this Docker event, for subscribers that need to react to the cause.
+    /// The container runtime's event that caused this Docker event, if any. The engine uses it to detect container
+    /// exits.
     pub cause: Option<EventKind>,
 }
 
@@ -73,7 +74,7 @@ impl EventHub {
         });
     }
 
-    /// Converts a runtime event and publishes it.
+    /// Converts an event from the container runtime into a Docker event, and publishes it.
     pub(super) fn publish_runtime_event(&self, event: Event) {
         let mut attributes = event.labels;
         let image = event.image.as_str();
@@ -152,7 +153,7 @@ impl EventHub {
 }
 
 impl Engine {
-    /// Emits a container event that doesn't come from the runtime, such as `stop`, `restart` or `rename`.
+    /// Emits a container event that the container runtime doesn't report itself, such as `stop`, `restart` or `rename`.
     pub fn emit_container_event(&self, id: &ContainerId, action: &str, extra: &[(&str, &str)]) {
         let Ok(inspect) = self.inner.runtime.inspect(id) else { return };
         let mut attributes = inspect.labels.clone();

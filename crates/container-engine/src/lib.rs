@@ -76,7 +76,7 @@ pub struct Engine {
 }
 
 struct Inner {
-    /// Holds the containers, each with its [`Entry`].
+    /// The container runtime, which holds the containers and an [`Entry`] for each.
     runtime: Runtime,
     /// The node's local networks.
     networks: Arc<Networks>,
@@ -95,7 +95,7 @@ struct Inner {
     in_progress: Mutex<BTreeMap<String, usize>>,
     /// The images kept from builds in which a command failed.
     unfinished: Mutex<BTreeSet<String>>,
-    /// Receives the time taken to create, start and remove containers.
+    /// The callback that is told how long it took to create, start or remove a container.
     clock: OnceLock<ActionClock>,
 }
 
@@ -122,7 +122,7 @@ pub struct Entry {
     record: Mutex<Record>,
     /// Serializes state changes of this container.
     busy: tokio::sync::Mutex<()>,
-    /// Set while the container is waiting to be restarted. Notifying it cancels the restart.
+    /// Set while the container is waiting to be restarted. Signalling the `Notify` cancels the restart.
     restarting: Mutex<Option<Arc<Notify>>>,
     /// The clients that attached before the container was started.
     waiting: Mutex<Vec<PendingAttach>>,
@@ -228,7 +228,7 @@ impl Engine {
         Ok(engine)
     }
 
-    /// Returns the underlying runtime.
+    /// Returns the underlying container runtime.
     pub fn runtime(&self) -> &Runtime {
         &self.inner.runtime
     }
@@ -274,7 +274,7 @@ impl Engine {
         &self.inner.volumes
     }
 
-    /// Returns the container that runs a task.
+    /// Returns the container that runs a swarm task.
     pub fn of_task(&self, task: &str) -> Option<ContainerId> {
         self.inner.runtime.find_by_metadata(|entry| entry.record().task.as_deref() == Some(task))
     }
@@ -284,7 +284,8 @@ impl Engine {
         self.inner.runtime.resolve(name)
     }
 
-    /// Returns a container's runtime state, its engine record, and whether it is waiting to be restarted.
+    /// Returns a container's state in the container runtime, the engine's record of it, and whether it is waiting to be
+    /// restarted.
     pub fn inspect(&self, id: &ContainerId) -> Result<(Inspect, Record, bool)> {
         let inspect = self.inner.runtime.inspect(id)?;
         let entry = self.entry(id)?;
@@ -309,8 +310,8 @@ impl Engine {
         self.inner.runtime.list().into_iter().map(state).collect()
     }
 
-    /// Returns whether the node was started without root. A node started by root enforces limits, even in a user
-    /// namespace.
+    /// Returns whether the node was started by a user other than root. A node that the root user started enforces
+    /// resource limits, even if it runs in a user namespace.
     pub fn rootless(&self) -> bool {
         self.inner.runtime.is_confined() && !self.inner.runtime.enforces_limits()
     }

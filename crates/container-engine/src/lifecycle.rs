@@ -61,7 +61,7 @@ impl Engine {
         };
         let result = started.await;
         if result.is_err() {
-            // This closes the connections of waiting clients.
+            // Clearing the list disconnects the clients that attached before the start.
             lock(&entry.waiting).clear();
             let _ = self.inner.runtime.stop(id, None, Some(Duration::ZERO)).await;
             self.release(id, entry).await;
@@ -123,7 +123,8 @@ impl Engine {
         }
         self.inner.runtime.kill(id, signal).await?;
         if signal == 9 {
-            // Don't wait forever for a process that is stuck in the kernel. Its exit is still reported when it happens.
+            // Don't wait forever for a process that is stuck in the kernel. If it exits after the timeout, the exit is
+            // still reported.
             let _ = tokio::time::timeout(KILL_TIMEOUT, self.inner.runtime.wait(id, false)).await;
         }
         Ok(())

@@ -64,7 +64,8 @@ fn resolve_addr(word: &str) -> String {
     found.map_or_else(|| word.to_owned(), |found| format!("addr={}", found.ip()))
 }
 
-/// Mounts a volume on `to`. The caller must be in the host's mount namespace.
+/// Mounts a volume at the path `to`. The caller must be in the mount namespace that the node's users see (see
+/// `on_host`).
 fn mount_volume(options: &Options, to: &Path) -> Result<()> {
     let option = |name: &str| options.get(name).map_or("", String::as_str);
     let (kind, device) = (option("type"), option("device"));
@@ -85,7 +86,7 @@ fn mount_volume(options: &Options, to: &Path) -> Result<()> {
         let flags = flags | MsFlags::MS_NOSUID | MsFlags::MS_NODEV;
         mount(Some(device), to, Some(kind), flags, Some(data.as_str()).filter(|data| !data.is_empty()))
     } else {
-        // Other filesystem types could expose the processes or disks of the daemon's machine.
+        // Reject other filesystem types, because they could expose the processes or disks of the daemon's machine.
         Err(Errno::ENODEV)
     };
     done.map_err(|error| {
@@ -104,7 +105,8 @@ fn mount_volume(options: &Options, to: &Path) -> Result<()> {
     })
 }
 
-/// Unmounts everything on `from`. The caller must be in the host's mount namespace.
+/// Unmounts everything that is mounted at the path `from`. The caller must be in the mount namespace that the node's
+/// users see (see `on_host`).
 pub(super) fn unmount_all(from: &Path) {
     while umount2(from, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW).is_ok() {}
 }
@@ -118,8 +120,8 @@ impl Engine {
         volumes.filter(|volume| !volume.options.is_empty()).map(|volume| (volume.name, volume.options)).collect()
     }
 
-    /// Returns the containers that a volume is mounted for. After a daemon restart, the set starts out as the running
-    /// containers that use the volume.
+    /// Returns the set of containers that use a mounted volume. After a daemon restart, the set is rebuilt from the
+    /// running containers.
     fn users<'a>(&self, mounted: &'a mut Mounted, name: &str) -> &'a mut BTreeSet<ContainerId> {
         mounted.entry(name.to_owned()).or_insert_with(|| {
             let runs = |id: &ContainerId| self.status(id).is_ok_and(|status| status == Status::Running);

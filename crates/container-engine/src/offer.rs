@@ -1,6 +1,6 @@
-//! The engine labels and generic resources that an operator configures for a node. Placement constraints match the
-//! labels, and services reserve the resources. They correspond to `labels` and `node-generic-resources` in Docker's
-//! `daemon.json`.
+//! The engine labels and generic resources that an operator configures for a node. They correspond to `labels` and
+//! `node-generic-resources` in Docker's `daemon.json`. Placement constraints are matched against the labels, and
+//! services can reserve the resources.
 
 use std::collections::BTreeMap;
 

@@ -26,7 +26,7 @@ pub struct DesiredPort {
     pub port: Port,
     /// The node address to bind, or `None` for all addresses.
     pub host_ip: Option<IpAddr>,
-    /// The inclusive range of node ports from which the first free one is used. `(0, 0)` means any port.
+    /// The inclusive range of node ports to choose from. The first free port is used. `(0, 0)` means any port.
     pub host_ports: (u16, u16),
 }
 

@@ -1,4 +1,4 @@
-//! The state that the engine stores for a container, in addition to the runtime's record.
+//! The state that the engine stores for a container, in addition to what the container runtime stores.
 
 use container_runtime::{Healthcheck, Inspect};
 use serde::{Deserialize, Serialize};
@@ -40,7 +40,7 @@ pub struct Record {
     pub mounts: Vec<MountPoint>,
     /// The names of the container's anonymous volumes.
     pub anonymous: Vec<String>,
-    /// The number of restarts by the restart policy.
+    /// How many times the restart policy has restarted the container.
     pub restart_count: u64,
     /// Whether a user stopped the container.
     pub stopped_by_user: bool,
@@ -110,8 +110,8 @@ impl Record {
         }
         let hostname = config.hostname.clone().unwrap_or_else(|| inspect.id.short().to_owned());
         settings["Hostname"] = json!(hostname);
-        // List the environment variables that the client gave first, including those without a value, and then the
-        // image's variables.
+        // First list the environment variables from the client, including those without a value. Then list the image's
+        // variables.
         let name = |entry: &String| entry.split('=').next().unwrap_or_default().to_owned();
         let container_env = &config.env;
         let image_env = inspect.env.iter().filter(|entry| container_env.iter().all(|known| name(known) != name(entry)));

@@ -13,8 +13,8 @@ use super::ports::DesiredPorts;
 /// A request to create a container.
 #[derive(Debug, Clone, Default)]
 pub struct CreateContainer {
-    /// The runtime configuration. Initially, `config.mounts` lists only files that the engine itself supplies. The
-    /// other mounts are added to it later, from the `mounts` field below.
+    /// The configuration for the container runtime. Initially, `config.mounts` lists only files that the engine itself
+    /// supplies. The other mounts are added to it later, from the `mounts` field below.
     pub config: ContainerConfig,
     /// Volumes, bind mounts and tmpfs mounts.
     pub mounts: Vec<Mount>,
@@ -26,7 +26,7 @@ pub struct CreateContainer {
     pub network: String,
     /// The ID of the swarm task, or `None` for a standalone container.
     pub task: Option<String>,
-    /// A task's addresses on swarm networks.
+    /// The swarm task's addresses on swarm networks.
     pub swarm: Vec<SwarmAttachment>,
     /// The networks to connect to, starting with the one in `network`. Empty when sharing another container's network.
     pub attachments: Vec<Attachment>,
@@ -61,6 +61,6 @@ pub struct Update {
     pub resources: Resources,
     /// The new restart policy, if any.
     pub restart: Option<RestartPolicy>,
-    /// The `HostConfig` fields to update for `inspect`.
+    /// The `HostConfig` fields to update, so that `inspect` shows the new values.
     pub host_json: Map<String, Value>,
 }

@@ -108,7 +108,7 @@ impl Engine {
         loop {
             tokio::select! {
                 () = tokio::time::sleep(wait) => {}
-                // A stop, start or removal cancelled this restart.
+                // The container was stopped, started or removed during the delay, which cancels this restart.
                 () = waiting.notified() => return,
             }
             let _busy = entry.busy.lock().await;

@@ -1,4 +1,4 @@
-//! Converts settings shared by services and standalone containers into the runtime's types.
+//! Converts the settings that services and standalone containers have in common into the container runtime's types.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -12,7 +12,7 @@ fn invalid(message: impl Into<String>) -> Error {
     Error::new(Kind::InvalidArgument, message)
 }
 
-/// Converts a health check. Zero values are inherited from the image.
+/// Converts a health check to the container runtime's type. A field that is zero inherits its value from the image.
 pub fn healthcheck(from: &HealthConfig) -> Healthcheck {
     let some = |duration: Duration| (!duration.is_zero()).then_some(duration);
     Healthcheck {
@@ -25,7 +25,7 @@ pub fn healthcheck(from: &HealthConfig) -> Healthcheck {
     }
 }
 
-/// Converts a ulimit.
+/// Converts a ulimit to the container runtime's type.
 pub fn ulimit(from: &Ulimit) -> container_runtime::config::Ulimit {
     container_runtime::config::Ulimit { name: from.name.clone(), soft: from.soft, hard: from.hard }
 }
@@ -40,8 +40,8 @@ pub fn extra_host(name: &str, address: &str) -> Result<HostEntry> {
     }
 }
 
-/// Validates a log driver's options and converts them to log limits. The runtime stores the logs itself for every
-/// driver.
+/// Validates a log driver's options and converts them to log size limits. Whichever driver is chosen, the container
+/// runtime stores the logs itself.
 pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<LogLimits> {
     if !["", "json-file", "local"].contains(&driver) {
         return Err(invalid(format!("logger: no log driver named '{driver}' is registered")));

@@ -23,7 +23,7 @@ pub struct Volume {
 }
 
 /// The volumes of a node. Users on the node can modify a volume's contents and create symlinks there, so every path is
-/// resolved in the host's mount namespace instead of the daemon's.
+/// resolved in those users' mount namespace instead of the daemon's.
 #[derive(Debug)]
 pub struct Volumes {
     dir: PathBuf,

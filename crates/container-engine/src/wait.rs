@@ -7,12 +7,12 @@ use super::Engine;
 /// The condition to wait for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub enum WaitCondition {
-    /// The container isn't running. This is met immediately if it is already stopped.
+    /// Wait until the container isn't running. This returns immediately if it is already stopped.
     #[default]
     NotRunning,
-    /// The container's next exit, even if the container hasn't been started yet.
+    /// Wait for the container's next exit, even if the container hasn't been started yet.
     NextExit,
-    /// The container has been removed.
+    /// Wait until the container has been removed.
     Removed,
 }
 

@@ -1,4 +1,5 @@
-//! Linux capabilities: Docker's default set, `--cap-add` and `--cap-drop`, and restricting a process to a set.
+//! Linux capabilities: Docker's default set, `--cap-add` and `--cap-drop`, and restricting a process to a set of
+//! capabilities.
 
 use nix::errno::Errno;
 use nix::libc;
@@ -82,8 +83,8 @@ impl Caps {
         number(name).is_some_and(|number| self.0 & (1 << number) != 0)
     }
 
-    /// Drops all capabilities that aren't in this set from the bounding set. The bounding set limits this process and
-    /// its children, whichever user they run as.
+    /// Restricts the process's bounding set to the capabilities in `self`. The bounding set limits this process and its
+    /// children, whichever user they run as.
     pub(crate) fn limit_bounding_set(self) -> nix::Result<()> {
         for number in 0..u64::BITS {
             // SAFETY: neither call takes a pointer.
@@ -92,7 +93,7 @@ impl Caps {
                     Errno::result(unsafe { libc::prctl(libc::PR_CAPBSET_DROP, number, 0, 0, 0) })?;
                 }
                 0 | 1 => {}
-                // This is past the last capability that the kernel supports.
+                // The capability number is higher than any that this kernel supports.
                 _ => break,
             }
         }

@@ -68,13 +68,13 @@ pub struct ContainerConfig {
     pub seccomp_unconfined: bool,
     /// Mount the root filesystem read-only.
     pub read_only: bool,
-    /// Namespaced kernel parameters.
+    /// Kernel parameters (sysctls) to set in the container's namespaces.
     pub sysctls: BTreeMap<String, String>,
     /// Per-process resource limits.
     pub ulimits: Vec<Ulimit>,
     /// Extra entries for `/etc/hosts`.
     pub extra_hosts: Vec<HostEntry>,
-    /// DNS settings. Each non-empty field overrides the corresponding part of the host's `/etc/resolv.conf`.
+    /// DNS settings. Each non-empty field overrides the corresponding part of the node's `/etc/resolv.conf`.
     pub dns: Dns,
     /// Resource limits. They are enforced only if the runtime uses cgroups.
     pub resources: Resources,
@@ -97,11 +97,11 @@ pub struct Mount {
     pub target: String,
     /// Whether the mount is read-only.
     pub read_only: bool,
-    /// The source of the mount.
+    /// What to mount.
     pub source: MountSource,
 }
 
-/// The source of a [`Mount`].
+/// What a [`Mount`] makes available in the container.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum MountSource {
     /// A file or directory on the node. It must exist.
@@ -120,7 +120,7 @@ pub enum MountSource {
     Tmpfs {
         /// The size limit in bytes, or `None` for no limit.
         size: Option<u64>,
-        /// The permission bits of the root directory. Defaults to 1777.
+        /// The permission bits of the filesystem's top-level directory. Defaults to 1777.
         mode: Option<u32>,
     },
 }
@@ -219,7 +219,7 @@ impl Default for LogLimits {
 /// A container's network namespace.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub enum Network {
-    /// A new namespace that contains only `lo`, which is up.
+    /// A new namespace that contains only the loopback interface, which is up.
     #[default]
     New,
     /// The daemon's network namespace.

@@ -1,5 +1,5 @@
-//! Opens untrusted paths (from an image or a container) with a given directory as `/`, so that symlinks can't escape
-//! it.
+//! Opens untrusted paths (from an image or a container) as if a given directory were `/`, so that symlinks can't lead
+//! out of that directory.
 
 use std::os::fd::{AsFd, OwnedFd};
 
@@ -11,7 +11,7 @@ use nix::sys::statfs::fstatfs;
 
 /// The maximum number of retries after `EAGAIN`. openat2(2) returns that error if a rename or mount happens anywhere on
 /// the machine while the kernel resolves `..`, because the kernel then can't be sure that the path stayed inside the
-/// root. Each attempt takes microseconds.
+/// root directory. Each attempt takes microseconds.
 const MAX_RETRIES: u32 = 10_000;
 
 /// Opens `path` as if `root` were `/`. `mode` applies to newly created files.

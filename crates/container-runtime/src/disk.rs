@@ -5,8 +5,8 @@ use std::fs;
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 
-/// The maximum number of files to visit, so that a huge directory tree can't stall the daemon. The size reported for
-/// such a tree is too low.
+/// The maximum number of files to visit, so that a huge directory tree can't stall the daemon. If a tree has more
+/// files, its size is underreported.
 const MAX_FILES: usize = 1_000_000;
 
 /// Returns the total apparent size of all files under a directory. Hard-linked files count once, and unreadable entries

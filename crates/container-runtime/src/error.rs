@@ -10,7 +10,8 @@ use image_reference::ReferenceError;
 pub enum Kind {
     /// The named container, image or exec does not exist (404).
     NotFound,
-    /// The request conflicts with the current state, such as a name or image in use or a stopped container (409).
+    /// The request conflicts with the current state (409). For example, the name or image is in use, or the container
+    /// is stopped.
     Conflict,
     /// The object exists, but the user may not modify it or take it over (403).
     Forbidden,

@@ -17,8 +17,8 @@ use serde::{Deserialize, Serialize};
 use crate::descriptor;
 use crate::error::{Context, Error, Result};
 
-/// The environment variable that holds the PID of the host's init process, in the daemon's PID namespace. If it is
-/// unset, the daemon runs directly on the host.
+/// The environment variable that identifies the [`Host`] namespaces. It holds the PID of their init process, as the
+/// daemon sees it. If the variable is unset, the daemon runs in the same namespaces as the node's users.
 pub const HOST: &str = "SWARMLAB_HOST";
 
 /// Opens a pidfd. It becomes readable when the process exits, and can be passed to `setns` to join its namespaces.
@@ -37,26 +37,26 @@ pub struct Host {
 }
 
 impl Host {
-    /// Returns the host named by [`HOST`], if the variable is set.
+    /// Returns the namespaces that the [`HOST`] environment variable identifies, if it is set.
     pub fn from_environment() -> Option<Self> {
         std::env::var(HOST).ok()?.parse().ok().map(|first| Self { first })
     }
 
-    /// Returns the path of the host's user namespace.
+    /// Returns the path of the user namespace in which the node's users run.
     pub fn users(self) -> std::path::PathBuf {
         format!("/proc/{}/ns/user", self.first).into()
     }
 
-    /// Opens a pidfd of the host's init process, for `setns`. The PID can't have been reused, because the whole node
-    /// stops when that process exits.
+    /// Opens a pidfd of the init process of these namespaces, for `setns`. The PID can't have been reused, because the
+    /// whole node stops when that process exits.
     pub(crate) fn open(self) -> nix::Result<OwnedFd> {
         open_process(self.first)
     }
 
-    /// Runs `work` in the host's mount namespace, with the daemon's privileges.
+    /// Runs `work` in the mount namespace that the node's users see, with the daemon's privileges.
     ///
     /// # Errors
-    /// Fails if the host no longer exists.
+    /// Fails if these namespaces no longer exist.
     pub fn on<T: Send>(self, work: impl FnOnce() -> T + Send) -> Result<T> {
         let on_thread = || -> nix::Result<T> {
             let host = self.open()?;
@@ -70,7 +70,7 @@ impl Host {
             .context(|| "failed to enter the host's mount namespace".into())
     }
 
-    /// Translates `pid` from the daemon's PID namespace to the host's. Users on the node see the host's PIDs.
+    /// Translates `pid` from the daemon's PID namespace to the PID that users on the node see.
     pub fn number_of(self, pid: i32) -> i32 {
         let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap_or_default();
         // `NSpid` lists the process's PID in each namespace, from the reading process's namespace to the innermost one.
@@ -85,16 +85,17 @@ impl Host {
             .find(|pid| *pid != number && self.number_of(*pid) == number)
     }
 
-    /// Joins the host's user, PID and IPC namespaces. Call this in a forked process, whose children will then run on
-    /// the host. The forked process can still see the daemon's files, so it is made non-dumpable to keep processes on
-    /// the host from inspecting it.
+    /// Joins the user, PID and IPC namespaces of this `Host`. Call this in a forked process, whose children will then
+    /// run in those namespaces. The forked process can still see the daemon's files, so it is made non-dumpable, which
+    /// stops other processes in those namespaces from inspecting it.
     pub(crate) fn enter(self) -> nix::Result<()> {
         nix::sys::prctl::set_dumpable(false)?;
         setns(self.open()?, CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWIPC)
     }
 
-    /// Creates a mount namespace and mounts the host's `/proc` in it. The namespace's mounts are locked for any process
-    /// that inherits them. Call this in a child process created after `enter`.
+    /// Creates a mount namespace, and mounts a `/proc` in it for the PID namespace of the `Host`. The kernel locks
+    /// these mounts for any process that inherits them, so that process can't unmount them. Call this in a child
+    /// process created after `enter`.
     pub(crate) fn set_up_mounts() -> nix::Result<()> {
         unshare(CloneFlags::CLONE_NEWNS)?;
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
@@ -102,8 +103,8 @@ impl Host {
     }
 }
 
-/// Translates a PID reported by Docker on this node into the caller's PID namespace. Returns `None` if the process has
-/// exited.
+/// Translates a PID that the Docker API reports on this node into the caller's PID namespace. Returns `None` if the
+/// process has exited.
 pub fn process(known_as: i32) -> Option<i32> {
     match Host::from_environment() {
         Some(host) => host.process(known_as),
@@ -111,7 +112,8 @@ pub fn process(known_as: i32) -> Option<i32> {
     }
 }
 
-/// Runs `work` through [`Host::on`], or directly if there is no separate host.
+/// Runs `work` in the mount namespace that the node's users see, using [`Host::on`]. If `host` is `None`, runs `work`
+/// directly.
 pub fn on_host<T: Send>(host: Option<Host>, work: impl FnOnce() -> T + Send) -> Result<T> {
     match host {
         Some(host) => host.on(work),

@@ -32,7 +32,7 @@ impl fmt::Display for ContainerId {
     }
 }
 
-/// Returns 64 random hexadecimal digits. Fails only if the system's random source is unavailable.
+/// Returns 64 random hexadecimal digits. Fails only if the system's random number generator is unavailable.
 pub fn random_id() -> Result<String> {
     use std::io::Read;
     let mut bytes = [0; 32];

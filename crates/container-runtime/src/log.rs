@@ -2,9 +2,11 @@
 //!
 //! A record is a 16-byte header (magic, stream, flags, length, time in nanoseconds) followed by one line, or by part of
 //! a line longer than 16 KiB. Files have increasing numbers and the oldest are deleted, so a file is never renamed
-//! under a reader. Each run starts a new file, so a record truncated by a crash is always the last in its file.
+//! while it is being read. Each run of the container starts a new file, so a record truncated by a crash is always the
+//! last in its file.
 //!
-//! Readers don't wait for new data here. The shim notifies followers when the log grows.
+//! The reader in this module doesn't wait for new data. Instead, the shim notifies clients that follow the log when it
+//! grows.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};
@@ -197,7 +199,8 @@ impl LogReader {
         Ok(false)
     }
 
-    /// Returns a reader positioned at the last `lines` lines that `keep` accepts.
+    /// Returns a reader that starts `lines` lines before the end of the log, counting only the lines that `keep`
+    /// accepts.
     pub(crate) fn tail(dir: &Path, lines: usize, keep: impl Fn(&LogEntry) -> bool) -> Result<LogReader> {
         let mut scan = LogReader::open(dir);
         // Track only the start offsets of the last `lines` lines, so that memory use doesn't grow with the log.

@@ -3,11 +3,13 @@
 
 use nix::libc;
 
-/// The size of the stack range to release, and the margin below the caller's frame that is kept.
+/// How many bytes of unused stack to release. The next constant is how many bytes to keep just below the caller's stack
+/// frame.
 const STACK_RANGE: usize = 512 << 10;
 const STACK_MARGIN: usize = 16 << 10;
 
-/// Returns free heap pages to the kernel. On the main thread, it also releases unused stack pages. Takes about 0.1 ms.
+/// Gives free heap memory back to the kernel. On the main thread, this also releases unused stack memory. Takes about
+/// 0.1 ms.
 pub fn give_back() {
     #[cfg(target_env = "gnu")]
     // SAFETY: `malloc_trim` only releases unused memory and is thread-safe.

@@ -38,7 +38,7 @@ impl Tree {
             let result = unsafe { libc::syscall(libc::SYS_fsconfig, fresh.as_raw_fd(), command, name, value, 0) };
             Errno::result(result).map(drop)
         };
-        // Set the source, which the `mount` command shows in its device column.
+        // Set the mount's `source` option, which the `mount` command shows in its device column.
         configure(libc::FSCONFIG_SET_STRING, c"source".as_ptr(), kind.as_ptr())?;
         for (name, value) in options {
             let value = CString::new(*value).map_err(|_| Errno::EINVAL)?;
@@ -60,12 +60,12 @@ impl Tree {
         Errno::result(moved).map(drop)
     }
 
-    /// Returns whether the root of the tree is a directory.
+    /// Returns whether the top of the mount tree is a directory.
     pub(crate) fn is_dir(&self) -> nix::Result<bool> {
         Ok(kind(&self.0)? == SFlag::S_IFDIR)
     }
 
-    /// Returns whether the root of the tree is a device node.
+    /// Returns whether the top of the mount tree is a device node.
     pub(crate) fn is_device(&self) -> nix::Result<bool> {
         Ok(matches!(kind(&self.0)?, SFlag::S_IFCHR | SFlag::S_IFBLK))
     }

@@ -1,5 +1,5 @@
-//! A stub for the `seccomp` module on 32-bit x86, where filters can't be built. That target is only used by the
-//! emulated machines that run in the book's web pages.
+//! A stub for the `seccomp` module on 32-bit x86, where seccomp filters can't be built. That target is only used by the
+//! emulated machines that run in the browser in the online book.
 
 use std::convert::Infallible;
 

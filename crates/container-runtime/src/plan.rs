@@ -30,7 +30,7 @@ pub(crate) struct Plan {
     pub id: String,
     /// The directory that holds the image layers.
     pub layers_dir: PathBuf,
-    /// Names in `layers_dir`, topmost first.
+    /// The names of the container's layer directories in `layers_dir`, topmost first.
     pub layers: Vec<String>,
     pub args: Vec<String>,
     pub env: Vec<String>,
@@ -62,12 +62,13 @@ pub(crate) struct Plan {
     pub cgroup: Option<String>,
     pub oom_score_adj: Option<i32>,
     pub network: Network,
-    /// The path of another container's network namespace to join.
+    /// The path of the network namespace to join, if the container shares another container's network.
     #[serde(default)]
     pub network_path: Option<PathBuf>,
     #[serde(rename = "powers")]
     pub privilege: Privilege,
-    /// The namespaces of the node's host, in which the container is created. `None` means the shim's own namespaces.
+    /// The namespaces in which the node's users run and the container is created. `None` means the shim's own
+    /// namespaces.
     #[serde(default)]
     pub host: Option<Host>,
     pub log: LogLimits,

@@ -1,4 +1,4 @@
-//! Detects whether the daemon is real root or root in a user namespace.
+//! Detects whether the daemon is the machine's real root user, or is root only inside a user namespace.
 
 use std::fs;
 
@@ -10,11 +10,11 @@ const REQUIRED_IDS: u32 = 1 << 16;
 /// The kind of root privilege that a process has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Privilege {
-    /// Real root on the machine.
+    /// The machine's real root user.
     Machine,
-    /// Root in a user namespace that maps other users too.
+    /// The root user of a user namespace that also maps other users.
     Namespace,
-    /// Root in a user namespace that has no other usable users.
+    /// The root user of a user namespace that has no other usable users.
     Alone,
 }
 
@@ -39,7 +39,7 @@ impl Privilege {
         }
     }
 
-    /// Returns whether the process is root only within a user namespace.
+    /// Returns whether the process has root privileges only inside a user namespace, and not on the whole machine.
     pub fn is_confined(self) -> bool {
         self != Self::Machine
     }

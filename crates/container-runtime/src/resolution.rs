@@ -1,18 +1,19 @@
 //! Generates a container's `/etc/resolv.conf` and the upstream servers of its embedded DNS server. This module does no
 //! I/O.
 //!
-//! The rules are Docker's, as observed with 28.x. The host's file is the base, and `--dns`, `--dns-search` and
-//! `--dns-option` each replace their part of it. The rest depends on the [`NameService`]. Docker's trailing comments
-//! are reproduced too, because they show where the lines come from.
+//! The rules are Docker's, as observed with 28.x. The node's `resolv.conf` is the starting point, and `--dns`,
+//! `--dns-search` and `--dns-option` each replace the corresponding part of it. The rest depends on the
+//! [`NameService`]. The comments that Docker appends to the file are reproduced too, because they show where the lines
+//! come from.
 //!
-//! Docker preserves a user's edits to the file across restarts. This runtime rewrites it on every start.
+//! Docker preserves a user's edits to the file across restarts. This runtime rewrites the file on every start.
 
 use std::fmt::Write;
 use std::net::{IpAddr, SocketAddr};
 
 use crate::config::{Dns, HostEntry};
 
-/// Docker's fallback DNS servers, used if none of the host's servers is reachable from a container.
+/// Docker's fallback DNS servers, used if none of the node's DNS servers is reachable from a container.
 const FALLBACK: [IpAddr; 2] =
     [IpAddr::V4(std::net::Ipv4Addr::new(8, 8, 8, 8)), IpAddr::V4(std::net::Ipv4Addr::new(8, 8, 4, 4))];
 /// The additional fallback servers for networks with IPv6.
@@ -26,10 +27,11 @@ const EMBEDDED: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(127, 0, 0, 11));
 /// The DNS service that a container uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NameService {
-    /// The host's own resolver configuration, for a container that shares its network (`--network host`).
+    /// The node's own resolver configuration, for a container that shares the node's network (`--network host`).
     Machine,
-    /// The host's DNS servers, queried directly, as on Docker's `bridge` and `none` networks. Loopback addresses are
-    /// omitted because they refer to the host. IPv6 addresses are omitted unless the network has IPv6.
+    /// The node's DNS servers, queried directly, as on Docker's `bridge` and `none` networks. Loopback addresses are
+    /// omitted, because a container can't reach the node through them. IPv6 addresses are omitted unless the network
+    /// has IPv6.
     Direct {
         /// Whether the container's network has IPv6.
         ipv6: bool,
@@ -43,8 +45,8 @@ pub enum NameService {
 pub struct Resolution {
     /// The contents of `/etc/resolv.conf`.
     pub resolv_conf: String,
-    /// For [`NameService::Embedded`], the servers that resolve names which the embedded server doesn't know. These
-    /// queries are sent from the node, not from the container. Otherwise empty.
+    /// The servers to which the embedded DNS server forwards queries that it can't answer. These queries are sent from
+    /// the node, not from the container. Empty unless the service is [`NameService::Embedded`].
     pub upstream: Vec<SocketAddr>,
 }
 
@@ -90,7 +92,7 @@ impl Settings {
     }
 }
 
-/// Builds a container's DNS configuration from the text of the host's `resolv.conf` (empty if there is none) and the
+/// Builds a container's DNS configuration from the text of the node's `resolv.conf` (empty if there is none) and the
 /// container's overrides.
 pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolution {
     let nothing_given = given.servers.is_empty() && given.search.is_empty() && given.options.is_empty();
@@ -134,7 +136,7 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
             kind = " (internal resolver)";
             let servers = std::mem::replace(&mut settings.servers, vec![EMBEDDED]);
             // If 127.0.0.11 is given with `--dns`, it refers to the embedded server itself and can't be an upstream
-            // server. In the host's `resolv.conf`, the same address is an ordinary server.
+            // server. In the node's `resolv.conf`, the same address is an ordinary server.
             let usable = |address: &IpAddr| *address != EMBEDDED || given.servers.is_empty();
             upstream = servers.iter().copied().filter(usable).map(|address| SocketAddr::new(address, 53)).collect();
             if servers.is_empty() {
@@ -321,7 +323,7 @@ mod tests {
     }
 
     proptest! {
-        /// The generated file is well-formed regardless of what the host's file contains.
+        /// The generated file is well-formed regardless of what the node's `resolv.conf` contains.
         #[test]
         fn any_host_file_yields_a_valid_resolv_conf(text in "(?s).{0,300}", embedded in any::<bool>()) {
             let service = if embedded { NameService::Embedded } else { BRIDGE };

@@ -1,7 +1,7 @@
 //! Mounts a container's overlay root filesystem in the shim's mount namespace, and looks up or creates files in it.
 //!
-//! The kernel resolves every path with the container's root as `/`, so an image's symlinks can't escape. Mounts on top
-//! of the overlay are made in `shim::inside`.
+//! The kernel resolves every path as if the container's root directory were `/`, so an image's symlinks can't lead
+//! outside it. Mounts on top of the overlay are made in `shim::inside`.
 
 use std::fs::{self, File};
 use std::io::Read;
@@ -38,8 +38,9 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
     // The root directory of the overlay takes its mode from the upper directory.
     fs::set_permissions(dir.join("upper"), fs::Permissions::from_mode(0o755))
         .context(|| "failed to set the permissions of the writable layer".into())?;
-    // Use relative layer names and a descriptor for the container's directory. Mount options are limited to one page,
-    // and commas or colons in the state directory's path would otherwise need escaping.
+    // Use relative layer names, and refer to the container's directory by file descriptor. This keeps the mount options
+    // within their size limit of one memory page, and avoids having to escape commas or colons in the state directory's
+    // path.
     let dir_file = File::open(dir).context(|| format!("failed to open {}", dir.display()))?;
     std::env::set_current_dir(&plan.layers_dir).context(|| format!("failed to enter {}", plan.layers_dir.display()))?;
     let fd = dir_file.as_raw_fd();
@@ -75,9 +76,9 @@ pub(crate) fn no_such_source(path: &Path) -> Error {
     Error::invalid(format!("invalid mount config for type \"bind\": bind source path does not exist: {path}"))
 }
 
-/// Mounts the host paths that the container uses under `dir/host`, and rewrites `plan` to use these mounts. The
-/// original paths would resolve differently in the shim's namespace, where their symlinks could reach the daemon's
-/// files.
+/// Mounts the source of each bind mount and volume under `dir/host`, resolving its path as the node's users see it.
+/// Then rewrites `plan` to use these mounts. The original paths would resolve differently in the shim's namespace,
+/// where their symlinks could reach the daemon's files.
 pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let Some(host) = plan.host else { return Ok(()) };
     let paths = plan.mounts.iter_mut().filter_map(|mount| match &mut mount.source {
@@ -144,7 +145,7 @@ impl Root {
         Some(String::from_utf8_lossy(&text).into_owned())
     }
 
-    /// Creates a directory and its parents, resolving symlinks inside the root.
+    /// Creates a directory and its parents. Symlinks are resolved as if this `Root` directory were `/`.
     pub(crate) fn mkdir_all(&self, path: &str, mode: u32) -> Result<OwnedFd> {
         let mut so_far = String::new();
         let mut dir = self
@@ -252,7 +253,8 @@ fn lookup_user(passwd: &str, group: &str, spec: &str, extra: &[String]) -> Resul
     let gid = match wanted_group {
         Some(g) if !g.is_empty() => gid_of(g)?,
         _ => {
-            // As `login` does, add the groups that list the user. This is skipped if a group was given explicitly.
+            // As `login` does, add every group that lists the user as a member. This is skipped if a group was given
+            // explicitly.
             for f in group.lines().map(|l| l.split(':').collect::<Vec<_>>()) {
                 if f.len() >= 4
                     && name.is_some_and(|n| f[3].split(',').any(|m| m == n))
@@ -343,8 +345,8 @@ fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
 }
 
 fn copy_owner(meta: &fs::Metadata, to: &File) -> std::io::Result<()> {
-    // Ignore errors. If the user namespace maps only one UID, changing the owner fails, but root owns everything
-    // anyway.
+    // Ignore errors. Changing the owner fails if the user namespace maps only one UID, but in that case the root user
+    // owns every file anyway.
     let _ = std::os::unix::fs::fchown(to, Some(meta.uid()), Some(meta.gid()));
     to.set_permissions(fs::Permissions::from_mode(meta.mode() & 0o7777))
 }

@@ -1,9 +1,10 @@
-//! The default seccomp filter. It blocks the system calls that [Docker's default
-//! profile](https://docs.docker.com/engine/security/seccomp/) blocks, most importantly the creation of user namespaces,
-//! which exposes much of the kernel to unprivileged code.
+//! The default seccomp filter. It blocks the same system calls as [Docker's default
+//! profile](https://docs.docker.com/engine/security/seccomp/). Most importantly, it blocks the creation of user
+//! namespaces, which would expose much of the kernel to unprivileged code.
 //!
-//! Docker uses an allowlist and this is a denylist, so a system call that neither knows about is allowed here. Custom
-//! profiles are not supported. Programs built for a different architecture than the node's can't run under the filter.
+//! Docker uses an allowlist and this filter is a denylist, so a system call that is on neither list is allowed here.
+//! Custom profiles are not supported. Programs built for a different architecture than the node's can't run under the
+//! filter.
 
 use std::collections::BTreeMap;
 
@@ -100,8 +101,8 @@ fn filters(caps: Caps) -> Result<Vec<BpfProgram>, Error> {
             SeccompRule::new(vec![set])
         };
         refused.insert(libc::SYS_clone, NAMESPACES.iter().map(rule).collect::<Result<_, _>>()?);
-        // `clone3` passes its flags in memory, which seccomp can't inspect. On `ENOSYS`, C libraries fall back to
-        // `clone`.
+        // `clone3` passes its flags in memory, which seccomp can't inspect. Make it fail with `ENOSYS`, so that C
+        // libraries fall back to `clone`.
         filters.push(program(BTreeMap::from([(libc::SYS_clone3, Vec::new())]), libc::ENOSYS)?);
     }
     filters.push(program(refused, libc::EPERM)?);

@@ -8,20 +8,21 @@ use crate::attributes::{self, Attributes};
 use crate::filter::head;
 use crate::{Message, Request};
 
-/// `NFNL_SUBSYS_CTNETLINK` with `IPCTNL_MSG_CT_GET` and `IPCTNL_MSG_CT_DELETE`
+/// The message types for getting and deleting entries: `IPCTNL_MSG_CT_GET` and `IPCTNL_MSG_CT_DELETE` in the
+/// `NFNL_SUBSYS_CTNETLINK` subsystem.
 const GET: u16 = 1 << 8 | 1;
 const DELETE: u16 = 1 << 8 | 2;
-/// `CTA_*`
+/// The attribute types of a conntrack entry (`CTA_*`).
 const TUPLE_ORIGINAL: u16 = 1;
 const TUPLE_REPLY: u16 = 2;
 const PROTOCOL_INFO: u16 = 4;
 const ID: u16 = 12;
 const ZONE: u16 = 18;
-/// `CTA_TUPLE_*`
+/// The attribute types inside a tuple, which describes one direction of a connection (`CTA_TUPLE_*`).
 const ADDRESSES: u16 = 1;
 const PORTS: u16 = 2;
 
-/// `TCP_CONNTRACK_TIME_WAIT`, `TCP_CONNTRACK_CLOSE`
+/// The TCP states in which a connection counts as closed: `TCP_CONNTRACK_TIME_WAIT` and `TCP_CONNTRACK_CLOSE`.
 const CLOSED_STATES: [u8; 2] = [7, 8];
 
 /// Returns a request that lists the connections of one address family (`AF_INET` or `AF_INET6`).
@@ -49,8 +50,8 @@ pub struct Connection {
     /// The reply direction. If destination NAT was applied to the connection, the reply's source differs from the
     /// destination in `asked`.
     pub answer: Direction,
-    /// Whether this is a closed TCP connection. The entry lingers but blocks nothing, because a new connection from the
-    /// same port replaces it.
+    /// Whether this is a closed TCP connection. The entry stays in the table for a while, but it doesn't block a new
+    /// connection from the same port, which replaces it.
     pub ended: bool,
     /// The attributes that identify the entry to the kernel. A new connection that replaces a closed one may have the
     /// same values.

@@ -17,14 +17,14 @@ pub type Mac = [u8; 6];
 const CREATE: i32 = libc::NLM_F_CREATE;
 const EXCLUSIVE: i32 = libc::NLM_F_EXCL;
 const REPLACE: i32 = libc::NLM_F_REPLACE;
-/// `NDA_MASTER`
+/// The attribute that identifies the bridge of a forwarding database entry (`NDA_MASTER`).
 const NEIGHBOUR_MASTER: u16 = 9;
-/// `VETH_INFO_PEER`
+/// The attribute that describes the other end of a veth pair (`VETH_INFO_PEER`).
 const VETH_PEER: u16 = 1;
-/// `IFLA_BR_FORWARD_DELAY`, `IFLA_BR_STP_STATE`
+/// The attribute types of a bridge (`IFLA_BR_FORWARD_DELAY`, `IFLA_BR_STP_STATE`).
 const BRIDGE_FORWARD_DELAY: u16 = 1;
 const BRIDGE_STP: u16 = 5;
-/// `IFLA_VXLAN_*`
+/// The attribute types of a VXLAN link (`IFLA_VXLAN_*`).
 const VXLAN_ID: u16 = 1;
 const VXLAN_LOCAL: u16 = 4;
 const VXLAN_LEARNING: u16 = 7;
@@ -32,17 +32,17 @@ const VXLAN_PROXY: u16 = 11;
 const VXLAN_PORT: u16 = 15;
 const VXLAN_LOCAL_6: u16 = 17;
 const VXLAN_UDP_CHECKSUM: u16 = 18;
-/// `IFLA_BRPORT_*`
+/// The attribute types of a bridge port (`IFLA_BRPORT_*`).
 const PORT_HAIRPIN: u16 = 4;
 const PORT_LEARNING: u16 = 8;
 const PORT_FLOODING: u16 = 9;
 const PORT_ISOLATED: u16 = 33;
-/// `TCA_NETEM_LATENCY64`, `TCA_NETEM_JITTER64`
+/// The attribute types of the `netem` qdisc (`TCA_NETEM_LATENCY64`, `TCA_NETEM_JITTER64`).
 const NETEM_LATENCY: u16 = 10;
 const NETEM_JITTER: u16 = 11;
-/// `TC_H_ROOT`
+/// The parent handle that selects a link's top-level qdisc (`TC_H_ROOT`).
 const ROOT: u32 = u32::MAX;
-/// `IF_OPER_UNKNOWN`, `IF_OPER_UP`
+/// The operational states of a link (`IF_OPER_UNKNOWN`, `IF_OPER_UP`).
 const OPER_UNKNOWN: u8 = 0;
 const OPER_UP: u8 = 6;
 /// The link flag for "administratively up".
@@ -180,7 +180,7 @@ pub fn change_port(index: u32, port: BridgePort) -> Request {
     Request::new(libc::RTM_SETLINK, 0, link_header(libc::AF_BRIDGE, index, 0, 0), list)
 }
 
-/// `struct ifaddrmsg`
+/// Encodes `struct ifaddrmsg`, the header of an address message.
 fn address_header(ip: IpAddr, prefix: u8, index: u32) -> Vec<u8> {
     // Skip duplicate address detection, so that an IPv6 address is usable immediately.
     let flags = if ip.is_ipv6() { libc::IFA_F_NODAD as u8 } else { 0 };
@@ -286,7 +286,7 @@ pub fn list_forwarding() -> Request {
     Request::list(libc::RTM_GETNEIGH, head, Attributes::new())
 }
 
-/// `struct tcmsg`
+/// Encodes `struct tcmsg`, the header of a traffic control message.
 fn qdisc_header(index: u32) -> Vec<u8> {
     [0, index, 0, ROOT, 0].into_iter().flat_map(u32::to_ne_bytes).collect()
 }

@@ -14,14 +14,14 @@ use crate::attributes::{self, Attributes};
 
 /// The size of `struct nlmsghdr` in bytes.
 const HEADER_SIZE: usize = 16;
-/// The size of the receive buffer. The kernel fills at most half of it per datagram.
+/// The size of the receive buffer. A datagram from the kernel fills at most half of the buffer.
 const RECEIVE_BUFFER_SIZE: usize = 1 << 16;
 /// The receive timeout. The kernel replies immediately, so this only matters if it silently drops a request.
 const RECEIVE_TIMEOUT: TimeVal = TimeVal::new(10, 0);
 /// The maximum number of attempts at a dump (a listing of kernel objects). A dump is retried if a concurrent change
 /// interrupts it.
 const MAX_DUMP_ATTEMPTS: usize = 10;
-/// The message size, in bytes, that fits in the default send buffer.
+/// The size, in bytes, up to which a message fits in the default send buffer.
 const DEFAULT_SEND_LIMIT: usize = 100 << 10;
 /// `NLMSGERR_ATTR_MSG`, the kernel's extended error message.
 const ERROR_MESSAGE: u16 = 1;
@@ -276,7 +276,8 @@ impl Socket {
 
     fn send(&self, bytes: &[u8]) -> Result<(), Error> {
         if bytes.len() > DEFAULT_SEND_LIMIT {
-            // Only the host's root user may exceed `net.core.wmem_max`. For other users, the kernel caps the size.
+            // Only the machine's real root user may make the send buffer larger than `net.core.wmem_max`. For other
+            // users, the kernel caps the buffer at that size.
             if setsockopt(&self.file, sockopt::SndBufForce, &bytes.len()).is_err() {
                 let _ = setsockopt(&self.file, sockopt::SndBuf, &bytes.len());
             }

@@ -24,7 +24,7 @@ use crate::error::{Error, Result};
 
 /// The timeout for each of DNS lookup, TCP connect and TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-/// The timeout for the response to start, and for each further read.
+/// How long to wait for a response to start, and then for each further piece of it.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum upload rate in bytes per second. Slower uploads time out.
 const MIN_UPLOAD_RATE: u64 = 16 << 10;

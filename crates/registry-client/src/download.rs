@@ -16,7 +16,7 @@ use crate::error::{Error, Result};
 use crate::manifest::Descriptor;
 use crate::repository::{Repository, digest};
 
-/// The maximum number of consecutive attempts that make no progress.
+/// How many attempts in a row may make no progress before the download fails.
 const MAX_ATTEMPTS: u32 = 4;
 /// The base delay between attempts. It is multiplied by the attempt number.
 const RETRY_DELAY: Duration = Duration::from_millis(250);

@@ -280,7 +280,7 @@ impl Repository {
     }
 }
 
-/// Builds a query string from the pairs that have a value.
+/// Builds a query string from key-value pairs, skipping pairs whose value is empty.
 fn query(pairs: [(&str, &str); 3]) -> String {
     let given = pairs.iter().filter(|(_, value)| !value.is_empty());
     form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()

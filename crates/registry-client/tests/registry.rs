@@ -13,7 +13,8 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 /// The received requests, each with its request line, headers and body.
 type Seen = Arc<Mutex<Vec<String>>>;
 
-/// Starts a mock registry that responds to each request with the raw, possibly truncated, bytes from `answer`.
+/// Starts a mock registry that responds to each request with the raw bytes that `answer` returns. The bytes may be a
+/// truncated response.
 fn registry(answer: impl Fn(&str, &str) -> Vec<u8> + Send + 'static) -> (String, Seen) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (name, seen) = (listener.local_addr().unwrap().to_string(), Seen::default());

@@ -69,8 +69,8 @@ impl Cache {
         key_of(&[&self.secret.0, &inner])
     }
 
-    /// Finds a local image in which the step `key` follows the same history and layers as in `draft`. Returns the
-    /// step's creation time and its layer, if any.
+    /// Finds a local image that has the same history and layers as `draft`, followed by the step whose cache key is
+    /// `key`. Returns that step's creation time and its layer, if any.
     pub fn find(&self, draft: &Draft, key: &str) -> Option<(String, Option<String>)> {
         let (steps, layers) = (draft.history.len(), draft.layers.len());
         self.images.iter().find_map(|image| {
@@ -116,7 +116,7 @@ mod tests {
         assert_eq!(cache.find(&Draft { layers: vec!["other".into()], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&Draft { history: vec![json!({})], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&image, "d"), None);
-        // A cache entry must stop matching if its layer is swapped for another, even though its keyed hash is
+        // A cache entry must stop matching if its layer is replaced, even though the keyed hash stored in the entry is
         // unchanged.
         cache.images[0].layers[1] = "forged".into();
         assert_eq!(cache.find(&base, "b"), None);

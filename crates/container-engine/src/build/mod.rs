@@ -7,7 +7,7 @@
 //! Intermediate images are removed when the build ends. A failed build leaves nothing behind, unless a command exited
 //! with an error. In that case, as in Docker, the image before that command is kept until a later build gets further.
 //!
-//! HTTP handling is in `http/build.rs`, and the semantics of instructions are in the `dockerfile` crate.
+//! HTTP handling is in the `engine-api` crate, and the semantics of instructions are in the `dockerfile` crate.
 
 mod cache;
 mod steps;
@@ -91,9 +91,9 @@ pub struct Build {
     output: BuildOutput,
     /// The build arguments that have been declared by an `ARG`.
     used: BTreeSet<String>,
-    /// The images that were stored for steps and stages.
+    /// The IDs of the images that this build has stored for its steps and stages.
     stored: Vec<String>,
-    /// The length of `stored` at the start of each stage.
+    /// For each stage, the index in `stored` at which the stage's images start.
     stage_starts: Vec<usize>,
     cache: Cache,
 }
@@ -194,8 +194,8 @@ impl Build {
         self.output.send(line).await.map_err(|_| "the build was cancelled".to_owned().into())
     }
 
-    /// Runs all stages. Returns the image ID and the images to keep, which include each stage's image for the build
-    /// cache.
+    /// Runs all stages. Returns the final image's ID and the images to keep. The last image of each stage is kept for
+    /// the build cache.
     async fn stages(&mut self) -> std::result::Result<(String, Vec<String>), BuildError> {
         let steps = std::mem::take(&mut self.file.steps);
         let (mut stages, mut global_args): (Vec<Stage>, BTreeMap<String, String>) = (Vec::new(), BTreeMap::new());
@@ -328,7 +328,7 @@ impl Build {
         self.store_with(import, draft)
     }
 
-    /// Like `store`, for a draft whose new layers are staged in a pending import.
+    /// Like `store`, but for a draft whose new layers are still in `import` and not yet in the image store.
     fn store_with(&mut self, import: ImageImport, draft: &Draft) -> Result<String> {
         let id = draft.id();
         let mut in_progress = lock(&self.engine.inner.in_progress);
@@ -366,7 +366,8 @@ impl Engine {
         self.is_used_by_build(image)
     }
 
-    /// Removes each image kept from a failed build if one of `images` supersedes it, by starting with the same steps.
+    /// Removes the images left over from failed builds that are now superseded. A leftover image is superseded if one
+    /// of `images` starts with the same steps.
     fn remove_superseded_images(&self, images: &[String]) {
         let store = self.inner.runtime.images();
         let newer = images.iter().filter_map(|id| store.resolve(id).ok());
@@ -377,7 +378,7 @@ impl Engine {
             let is_part =
                 |image: &Draft| image.history.starts_with(&draft.history) && image.layers.starts_with(&draft.layers);
             let superseded = old.tags.is_empty() && !images.contains(id) && newer.iter().any(is_part);
-            // Removal fails if a container now uses the image. In that case, the image stays in the list.
+            // Removal fails if a container now uses the image. In that case, the image stays in the `unfinished` set.
             !(superseded && self.inner.runtime.remove_image(id, false).is_ok())
         });
     }
@@ -393,7 +394,7 @@ impl Engine {
         }
         in_progress.remove(id);
         let images = self.inner.runtime.images();
-        // The image may have been tagged in the meantime.
+        // Don't remove an image that has been tagged since the build stored it.
         if !keep
             && images.inspect(id).is_ok_and(|image| image.tags.is_empty())
             && let Err(error) = images.remove(id, false, &BTreeMap::new())

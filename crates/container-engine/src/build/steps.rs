@@ -87,7 +87,7 @@ impl Build {
         let import: ImageImport = self.engine.runtime().images().begin_import()?;
         let (import, layer) = self.engine.runtime().add_layer(id, import, latest).await?;
         self.record_step(draft, now(), by, key, layer.map(|layer| layer.diff_id));
-        // Store an image now, because the store only keeps layers that belong to an image.
+        // Store an image now, because the image store only keeps layers that belong to an image.
         self.store_with(import, draft).map(drop).map_err(Into::into)
     }
 

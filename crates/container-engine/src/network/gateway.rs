@@ -1,5 +1,5 @@
-//! Manages `docker_gwbridge`, which gives overlay-only containers external connectivity and connects the ingress
-//! network to the node. It is created on first use.
+//! Manages the `docker_gwbridge` network, which is created on first use. It connects the ingress network to the node,
+//! and gives external connectivity to containers that are only on overlay networks.
 
 use std::net::SocketAddr;
 use std::sync::atomic::Ordering;
@@ -66,7 +66,8 @@ impl Networks {
 
     /// Forwards the ports in `rules` from the node to the ingress network. `None` forwards no ports.
     ///
-    /// The ports are reserved like container ports. A port that is already in use is left to its owner, with a warning.
+    /// The ports are reserved like container ports. If a port is already in use, it can't be reserved, and a warning is
+    /// logged.
     pub async fn hand_over(&self, rules: Option<IngressRules>) -> Result<()> {
         let mut driver = self.driver.lock().await;
         let before = self.filter.lock().await.set_ingress(rules.clone());

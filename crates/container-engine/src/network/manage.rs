@@ -81,7 +81,7 @@ impl Networks {
         lock(&self.registry).all()
     }
 
-    /// Creates a network. Holding the driver's lock ensures that no two networks get the same name or subnet.
+    /// Creates a network. This holds the bridge driver's lock, so that no two networks get the same name or subnet.
     async fn make(&self, definition: Definition, name: &str, requested: &[IpamConfig]) -> Result<LocalNetwork> {
         let mut driver = self.driver.lock().await;
         let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;

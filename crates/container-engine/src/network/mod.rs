@@ -124,7 +124,7 @@ fn internal(error: impl std::fmt::Display) -> Error {
     Error::new(Kind::Internal, error.to_string())
 }
 
-/// Adds Docker's prefix to a networking error that made a container's start fail.
+/// Adds Docker's message prefix to a networking error that prevented a container from starting.
 fn setup_failed(error: Error) -> Error {
     let already = error.message.starts_with("failed to set up container networking");
     match already {
@@ -133,8 +133,8 @@ fn setup_failed(error: Error) -> Error {
     }
 }
 
-/// Converts a network error into an engine error. An address that is in use or outside the subnet counts as the
-/// client's mistake.
+/// Converts a network error into an engine error. A request for an address that is in use or outside the subnet is
+/// reported as a client error.
 fn of_net(error: overlay_network::NetError) -> Error {
     use overlay_network::NetError;
     use overlay_network::plan::IpamError;

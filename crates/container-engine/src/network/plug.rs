@@ -21,7 +21,7 @@ pub struct NetworkMember {
     pub name: String,
     /// The endpoint's id.
     pub endpoint: String,
-    /// The endpoint's addresses. `None` on `host` and `none`.
+    /// The endpoint's addresses, or `None` on the `host` and `none` networks.
     pub info: Option<EndpointInfo>,
 }
 
@@ -75,8 +75,8 @@ impl ResolvedNetwork {
 }
 
 impl Engine {
-    /// Resolves an attachment to a local or swarm network. For a swarm network, this requests addresses from the
-    /// managers unless the container already has some.
+    /// Resolves an attachment to a local or swarm network. For a swarm network, this asks the managers for addresses,
+    /// unless the container already has addresses on that network.
     pub(super) async fn find_for(
         &self,
         id: &ContainerId,
@@ -252,7 +252,7 @@ impl Engine {
         for endpoint in endpoints.iter().filter(|endpoint| endpoint.has_names() && !endpoint.is_swarm()) {
             self.update_names(&endpoint.network_id, &endpoint.network);
         }
-        // A container that is being removed no longer has a record to save.
+        // Skip the save if the container is being removed, because its record no longer exists.
         if self.inner.runtime.inspect(id).is_ok()
             && let Err(error) = self.save(id)
         {

@@ -13,7 +13,8 @@ use super::plug::gateway_endpoint;
 use crate::attachment::{Endpoint, Published};
 
 impl Engine {
-    /// Returns the node's port allocator. Anything else that forwards node ports must reserve them here too.
+    /// Returns the node's port allocator. Any other code that forwards ports on the node must reserve them through this
+    /// allocator too.
     pub fn ports(&self) -> &PortAllocator {
         &self.inner.networks.ports
     }
@@ -127,8 +128,8 @@ impl Engine {
 }
 
 impl Networks {
-    /// Applies the node's firewall rules. The caller holds the driver's lock, so that a stale state can't overwrite a
-    /// newer one.
+    /// Applies the node's firewall rules. The caller must hold the bridge driver's lock, so that outdated rules can't
+    /// overwrite newer ones.
     pub(super) async fn sync_rules(&self, driver: &BridgeDriver) -> std::result::Result<(), overlay_network::NetError> {
         let bridges = driver.networks().map(|network| BridgeRules {
             name: network.bridge.clone(),

@@ -1,7 +1,7 @@
 //! Connects containers to swarm networks. The engine has no swarm logic itself, so the node supplies a
 //! [`SwarmNetworks`].
 //!
-//! A task's container already has its addresses when it is created. For a standalone container (`docker run
+//! The container of a swarm task already has its addresses when it is created. For a standalone container (`docker run
 //! --network`), addresses are requested when the container starts and released when it exits.
 
 use std::future::Future;
@@ -15,7 +15,8 @@ use super::super::{Engine, Entry};
 
 /// The engine's interface to the swarm's networks.
 pub trait SwarmNetworks: Send + Sync + 'static {
-    /// Reserves addresses on a network, given by name or ID. If `addresses` is empty, free ones are chosen.
+    /// Reserves addresses on the network that has the given name or ID. If `addresses` is empty, free addresses are
+    /// chosen.
     ///
     /// Returns the attachment and a reservation to pass to `release`. Fails with `NotFound` if the network doesn't
     /// exist or the node isn't in a swarm.
@@ -43,7 +44,8 @@ pub trait SwarmNetworks: Send + Sync + 'static {
 pub type SwarmFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 impl Engine {
-    /// Returns a container's attachment to a swarm network, given by name or ID. Reserves addresses if it has none yet.
+    /// Returns a container's attachment to the swarm network that has the given name or ID. Reserves addresses if the
+    /// container has none on that network yet.
     pub(super) async fn swarm_attachment(
         &self,
         id: &ContainerId,
@@ -114,8 +116,8 @@ impl Engine {
             let at = record.swarm.iter().position(|one| one.network.to_string() == network);
             at.map(|at| {
                 let attachment = record.swarm.remove(at);
-                // For a standalone container, each attachment's reservation is at the same index in the list of
-                // reservations.
+                // A standalone container also has address reservations, which are listed in the same order as its
+                // attachments.
                 let reservation = (at < record.swarm_attachments.len()).then(|| record.swarm_attachments.remove(at));
                 (attachment, reservation)
             })

@@ -1,4 +1,4 @@
-//! Pulls an image: fetches the manifest and the missing layers, then adds everything to the store atomically.
+//! Pulls an image: fetches the manifest and the missing layers, then adds everything to the image store atomically.
 
 use std::collections::BTreeSet;
 use std::fs::File;
@@ -41,10 +41,10 @@ impl Engine {
         Ok(())
     }
 
-    /// Pulls a task's image if that is necessary and possible.
+    /// Pulls the image of a swarm task, if a pull is necessary and possible.
     ///
-    /// A failed pull is only logged, because the node may already have the image. If it doesn't, creating the container
-    /// fails with an error.
+    /// A failed pull is only logged, because the node may already have the image. If the node doesn't have it, creating
+    /// the container fails later.
     pub async fn pull_for_task(&self, image: &str, login: Option<Login>) {
         let Ok(image) = ImageReference::tagged(image) else { return };
         let is_local = || image.digest.is_some() && self.runtime().images().resolve(&image.to_string()).is_ok();

@@ -55,7 +55,7 @@ impl Engine {
 struct Push<'a> {
     engine: &'a Engine,
     repository: Repository,
-    /// The target registry and path. The tag is ignored.
+    /// The registry and repository to push to. The tag in this reference is ignored.
     image: &'a ImageReference,
     progress: &'a Progress,
 }

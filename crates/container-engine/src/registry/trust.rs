@@ -1,8 +1,8 @@
 //! Determines the TLS settings for a registry.
 //!
-//! Trusted roots come from the system's CA bundle and `/etc/docker/certs.d`. Insecure registries are listed in the
-//! daemon's options and in `/etc/docker/daemon.json`. The files are read from the node's host on every use, because
-//! users edit them there and can't restart the daemon.
+//! Trusted CA certificates come from the system's CA bundle and `/etc/docker/certs.d`. Insecure registries are listed
+//! in the daemon's options and in `/etc/docker/daemon.json`. These files are read from the filesystem that the node's
+//! users see. They are read again on every use, because users who edit them can't restart the daemon.
 
 use std::fs::OpenOptions;
 use std::io::Read;

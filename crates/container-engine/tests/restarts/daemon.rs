@@ -14,9 +14,9 @@ use swarm_types::{JoiningContainer, Mount, NetworkId, SwarmAttachment};
 
 use crate::Random;
 
-/// The number of concurrent workers. Each has its own containers.
+/// The number of concurrent loops that perform random actions. Each loop has its own containers.
 const LANES: u64 = 3;
-/// The maximum number of containers per worker.
+/// The maximum number of containers that each loop of random actions may have.
 const MAX_PER_LANE: usize = 3;
 
 pub fn main(args: &[String]) -> ExitCode {
@@ -98,7 +98,8 @@ async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
     }
 }
 
-/// Builds a container request. The name is also used as the task ID, so that it appears in the engine's record.
+/// Builds a request to create a container. The name is also used as the swarm task ID, so that the name appears in the
+/// engine's record.
 pub fn container(name: &str) -> CreateContainer {
     CreateContainer {
         config: ContainerConfig {

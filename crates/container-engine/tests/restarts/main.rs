@@ -20,7 +20,7 @@ use model::Model;
 use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 
-/// The default number of kills, which is small enough for the regular test suite.
+/// How many times the daemon is killed by default. The number is small enough for the regular test suite.
 const KILLS: u64 = 40;
 
 fn main() -> ExitCode {
@@ -77,7 +77,7 @@ fn killed_daemon_leaves_no_lost_or_partial_containers(seed: u64, kills: u64) {
     assert_eq!(std::fs::read_dir(dir.path().join("containers")).unwrap().count(), 0);
 }
 
-/// Starts a daemon. With a seed of 0, it removes all containers and exits.
+/// Starts a daemon. If `seed` is 0, the daemon removes all containers and exits.
 fn start(dir: &Path, seed: u64) -> (Child, BufReader<ChildStdout>) {
     let mut command = Command::new("/proc/self/exe");
     command.args(["daemon".as_ref(), dir.as_os_str(), seed.to_string().as_ref()]);

@@ -36,8 +36,8 @@ fn daemon<T>(life: impl Future<Output = T>) -> T {
     done
 }
 
-/// Splits a container's state file into the two files that the earlier version used, each with the kind of checksum
-/// that it had then.
+/// Splits a container's state file into the two files that an earlier version of swarmlab used. Each file gets the type
+/// of checksum that the earlier version wrote.
 fn split_state_file(dir: &Path, id: &str) {
     let file = dir.join("containers").join(id).join("record.state");
     let text = std::fs::read_to_string(&file).unwrap();

@@ -12,7 +12,7 @@ enum Known {
     Created,
     Running,
     Stopped,
-    /// Starting the container was interrupted, so its restart policy may start it at any time.
+    /// The daemon was killed while starting the container, so the restart policy may start the container at any time.
     Coming,
 }
 
@@ -60,7 +60,7 @@ impl Model {
                 known.is_some() || action == Some("create"),
                 "found a container that was never created or was removed: {one}"
             );
-            // The engine must have a record of every container that the runtime has a record of.
+            // Every container that the container runtime knows about must also have a record in the engine.
             assert!(
                 one["task"] == *name && one["volumes"] == 1 && one["waits"] == true,
                 "incomplete container record: {one}"

@@ -10,7 +10,7 @@ use crate::error::{Context, Error, Result};
 use crate::plan::Paths;
 use crate::shim::wire::{self, Kind, Reply, Request};
 
-/// Connects and sends the first frame.
+/// Connects to a shim's control socket and sends `request` as the first frame.
 pub(crate) async fn open(dir: &Path, request: &Request) -> Result<UnixStream> {
     let handle = File::open(dir).context(|| format!("failed to open {}", dir.display()))?;
     let mut stream = UnixStream::connect(Paths::short_socket(&handle, Paths::SOCKET))

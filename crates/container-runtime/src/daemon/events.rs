@@ -48,7 +48,7 @@ pub enum EventKind {
     Unpaused,
     /// The health status changed.
     Health(HealthStatus),
-    /// An exec instance was created.
+    /// An exec instance (a `docker exec` command) was created.
     ExecCreated {
         /// The exec ID.
         exec: String,

@@ -94,7 +94,7 @@ impl<K: ContainerMetadata> Runtime<K> {
             state: watch::Sender::new(Progress { claimed: false, pid: None, code: None, size: None }),
         };
         let mut execs = lock(&self.inner.execs);
-        // Finished instances are kept for `inspect`, but only up to a limit.
+        // Exec instances that have exited are kept for `inspect`, but only up to a limit.
         if execs.len() > 1000 {
             execs.retain(|_, e| e.state.borrow().code.is_none());
         }

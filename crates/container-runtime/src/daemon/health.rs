@@ -3,7 +3,7 @@
 //! Failures during the start period don't count, and a success ends that period. `retries` consecutive failures make a
 //! container unhealthy. One success makes it healthy.
 
-/// Docker's limit on the number of probes stored.
+/// The maximum number of health probe results to keep, the same as in Docker.
 const MAX_PROBES: usize = 5;
 
 /// A container's health status.

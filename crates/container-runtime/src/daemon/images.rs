@@ -1,4 +1,5 @@
-//! Image operations that need the whole runtime because they check containers, emit events or run for a long time.
+//! Image operations that need the `Runtime` and not just the image store, because they check containers, emit events or
+//! take a long time.
 
 use std::collections::BTreeMap;
 use std::io::{self, BufWriter, Read, Write};
@@ -12,7 +13,8 @@ use crate::error::{Error, Result};
 use crate::image::{Loaded, Removed};
 
 impl<K: ContainerMetadata> Runtime<K> {
-    /// Loads an archive on a blocking thread; see [`crate::image::ChannelReader`] for uploads.
+    /// Loads an image archive on a blocking thread. To load an HTTP upload, wrap it in a
+    /// [`crate::image::ChannelReader`].
     pub async fn load_images(&self, archive: impl Read + Send + 'static) -> Result<Vec<Loaded>> {
         let this = self.clone();
         let loaded = tokio::task::spawn_blocking(move || this.inner.images.load(archive))

@@ -148,8 +148,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         result
     }
 
-    /// Returns the container whose network namespace `entry` joins, together with the PID of that container's init
-    /// process. The errors match Docker's.
+    /// Returns the container whose network namespace this container (`entry`) will join, and the PID of that other
+    /// container's init process. The errors match Docker's.
     fn donor(&self, entry: &Arc<Entry<K>>, name: &str) -> Result<(Arc<Entry<K>>, i32)> {
         let donor = self
             .resolve(name)
@@ -193,8 +193,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         let mut state = entry.state.subscribe();
         match client::call(&entry.dir, &Request::Start).await {
             Ok(_) => {
-                // The shim notifies the `monitor` task of the start over a separate connection. Wait until that task
-                // has updated the state, so that callers see changes in a consistent order.
+                // The shim reports the start over a separate connection, which the `monitor` Tokio task reads. Wait
+                // until that task has updated the state, so that callers see changes in a consistent order.
                 let _ = state.wait_for(|s| s.status != Status::SetUp).await;
                 Ok(())
             }
@@ -355,8 +355,8 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Selects the container's DNS service by rewriting its `/etc/resolv.conf`. The change is visible immediately.
     ///
-    /// Every start resets the file to the default for the network mode: the host's own configuration, or
-    /// [`NameService::Direct`] without IPv6.
+    /// Each time the container starts, the file is reset to the default for its network mode: the node's own
+    /// configuration, or [`NameService::Direct`] without IPv6.
     pub fn set_name_service(&self, id: &ContainerId, service: NameService) -> Result<Resolution> {
         let resolved = self.resolution(id, service)?;
         overwrite(&self.entry(id)?.dir.join("etc/resolv.conf"), &resolved.resolv_conf)?;
@@ -450,7 +450,7 @@ fn hosts(record: &Record, entries: &[HostEntry]) -> String {
     text
 }
 
-/// Returns the contents of the host's `resolv.conf`, or an empty string if there is no such file.
+/// Returns the contents of the node's `resolv.conf`, or an empty string if there is no such file.
 ///
 /// A container can't reach systemd-resolved's local stub server. If that is the only server listed, this returns
 /// systemd-resolved's other `resolv.conf`, which lists the upstream servers. Docker does the same.

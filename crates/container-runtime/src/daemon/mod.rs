@@ -44,14 +44,15 @@ pub struct Options {
     pub shim_exe: PathBuf,
     /// Whether to enforce resource limits.
     pub cgroups: CgroupMode,
-    /// The namespaces of the node's host, in which containers are created. `None` means the daemon's own namespaces.
+    /// The namespaces in which the node's users run and containers are created. `None` means the daemon's own
+    /// namespaces.
     pub host: Option<Host>,
 }
 
 /// How memory, CPU and process limits are handled.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum CgroupMode {
-    /// Enforce limits with cgroups under `parent` in every hierarchy in `/sys/fs/cgroup`.
+    /// Enforce limits with cgroups. They are created under `parent`, in each cgroup hierarchy in `/sys/fs/cgroup`.
     Enforce {
         /// The parent cgroup, such as `/swarmlab/lab1/manager1`. It is created on first use, and the caller must remove
         /// it.
@@ -197,12 +198,12 @@ impl<K: ContainerMetadata> Runtime<K> {
         &self.inner.images
     }
 
-    /// Returns whether the daemon is root only within a user namespace.
+    /// Returns whether the daemon has root privileges only inside a user namespace, and not on the whole machine.
     pub fn is_confined(&self) -> bool {
         self.inner.setup.privilege.is_confined()
     }
 
-    /// Returns the host that containers are created on, or `None` if they use the daemon's own namespaces.
+    /// Returns the namespaces in which containers are created, or `None` if those are the daemon's own namespaces.
     pub fn host(&self) -> Option<Host> {
         self.inner.setup.host
     }

@@ -42,8 +42,8 @@ impl<K: ContainerMetadata> Runtime<K> {
                         probing = prober::spawn(&this, &entry);
                     }
                     Notice::ExecDied { id, code } => {
-                        // Health probes also run as exec processes, but they aren't in the `execs` table and produce no
-                        // events.
+                        // Health probes also run as exec processes, but they aren't in the `execs` table, so they don't
+                        // produce events.
                         if let Some(exec) = crate::lock(&this.inner.execs).get(&id) {
                             exec.died(code);
                             this.emit(&entry, durable::now_nanos(), EventKind::ExecDied { exec: id, code });
@@ -181,8 +181,8 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
-/// Returns the exit state of a container whose shim is gone. If the shim recorded no exit state, the shim was killed,
-/// and the container died with it.
+/// Returns the exit state of a container whose shim is gone. A missing exit state means that the shim was killed and
+/// the container died with it.
 fn recover_exit_state(dir: &Path) -> ExitState {
     if let Ok(Some(exit)) = durable::read::<ExitState>(&dir.join(Paths::EXIT)) {
         return exit;
@@ -190,7 +190,7 @@ fn recover_exit_state(dir: &Path) -> ExitState {
     if let Ok(Some(run)) = durable::read::<RunState>(&dir.join(Paths::RUN))
         && run.init.alive()
     {
-        // The kernel should already have killed the init process when the shim died.
+        // Kill the init process as a precaution. The kernel should already have killed it when the shim died.
         let _ = kill(Pid::from_raw(run.init.pid), Signal::SIGKILL);
     }
     let exit = ExitState {

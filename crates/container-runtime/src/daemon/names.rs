@@ -14,7 +14,7 @@ const SECOND: [&str; 24] = [
     "marina", "narrows", "ocean", "pier", "quay", "reef", "strait", "tide", "upwell", "voyage", "wharf", "yard",
 ];
 
-/// Returns a random name that isn't in `taken`. Fails only if the system's random source is unavailable.
+/// Returns a random name that isn't in `taken`. Fails only if the system's random number generator is unavailable.
 pub fn choose_name(taken: &BTreeSet<String>) -> Result<String> {
     let mut tries = 0;
     loop {

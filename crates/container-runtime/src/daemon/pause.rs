@@ -1,7 +1,7 @@
 //! Pauses containers and updates the resource limits of running containers.
 //!
-//! Pausing uses the cgroup v2 freezer if it is available, and SIGSTOP otherwise. The cgroup v1 freezer is avoided
-//! because the processes it freezes can't be killed, which would prevent a lab from shutting down.
+//! Pausing uses the cgroup v2 freezer if it is available, and SIGSTOP otherwise. The cgroup v1 freezer isn't used:
+//! processes that it has frozen can't be killed, so they would prevent a lab from shutting down.
 
 use std::time::{Duration, Instant};
 
@@ -73,7 +73,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         true
     }
 
-    /// Returns whether a container that was found running after a daemon restart is paused.
+    /// Returns whether a container is paused. A restarted daemon calls this for each running container that it finds.
     pub(super) fn is_paused(&self, entry: &Entry<K>, init: i32) -> bool {
         let group = self.inner.setup.cgroup(&entry.record().id);
         group.is_some_and(|group| cgroup::is_frozen(&group)) || state_of(init) == Some('T')

@@ -97,7 +97,8 @@ async fn probe<K: ContainerMetadata>(entry: &Entry<K>, check: &Healthcheck, time
                 Ok(code) => exit_code = code,
                 Err(_) => {
                     let _ = streams.input.send(Input::Signal(9)).await;
-                    // The signal is sent over this connection, so keep the connection open until the probe exits.
+                    // The signal that kills the probe is sent over this connection, so keep the connection open until
+                    // the probe exits.
                     while streams.output.recv().await.is_some_and(|o| !matches!(o, Output::Exit(_))) {}
                     output = format!("Health check exceeded timeout ({timeout:?})").into_bytes();
                 }

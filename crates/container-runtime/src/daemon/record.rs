@@ -37,9 +37,9 @@ pub struct State {
     pub status: Status,
     /// Whether the running container is paused.
     pub paused: bool,
-    /// The init PID in the daemon's PID namespace.
+    /// The PID of the container's init process, in the daemon's PID namespace.
     pub pid: Option<i32>,
-    /// The init PID as seen by users on the node.
+    /// The PID of the container's init process, as seen by users on the node.
     pub known_as: Option<i32>,
     /// The time of the last start, in nanoseconds since the Unix epoch.
     pub started_at: Option<i64>,
@@ -84,7 +84,8 @@ pub(crate) struct Record {
     /// image is removed by force.
     pub layers: Vec<String>,
     pub machine_userland: bool,
-    /// This and the following fields hold the result of merging the container's configuration with the image's.
+    /// The full command. The fields from here to `health` are the result of merging the container's configuration with
+    /// the image's.
     pub args: Vec<String>,
     pub env: Vec<String>,
     pub cwd: String,
@@ -111,7 +112,7 @@ pub(crate) struct StoredRef<'a, K> {
 pub(crate) struct Stored<K> {
     #[serde(flatten)]
     pub record: Record,
-    /// Absent in files written by earlier versions.
+    /// The caller's metadata. It is absent in files written by earlier versions of swarmlab.
     #[serde(rename = "kept")]
     pub metadata: Option<K>,
 }
@@ -149,7 +150,7 @@ pub struct Inspect {
     pub state: State,
 }
 
-/// Prefixes a container's command with the built-in init.
+/// Prefixes a container's command so that it runs under swarmlab's built-in init process.
 fn init(binary: Vec<String>, args: &[String]) -> Vec<String> {
     binary.into_iter().chain(["lab-image", "init", "--"].map(String::from)).chain(args.iter().cloned()).collect()
 }

@@ -118,7 +118,7 @@ pub(super) fn members(init: i32) -> Vec<i32> {
     all
 }
 
-/// Returns the counters of all interfaces in a process's network namespace except loopback.
+/// Returns the traffic counters of each interface in a process's network namespace, except for the loopback interface.
 fn traffic(pid: i32) -> BTreeMap<String, Traffic> {
     let text = fs::read_to_string(format!("/proc/{pid}/net/dev")).unwrap_or_default();
     text.lines().filter_map(interface).filter(|(name, _)| name != "lo").collect()

@@ -1,7 +1,8 @@
 //! Computes how a container's filesystem differs from its image by reading the overlayfs upper layer.
 //!
-//! A file in the upper layer is added or modified, a 0:0 character device is a whiteout, and an extended attribute
-//! marks a directory as opaque. File contents are not compared.
+//! A file in the upper layer has been added or modified. A character device with device number 0:0 is a whiteout, which
+//! marks a deleted file. An extended attribute marks a directory as opaque, which hides its contents in lower layers.
+//! File contents are not compared.
 
 use std::ffi::OsStr;
 use std::io::Write;
@@ -73,7 +74,8 @@ pub(super) fn pack<W: Write>(upper: &Root, changes: &[Change], packer: &mut Pack
     Ok(())
 }
 
-/// Returns whether `path` is a mount point that the engine creates in the writable layer if the image lacks it.
+/// Returns whether `path` is one of the mount points that the engine creates in the writable layer when the image
+/// doesn't have them.
 fn is_engine_mount_point(path: &Path) -> bool {
     const MOUNT_POINTS: [&str; 6] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"];
     MOUNT_POINTS.iter().any(|mount_point| path == Path::new(mount_point)) || path.starts_with(builtin::OWN)
@@ -143,7 +145,7 @@ impl Comparison<'_> {
     }
 
     fn before(&self, path: &Path) -> Option<FileStat> {
-        // In the image, the parent may not be a directory.
+        // Opening the parent can fail, because in the image that path might not be a directory.
         let parent = path.parent()?.to_str()?;
         let folder = self.below.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).ok()?;
         fstatat(&folder, path.file_name()?, AtFlags::AT_SYMLINK_NOFOLLOW).ok()

@@ -21,7 +21,7 @@ use crate::id::ContainerId;
 use crate::image::{ExtractOptions, Limits, decompress, unpack_files};
 use crate::rootfs::{self, Root};
 
-/// The source of a copy.
+/// Where files are copied from.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Source {
     /// A directory in the daemon's filesystem.
@@ -33,11 +33,13 @@ pub enum Source {
 /// The parameters of a `COPY` or `ADD`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Copying {
-    /// Paths relative to the source's root. They may contain the wildcards `*`, `?` and `[a-z]`.
+    /// The paths to copy, relative to the top of the source directory or container. They may contain the wildcards `*`,
+    /// `?` and `[a-z]`.
     pub sources: Vec<String>,
-    /// The destination, relative to the container's root. A trailing slash makes it a directory.
+    /// The destination, relative to the container's root directory. A trailing slash means that the destination is a
+    /// directory.
     pub to: String,
-    /// The owner, as `user[:group]` in the container. Empty means root.
+    /// The owner, as `user[:group]` in the container. Empty means the root user.
     pub owner: String,
     /// Overrides the permissions of all copied files.
     pub mode: Option<u32>,
@@ -120,7 +122,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         let (copying, privilege) = (copying.clone(), self.inner.setup.privilege);
         let put = move |_: &_, root: &Root| {
             let owner = match copying.owner.as_str() {
-                // If the user namespace maps only one user, root owns everything regardless of the requested owner.
+                // If the user namespace maps only one user, the root user owns every file, regardless of the requested
+                // owner.
                 owner if owner.is_empty() || !privilege.has_users() => (0, 0),
                 owner => {
                     let user = rootfs::resolve_user(root, owner, &[], privilege)?;

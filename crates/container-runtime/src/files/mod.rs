@@ -1,8 +1,8 @@
 //! Access to the filesystem of a running or stopped container, for `docker cp`, `export`, `diff` and `commit`.
 //!
-//! All paths and all symlinks in the container are untrusted, so the kernel resolves them with the container's root as
-//! `/`. While files are being read or written, the container can exit but can't be started or removed. The Docker API's
-//! headers and messages are implemented elsewhere.
+//! All paths and all symlinks in the container are untrusted, so the kernel resolves them as if the container's root
+//! directory were `/`. While files are being read or written, the container can exit but can't be started or removed.
+//! The Docker API's headers and messages are implemented elsewhere.
 
 mod changes;
 mod copy;
@@ -36,8 +36,8 @@ use pack::Packer;
 pub use paths::PathStat;
 use tree::Scope;
 
-/// How long to wait for a client that has stopped reading an archive. Without this limit, the client could keep the
-/// container from starting forever.
+/// How long to wait for a client that has stopped reading an archive. Without this limit, the client could block the
+/// container's next start indefinitely.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// How long to wait for an exiting container to release its filesystem.
 const EXIT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -49,7 +49,7 @@ pub type Pieces = mpsc::Receiver<Result<Bytes>>;
 /// Options for extracting an archive into a container.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Unpacking {
-    /// Make the container's user the owner of all files.
+    /// Change the owner of all extracted files to the user that the container runs as.
     pub users: bool,
     /// Refuse to replace a file with a directory, or a directory with a file.
     pub same_kind: bool,

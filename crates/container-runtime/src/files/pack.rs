@@ -64,7 +64,8 @@ pub(super) struct Packer<W> {
     entries: usize,
     /// The first path seen for each hard-linked file, by device and inode. Only that entry stores the content.
     linked: BTreeMap<(u64, u64), Vec<u8>>,
-    /// The upper bound for archived mtimes, in seconds since the Unix epoch.
+    /// The latest mtime to write to the archive, in seconds since the Unix epoch. Later mtimes are clamped to this
+    /// value.
     pub latest: Option<i64>,
     /// The newest mtime seen so far.
     pub newest: i64,
@@ -75,7 +76,7 @@ impl<W: Write> Packer<W> {
         Packer { out, entries: 0, linked: BTreeMap::new(), latest: None, newest: 0 }
     }
 
-    /// Archives the entry `name` of a directory recursively, under the path `archive_path`.
+    /// Recursively archives the entry `name` in `folder`. Inside the archive, its path is `archive_path`.
     pub(super) fn all(&mut self, folder: impl AsFd, name: &OsStr, archive_path: &[u8], depth: usize) -> Result<()> {
         let stat = match fstatat(&folder, name, AtFlags::AT_SYMLINK_NOFOLLOW) {
             // The entry was deleted after its directory was listed.

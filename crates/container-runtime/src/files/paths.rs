@@ -45,7 +45,8 @@ fn parts(path: &str) -> Vec<&str> {
     parts
 }
 
-/// Resolves all symlinks in `path` and returns it relative to the root. Missing components are kept unchanged.
+/// Resolves all symlinks in `path`, and returns the result relative to the container's root directory. Components that
+/// don't exist are kept unchanged.
 pub(super) fn follow(root: &Root, path: &str) -> Result<String> {
     let mut remaining: Vec<String> = parts(path).into_iter().rev().map(str::to_owned).collect();
     let (mut done, mut links) = (Vec::new(), 0);
@@ -78,7 +79,7 @@ pub(super) fn follow(root: &Root, path: &str) -> Result<String> {
 
 /// A resolved path.
 struct Found {
-    /// The parent directory. `name` is relative to it, and is `.` for the root.
+    /// The parent directory. `name` is relative to this directory. If the path is `/` itself, `name` is `.`.
     parent: String,
     name: String,
     stat: FileStat,
@@ -105,7 +106,7 @@ fn find(root: &Root, path: &str) -> Result<Found> {
     Ok(Found { parent: parent.to_owned(), name: name.to_owned(), stat })
 }
 
-/// Returns the last component of a path, which names its top-level archive entry.
+/// Returns the last component of a path. When the path is archived, this is the name of the top-level entry.
 fn last(path: &str) -> &str {
     match parts(path).last() {
         _ if path.is_empty() || path == "." || path.ends_with("/.") => ".",
@@ -137,7 +138,7 @@ pub(super) fn pack<W: Write>(root: &Root, path: &str, packer: &mut Packer<W>) ->
     packer.all(&folder, OsStr::new(&name), last(path).as_bytes(), 0)
 }
 
-/// Archives the entire filesystem, without an entry for the root itself.
+/// Archives the entire filesystem, without an entry for the root directory itself.
 pub(super) fn pack_root<W: Write>(root: &Root, packer: &mut Packer<W>) -> Result<()> {
     let top = enter(root, OsStr::new(".")).context(|| "failed to open the container's root".into())?;
     packer.below(&top, b"", 0)
@@ -153,7 +154,7 @@ pub(super) fn missing(path: &str, error: Errno) -> Error {
     }
 }
 
-/// Returns whether a directory is on the same filesystem as the root.
+/// Returns whether a directory is on the same filesystem as the container's root directory.
 pub(super) fn same_mount(root: &Root, folder: impl AsFd) -> bool {
     let device = |file: &dyn Fn() -> nix::Result<libc::stat>| file().map(|stat| stat.st_dev).ok();
     device(&|| fstat(root)) == device(&|| fstat(&folder))

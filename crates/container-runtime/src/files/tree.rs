@@ -85,8 +85,8 @@ fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, 
         }
     };
     let tree = attach_submounts(&mount_point, &submounts, plan.read_only);
-    // Unmount explicitly instead of relying on thread exit. This guarantees that the overlay is gone once the tree is
-    // closed.
+    // Unmount explicitly instead of waiting for the thread to exit. This guarantees that the overlay is gone once the
+    // mount tree's file descriptor is closed.
     drop(submounts);
     let _ = umount2(&mount_point, MntFlags::MNT_DETACH);
     Ok(Root::at(OwnedFd::from(tree?)))

@@ -21,7 +21,7 @@ pub struct Limits {
     pub layer_entries: usize,
     /// The maximum size of a manifest, index or configuration, in bytes.
     pub json_bytes: u64,
-    /// The maximum number of layers in an image, which is limited by overlayfs.
+    /// The maximum number of layers in an image. The limit comes from overlayfs.
     pub layers: usize,
 }
 
@@ -137,7 +137,8 @@ impl Contents {
     }
 }
 
-// Unlike `io::copy`, this distinguishes read errors (a bad archive) from write errors (an internal failure).
+// Copies all data from `from` to `to`. Unlike `io::copy`, this distinguishes read errors (a bad archive) from write
+// errors (an internal failure).
 fn copy(from: &mut impl Read, to: &mut impl Write) -> Result<u64> {
     let mut buf = vec![0; 64 << 10];
     let mut total = 0;

@@ -1,5 +1,6 @@
-//! Tracks which compressed blobs represent each layer in registries. A blob's digest differs from its layer's digest.
-//! Knowing the blobs avoids redundant uploads, and lets a pulled image be pushed with the same manifest.
+//! Tracks the compressed blobs that registries store for each layer. A blob's digest differs from the digest of the
+//! uncompressed layer. Remembering the blobs avoids redundant uploads, and lets a pulled image be pushed with the same
+//! manifest.
 
 use std::fs::File;
 use std::io::{self, BufWriter, Write};
@@ -24,7 +25,7 @@ pub struct Blob {
     pub digest: String,
     /// The compressed size in bytes.
     pub size: u64,
-    /// The repository that has the blob, including the registry.
+    /// The name of the repository that has the blob. The name includes the registry's address.
     pub repository: String,
 }
 

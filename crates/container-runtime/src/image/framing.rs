@@ -37,7 +37,8 @@ pub(super) struct Recorder {
     out: RefCell<Out>,
     /// Set while reading a file's content, which is stored in the layer and doesn't need to be recorded.
     content: Cell<bool>,
-    /// Set once a later archive entry has replaced an extracted file. From then on, file contents are recorded too.
+    /// Whether file contents are recorded too, in addition to headers and padding. This is set once an archive entry
+    /// has replaced a file that was extracted earlier.
     whole: Cell<bool>,
 }
 
@@ -58,8 +59,8 @@ impl Recorder {
         Recorded { archive, recorder: self }
     }
 
-    /// Runs `copy`. Instead of the bytes that `copy` reads, records a reference to the extracted file at `path` in the
-    /// layer.
+    /// Runs `copy`, which extracts one file. The bytes that it reads aren't recorded. Instead, this records a reference
+    /// to the extracted file at `path` in the layer.
     pub(super) fn file<T>(&self, path: &str, length: u64, copy: impl FnOnce() -> T) -> io::Result<T> {
         if self.whole.get() {
             return Ok(copy());
@@ -291,7 +292,7 @@ mod tests {
             header.set_cksum();
             tar.extend_from_slice(header.as_bytes());
             tar.extend((0..*length).map(|n| (n * 7 + kind + name) as u8));
-            // Padding is only zero by convention, so use other values too.
+            // Tar padding is usually zeros but doesn't have to be, so test other values too.
             tar.resize(tar.len().next_multiple_of(512), *name as u8);
         }
         tar.resize(tar.len() + 1024, 0);

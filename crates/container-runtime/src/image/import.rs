@@ -128,8 +128,8 @@ impl ImageImport {
         let image = Image {
             id: id.clone(),
             config_json: text,
-            // Recognise images that need the machine's `/usr` by their content, because an image could forge its
-            // metadata. If an image's base layer is that of the built-in images, it was built from a built-in image.
+            // An image needs the machine's `/usr` if it was built from a built-in image. Detect that from the image's
+            // base layer rather than from its metadata, which could be forged.
             machine_userland: config.diff_ids.first().is_some_and(|lowest| builtin::is_skeleton(lowest)),
             config,
             layers: Vec::new(),

@@ -28,7 +28,8 @@ const OPAQUE: &str = ".wh..wh..opq";
 /// Options for extracting files into an existing directory.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ExtractOptions {
-    /// The destination directory relative to the root, without leading or trailing slashes.
+    /// The destination directory, relative to the directory that is treated as `/`. It has no leading or trailing
+    /// slashes.
     pub below: String,
     /// The UID and GID that override the owner of every file.
     pub owner: Option<(u32, u32)>,
@@ -194,8 +195,8 @@ impl<'a> Unpacker<'a> {
                         self.max_bytes
                     )));
                 }
-                // The archive omits the holes of a sparse file, so its bytes differ from the extracted file's. They are
-                // therefore stored in the framing file itself.
+                // The archive omits the holes of a sparse file, so the archived bytes can't be recovered from the
+                // extracted file. For a sparse file, record those bytes along with the archive's headers.
                 let n = match &self.purpose {
                     Purpose::Layer(recorder) if kind != tar::EntryType::GNUSparse => {
                         recorder.file(&path, size, || std::io::copy(e, &mut file)).context(what)?

@@ -111,7 +111,8 @@ impl Loader<'_> {
                 .get("io.containerd.image.name")
                 .or(d.annotations.get("org.opencontainers.image.ref.name"));
             let names = match name {
-                // skopeo writes only a tag here. Without a repository, the tag can't be used as an image name.
+                // skopeo writes only a tag in this annotation. Skip such a value, because a tag without a repository
+                // isn't an image name.
                 Some(n) if n.contains('/') || n.contains(':') => vec![ImageReference::tagged(n)?],
                 _ => Vec::new(),
             };
@@ -184,7 +185,8 @@ impl Loader<'_> {
         // Stage the image before extracting its layers, so that a platform mismatch fails early.
         self.import.image(config_json, names, digests)?;
         for (diff_id, (name, descriptor)) in config.diff_ids.iter().zip(sources) {
-            // Skip layers that the store or this import already has. The archive may even omit them.
+            // Skip layers that are already in the image store or in this import. The archive doesn't even need to
+            // contain them.
             if !self.import.has(diff_id) && !(self.known)(diff_id) {
                 self.layer(diff_id, &name, descriptor)?;
             }

@@ -136,7 +136,7 @@ pub struct Store {
     privilege: Privilege,
     limits: Limits,
     index: Mutex<Index>,
-    /// Serializes the adding and removing of layer files.
+    /// Held while layer files are added or removed, so that only one such change happens at a time.
     files: Mutex<()>,
 }
 
@@ -292,7 +292,7 @@ pub(crate) fn check_digest(digest: &str) -> Result<&str> {
 }
 
 /// Returns a layer's directory name. The name uses only 96 bits of the digest, so that 127 names fit in overlayfs's
-/// mount options, which are limited to one memory page.
+/// mount options, which are limited to the size of one memory page.
 pub(crate) fn layer_dir(diff_id: &str) -> Result<String> {
     Ok(check_digest(diff_id)?[..24].to_owned())
 }

@@ -1,6 +1,6 @@
-//! Saves images to an archive. As in Docker 25 and later, it is an OCI layout that also has a `docker save`
-//! `manifest.json`, so that both new and old engines can read it. Layers are stored as their original uncompressed
-//! archives.
+//! Saves images to an archive. As in Docker 25 and later, the archive is an OCI layout plus the `manifest.json` of the
+//! older `docker save` format, so that both new and old engines can read it. Layers are stored as their original
+//! uncompressed archives.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};
@@ -17,7 +17,7 @@ use crate::lock;
 /// A set of resolved images that is ready to be written to an archive.
 pub struct Saving<'a> {
     store: &'a Store,
-    /// Each image with the normalised names to save for it.
+    /// The images to save, each with the normalised names that it has in the archive.
     images: Vec<(Arc<Image>, BTreeSet<String>)>,
 }
 

@@ -1,5 +1,5 @@
-//! Decompresses a zstd stream of multiple frames (RFC 8878), ignoring skippable frames. Tools that chunk layers for
-//! partial pulls write many frames.
+//! Decompresses a zstd stream of multiple frames (RFC 8878), ignoring skippable frames. Such streams come from tools
+//! that split layers into chunks for partial pulls.
 
 use std::io::{self, BufRead, BufReader, Read};
 

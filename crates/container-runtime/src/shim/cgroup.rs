@@ -16,11 +16,11 @@ const ROOT: &str = "/sys/fs/cgroup";
 /// The CFS period in microseconds, the same as Docker's.
 const PERIOD: i64 = 100_000;
 
-/// The controllers used for limits and accounting. Each extra hierarchy would slow down every process that joins a
-/// cgroup.
+/// The cgroup controllers that are used for limits and accounting. Other controllers are left out, because each extra
+/// cgroup hierarchy slows down every process that joins it.
 const CONTROLLERS: [&str; 5] = ["cpu", "cpuacct", "cpuset", "memory", "pids"];
 
-/// Returns the cgroup v1 hierarchies that have these controllers, such as `memory` and `cpu,cpuacct`.
+/// Returns the cgroup v1 hierarchies that have one of the [`CONTROLLERS`], such as `memory` and `cpu,cpuacct`.
 fn hierarchies() -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(ROOT).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
@@ -70,8 +70,8 @@ pub(crate) fn create(path: &str) -> Result<()> {
     Ok(())
 }
 
-/// Opens a cgroup's files for a later call to [`join`]. By then, the process may no longer be able to see the cgroup
-/// filesystem.
+/// Opens a cgroup's files for a later call to [`join`]. They are opened early because the process might not be able to
+/// see the cgroup filesystem when it calls `join`.
 pub(crate) fn open(path: &str) -> Result<Vec<File>> {
     let open = |dir: PathBuf| {
         let file = dir.join("cgroup.procs");

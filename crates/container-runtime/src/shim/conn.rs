@@ -9,8 +9,8 @@ use serde::Serialize;
 use super::wire::{self, Kind};
 
 /// The maximum amount of output buffered for one client. Above this limit, an exec process is blocked until its client
-/// catches up. A client that is attached to the container itself is disconnected instead if it lags far behind, because
-/// a suspended terminal must not stall the container.
+/// catches up. The container's main process is never blocked, because a suspended terminal must not stall the
+/// container. Instead, an attached client that lags far behind is disconnected.
 pub(super) const BACKLOG: usize = 1 << 20;
 
 /// The role of a connection, which is set by its first frame.

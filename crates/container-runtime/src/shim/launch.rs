@@ -1,8 +1,8 @@
 //! Forks the shim to create a container process.
 //!
-//! A process can't move into another PID namespace; only its new children start there. Each level of nesting therefore
-//! needs an intermediate process, which then exits. All of these processes are children of the shim, which reaps them.
-//! Their setup work doesn't affect the shim's memory.
+//! A process can't move into another PID namespace; only its new children start there. Entering each nested PID
+//! namespace therefore takes an intermediate process, which forks and then exits. All of these processes are children
+//! of the shim, which reaps them. Their setup work doesn't affect the shim's memory.
 
 use std::convert::Infallible;
 use std::fs::File;

@@ -12,7 +12,7 @@ use nix::sys::socket::{
 
 use crate::error::{Context, Error, Result};
 
-/// The maximum message size. The longest messages are errors.
+/// The maximum size of a message in bytes. Error reports are the longest messages.
 const MAX_MESSAGE: usize = 64 << 10;
 
 /// The shim's end of the socket.

@@ -177,8 +177,8 @@ fn listen(dir: &Path, name: &str) -> Result<UnixListener> {
         .context(|| format!("failed to listen on {}", dir.join(name).display()))
 }
 
-/// Moves the pipe on which the shim reports to the daemon from stdout to another descriptor, so that no container
-/// process inherits the pipe.
+/// The shim reports to the daemon through a pipe on stdout. This function moves that pipe to another descriptor, so
+/// that no container process inherits it.
 fn detach_stdio() -> Result<File> {
     let ready = std::io::stdout()
         .as_fd()

@@ -44,7 +44,8 @@ impl Process {
         .map(|f| f.as_fd())
     }
 
-    /// Reads the available output and returns its length, which is 0 if there is none. Closes the stream at EOF.
+    /// Reads the available output and returns the number of bytes read, or 0 if no output is available. Closes the
+    /// stream at EOF.
     pub(super) fn read(&mut self, stream: Stream, buf: &mut [u8]) -> usize {
         let slot = match stream {
             Stream::Stdout => &mut self.out,
@@ -54,7 +55,8 @@ impl Process {
         match nix::unistd::read(&*fd, buf) {
             Ok(n) if n > 0 => n,
             Err(nix::errno::Errno::EAGAIN | nix::errno::Errno::EINTR) => 0,
-            // This is EOF. A terminal returns `EIO` instead once its other end is closed.
+            // The stream has ended. A pipe signals this with EOF, and a terminal with `EIO` once its other end is
+            // closed.
             _ => {
                 *slot = None;
                 0

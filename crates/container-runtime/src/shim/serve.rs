@@ -42,8 +42,8 @@ pub(super) struct Shim {
     conns: BTreeMap<u64, Conn>,
     execs: BTreeMap<u64, Exec>,
     next: u64,
-    /// The exit codes of reaped children that haven't been claimed yet. An exec may exit before the shim learns its
-    /// PID.
+    /// The exit codes of reaped children that haven't been matched to an exec process yet. An exec process may exit
+    /// before the shim learns its PID.
     reaped: BTreeMap<i32, i32>,
     ended: Option<Instant>,
     log_failed: bool,
@@ -294,8 +294,8 @@ impl Shim {
                         c.send(kind, &buf[..n]);
                         c.dead |= c.backlog() > 4 * BACKLOG;
                     }
-                    // One pending notification is enough, because a client that follows the log always reads to its
-                    // end.
+                    // One pending notification is enough, because a client that follows the log always reads to the end
+                    // of the log.
                     Role::Follow if stored && c.backlog() == 0 => c.send_json(&Reply::Notice(Notice::LogGrew)),
                     _ => {}
                 }

@@ -37,7 +37,7 @@ pub(crate) enum Request {
     Signal { signal: i32 },
     /// Resize the container's terminal or, on an exec stream, the exec's terminal.
     Resize { height: u16, width: u16 },
-    /// Get the init PID and whether the container has started.
+    /// Get the PID of the container's init process, and whether the container has started.
     Status,
     /// Stream [`Reply::Notice`]s.
     Watch,

@@ -106,7 +106,7 @@ pub fn oci(name: &str, layers: &[Vec<u8>], settings: serde_json::Value) -> Vec<u
         .end()
 }
 
-/// Builds a layer whose `/bin` and `/lib*` link into `/usr`, which the test bind-mounts.
+/// Builds a layer in which `/bin` and `/lib*` are symlinks into `/usr`. The test bind-mounts `/usr` into the container.
 pub fn userland() -> Tar {
     let mut t = Tar::default()
         .dir("usr/")

@@ -1,8 +1,9 @@
-//! Integration tests that run real containers, both as root and in a user namespace with one mapped ID.
+//! Integration tests that run real containers, both as the root user and in a user namespace that maps only one user
+//! ID.
 //!
-//! The binary is also its own shim: `runtime shim DIR` and `runtime lab-image ..` behave as in swarmlab. The harness
-//! runs the cases a second time in namespaces like those of the lab's sandbox. Arguments filter cases by name, as in
-//! the standard harness.
+//! The test binary also serves as the shim: `runtime shim DIR` and `runtime lab-image ..` behave as in swarmlab. The
+//! harness runs the cases a second time in namespaces like those of the lab's sandbox. Arguments filter cases by name,
+//! as in the standard harness.
 
 #![allow(clippy::unwrap_used, missing_docs)]
 

@@ -1,5 +1,5 @@
-//! Imitates the lab's sandbox: new user, mount, PID, network, UTS and IPC namespaces, a tmpfs root with the machine's
-//! `/usr` and related paths, and a tmpfs on `/sys/fs/cgroup`.
+//! Imitates the lab's sandbox: new user, mount, PID, network, UTS and IPC namespaces, a tmpfs root filesystem with the
+//! machine's `/usr` and related paths, and a tmpfs on `/sys/fs/cgroup`.
 
 use std::ffi::CString;
 use std::fs;
@@ -11,8 +11,8 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
 use nix::unistd::{ForkResult, fork, getegid, geteuid, pivot_root};
 
-/// Re-executes this binary with `args` as root in a new user namespace, with its state in `state`. Its output is
-/// captured.
+/// Runs this binary again with `args`, as the root user of a new user namespace, and captures its output. `state` is
+/// the state directory to use.
 pub fn rootless(args: &[String], state: &Path) -> Child {
     let exe = std::env::current_exe().unwrap();
     let mut command = Command::new(exe);

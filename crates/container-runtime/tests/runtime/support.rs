@@ -1,4 +1,4 @@
-//! A small test harness that filters cases by name and gives each one its own runtime.
+//! A small test harness that filters test cases by name and gives each case its own container runtime.
 
 use std::future::Future;
 use std::path::{Path, PathBuf};
@@ -191,7 +191,7 @@ fn remove_group(own: &str) {
     }
 }
 
-/// Modifies a value inside an expression.
+/// Lets a closure modify a value in the middle of a method chain.
 pub trait Tap: Sized {
     fn tap(mut self, change: impl FnOnce(&mut Self)) -> Self {
         change(&mut self);

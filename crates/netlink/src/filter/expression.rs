@@ -23,7 +23,7 @@ pub enum Expression {
     Payload { base: u32, offset: u32, length: u32, to: u32 },
     /// Loads conntrack data (`NFT_CT_*`).
     Connection { key: u32, to: u32 },
-    /// Loads the type of the destination address (`RTN_*`).
+    /// Loads the type of the packet's destination address (`RTN_*`), such as local or broadcast, into a register.
     DestinationType { to: u32 },
     /// Loads a random or incrementing number below `modulus` (`NFT_NG_*`).
     Number { kind: u32, modulus: u32, to: u32 },
@@ -43,10 +43,10 @@ pub enum Expression {
     Immediate { to: u32, value: Vec<u8> },
     /// Issues a verdict.
     Decide(Verdict),
-    /// Rewrites the source or destination (`NFT_NAT_*`) to the address and port in the given registers. `family` is an
-    /// `NFPROTO_*` value.
+    /// Applies source or destination NAT (`NFT_NAT_*`), using the address and port in the given registers. `family` is
+    /// an `NFPROTO_*` value.
     Translate { kind: u32, family: u32, address: u32, port: Option<u32> },
-    /// Rewrites the source to the output interface's address.
+    /// Rewrites the packet's source address to the address of the output interface.
     Masquerade,
     /// Rejects the packet (`NFT_REJECT_*`). `code` is the ICMP code (`NFT_REJECT_ICMPX_*`).
     Reject { kind: u32, code: Option<u8> },
@@ -214,12 +214,13 @@ impl Expression {
     }
 }
 
-/// `NFT_FIB_RESULT_ADDRTYPE` and `NFTA_FIB_F_DADDR`
+/// The `fib` expression's codes for "the type of the destination address": `NFT_FIB_RESULT_ADDRTYPE` and
+/// `NFTA_FIB_F_DADDR`.
 const FIB_TYPE: u32 = 3;
 const FIB_DESTINATION: u32 = 2;
 
-/// Converts a kernel register number to the index of a 4-byte register. The kernel reports the number of the equivalent
-/// 16-byte register whenever there is one.
+/// Converts a kernel register number to the index of a 4-byte register. If a 4-byte register is at the start of a
+/// 16-byte register, the kernel reports the 16-byte register's number instead.
 fn word_of(register: u32) -> Option<u32> {
     match register {
         VERDICT_REGISTER => None,

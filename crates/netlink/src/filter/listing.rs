@@ -178,7 +178,7 @@ impl Socket {
     /// Returns the chains of a table.
     pub fn chains(&self, table: &Table) -> Result<Vec<Chain>, Error> {
         let found = self.ask(&list(libc::NFT_MSG_GETCHAIN, table.family, Attributes::new()))?;
-        // The kernel returns the chains of every table in the family.
+        // Filter by table, because the kernel returns the chains of every table in the same family.
         Ok(found.iter().filter_map(Chain::read).filter(|chain| chain.table == table.name).collect())
     }
 

@@ -40,8 +40,8 @@ pub mod datatype {
     pub const IFNAME: u32 = 41;
     /// A verdict, as the value of a map.
     pub const VERDICT: u32 = 0xffff_ff00;
-    /// The number of bits that each field takes in the type number of a concatenation (a key made of several fields).
-    /// The first field takes the highest bits.
+    /// A concatenation is a key made of several fields, and its type number packs the type numbers of those fields.
+    /// This is the number of bits per field. The first field takes the highest bits.
     pub const BITS: u32 = 6;
 }
 
@@ -162,7 +162,7 @@ pub fn add_members(set: &NewSet<'_>, members: &[(Vec<u8>, Target)]) -> Request {
     request(libc::NFT_MSG_NEWSETELEM, CREATE, list)
 }
 
-/// `NFTA_DATA_VALUE`
+/// Wraps `bytes` in an `NFTA_DATA_VALUE` attribute.
 fn value(bytes: &[u8]) -> Attributes {
     Attributes::new().with(1, bytes)
 }

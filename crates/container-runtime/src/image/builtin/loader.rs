@@ -11,7 +11,8 @@ use super::EXE;
 /// The directory in the container where the libraries are mounted.
 const DIR: &str = "/.swarmlab/lib";
 
-/// Returns the binary's shared libraries, as a map from container path to host path. Empty for a static binary.
+/// Returns the binary's shared libraries, as a map from each library's path in the container to its path on the
+/// machine. Empty for a static binary.
 pub fn libraries() -> &'static BTreeMap<String, PathBuf> {
     static FOUND: OnceLock<BTreeMap<String, PathBuf>> = OnceLock::new();
     FOUND.get_or_init(|| {
@@ -36,7 +37,8 @@ fn mapped(maps: &str) -> Vec<PathBuf> {
     files
 }
 
-/// Returns all names of a library, because the linker may request it by a symlink (`libc.so.6` for `libc-2.31.so`).
+/// Returns all names of a library, because the dynamic linker may look for it under a symlink's name (`libc.so.6` for
+/// `libc-2.31.so`).
 fn names(file: PathBuf) -> Vec<(String, PathBuf)> {
     let file_name = file.file_name().unwrap_or_default().to_string_lossy().into_owned();
     let stem = file_name.split(['.', '-']).next().unwrap_or_default();

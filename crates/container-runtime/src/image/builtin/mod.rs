@@ -28,7 +28,7 @@ pub(crate) const OWN: &str = "/.swarmlab";
 /// The network commands that `lab-programs` implements. Each is a link to [`EXE`] in [`APPLETS_DIR`].
 const APPLETS: [&str; 7] = ["curl", "htpasswd", "nc", "nslookup", "ping", "promtool", "tcpdump"];
 
-/// The directory that holds the applet links in a container.
+/// The directory in a container that holds the links for the network commands in [`APPLETS`].
 const APPLETS_DIR: &str = "/.swarmlab/applets";
 
 /// The definition of a built-in image.
@@ -181,10 +181,10 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
         config["Volumes"] = json!({ "/var/lib/registry": {} });
     }
     if let Some(test) = b.healthy {
-        // Short health check intervals keep labs fast: a container is healthy immediately, or unhealthy after about
-        // three seconds. Versions 1.0 and 2.0 of the web image are probed less often. Most labs run many replicas of
-        // them and they never become unhealthy, so probing them every second would use more CPU than the rest of the
-        // lab.
+        // Short health check intervals keep labs fast: a container becomes healthy immediately, or unhealthy after
+        // about three seconds. Versions 1.0 and 2.0 of the web image are probed less often, because they never become
+        // unhealthy and most labs run many replicas of them. Probing those replicas every second would use more CPU
+        // than the rest of the lab.
         let (period, interval, later) = match b.name.rsplit_once(':') {
             Some((_, "1.0" | "2.0")) => (10_000, 100, 10_000),
             Some((_, "slow")) => (10_000, 500, 1000),
@@ -224,8 +224,8 @@ const CREATED_AT: u64 = 1_767_225_600;
 const PASSWD: &str = "root:x:0:0:root:/root:/bin/sh\nnobody:x:65534:65534:nobody:/nonexistent:/bin/false\n";
 const GROUP: &str = "root:x:0:\ntty:x:5:\nnogroup:x:65534:\n";
 
-/// Returns the base layer's archive. It is identical on every machine, so image digests are too. Machine-specific files
-/// are added by [`add_machine_files`].
+/// Returns the archive of the built-in images' base layer. It is identical on every machine, so the images have the
+/// same digests everywhere. Machine-specific files are added by [`add_machine_files`].
 pub(crate) fn skeleton() -> Vec<u8> {
     let mut tar = Vec::new();
     let mut entry = |kind: EntryType, path: &str, mode: u32, target: &str, content: &str| {
@@ -320,7 +320,8 @@ pub(crate) fn machine_binds() -> Vec<&'static str> {
     let real_dir = |p: &&'static str| fs::symlink_metadata(p).is_ok_and(|m| m.is_dir());
     let mut binds: Vec<&str> =
         ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/lib32", "/libx32"].into_iter().filter(real_dir).collect();
-    // Mount only the files in `/etc` that programs in `/usr` need. None of these files identifies the machine's users.
+    // From `/etc`, mount only the files that the programs in `/usr` need. None of these files identifies the machine's
+    // users.
     let etc = [
         "/etc/ld.so.cache",
         "/etc/ld.so.conf",

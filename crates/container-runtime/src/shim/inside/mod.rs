@@ -155,8 +155,8 @@ fn prepare_exec(
     terminal: Option<Terminal>,
     shim: &ToShim,
 ) -> Result<CString> {
-    // Programs also open their streams by path, so the user must own them. Many images link their logs to
-    // `/dev/stdout`.
+    // Make the program's user the owner of the streams, because programs also open them by path. For example, many
+    // images link their log files to `/dev/stdout`.
     let chown_to_user = |stream: &OwnedFd| {
         let _ = nix::unistd::fchown(stream, Some(Uid::from_raw(program.user.uid)), None);
     };
@@ -184,7 +184,8 @@ fn prepare_exec(
     drop(streams);
     let chdir_result = chdir(&*program.cwd);
     become_user(plan, program)?;
-    // If `chdir` failed as root, try again as the program's user, who may be able to enter a directory that root can't.
+    // If `chdir` failed for the root user, try again as the program's user, who may have access to a directory that the
+    // root user can't enter.
     if chdir_result.is_err()
         && let Err(errno) = chdir(&*program.cwd)
     {
@@ -216,7 +217,8 @@ fn become_user(plan: &Plan, program: &Program) -> Result<()> {
     let (uid, gid) = (Uid::from_raw(user.uid), Gid::from_raw(user.gid));
     setresgid(gid, gid, gid).context(what)?;
     setresuid(uid, uid, uid).context(what)?;
-    // Only root needs this. For any other user, the kernel cleared all capabilities when the user changed.
+    // Only the root user's capabilities need restricting. For any other user, the kernel has already cleared all
+    // capabilities during the switch to that user.
     if uid.is_root() {
         program.caps.apply().context(what)?;
     }

@@ -1,5 +1,6 @@
 //! Builds a container's mount tree: the overlay, kernel filesystems, devices and configured mounts. Before
-//! `pivot_root`, every path is resolved with the container's root as `/`, so that an image's symlinks can't escape.
+//! `pivot_root`, every path is resolved as if the container's root directory were `/`, so that an image's symlinks
+//! can't lead outside it.
 //!
 //! Device nodes that a container creates can't be opened, because its filesystems are mounted `nodev`. The usual
 //! devices are bind-mounted from the node one by one. Docker uses the device cgroup instead, which isn't available in a
@@ -58,7 +59,8 @@ const DATA: u64 = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC;
 pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
     let what = || "failed to set up the container's root filesystem".to_owned();
     let mount_point = dir.join(Paths::ROOTFS);
-    // Bind the root onto itself, because pivot_root(2) rejects a mount that was inherited with the namespace.
+    // Bind-mount the container's root directory onto itself, because pivot_root(2) rejects a mount that was inherited
+    // from the parent mount namespace.
     let tree = Tree::copy(&mount_point).context(what)?;
     restrict(&tree, no_devices(plan), Reach::Below).context(what)?;
     tree.attach(File::open(&mount_point).context(what)?).context(what)?;
@@ -86,14 +88,15 @@ pub(super) fn console(root: &Root, terminal: &OwnedFd) -> Result<()> {
     put(root, "/dev/console", Tree::copy_of(terminal))
 }
 
-/// Makes `root` this process's `/` and detaches the old root.
+/// Makes the directory `root` this process's `/`, and detaches the old root filesystem.
 pub(super) fn enter(plan: &Plan, root: Root) -> Result<()> {
     let what = || "failed to enter the container's root".to_owned();
     if plan.read_only {
         restrict(&root, MOUNT_ATTR_RDONLY, Reach::Here).context(what)?;
     }
     fchdir(&root).context(what)?;
-    // This mounts the old root on top of the new root. The old root is then unmounted from there. See pivot_root(2).
+    // This call mounts the old root filesystem on top of the new one, from where it is then unmounted. See
+    // pivot_root(2).
     pivot_root(".", ".").context(what)?;
     umount2(".", MntFlags::MNT_DETACH).context(what)?;
     chdir("/").context(what)
@@ -164,7 +167,8 @@ fn bind(plan: &Plan, root: &Root, target: &str, source: &Path, read_only: bool) 
     put(root, target, Ok(tree))
 }
 
-/// Mounts the swarmlab binary and its libraries if needed, and the machine's userland for built-in images.
+/// Mounts the swarmlab binary and its libraries if needed. For built-in images, also mounts the machine's `/usr` and
+/// related paths.
 fn builtin_mounts(plan: &Plan, root: &Root) -> Result<()> {
     if plan.machine_userland {
         for path in builtin::machine_binds() {

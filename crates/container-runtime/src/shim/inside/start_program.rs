@@ -46,7 +46,8 @@ fn default_signals() {
     }
 }
 
-/// Searches `PATH` for the program like a shell. Call this as the program's user and in its working directory.
+/// Searches `PATH` for the program, as a shell would. Call this after switching to the program's user and working
+/// directory.
 pub(super) fn find(program: &Program) -> Result<CString> {
     let name = program.args.first().map_or("", |name| name);
     let found =

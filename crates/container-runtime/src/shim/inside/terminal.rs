@@ -14,9 +14,9 @@ use crate::shim::process::set_size;
 
 /// Both ends of a pseudo-terminal.
 pub(super) struct Terminal {
-    /// The master, which is sent to the shim.
+    /// The master end of the terminal, which is sent to the shim.
     pub master: OwnedFd,
-    /// The slave, which the container's process uses.
+    /// The slave end of the terminal, which the container's process uses.
     pub slave: OwnedFd,
 }
 

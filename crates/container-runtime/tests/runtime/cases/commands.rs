@@ -110,7 +110,7 @@ pub async fn ping_needs_no_capability_where_the_kernel_has_a_socket_for_it(lab: 
     c.cap_drop = vec!["NET_RAW".into()];
     let (code, out) = lab.run(c).await;
     match lab.rootless {
-        // `ping_group_range` can't be set without root.
+        // In the rootless run, `ping_group_range` can't be set, so `ping` fails.
         true => assert_eq!((code, out.as_str()), (1, "ping: cannot open a socket for ICMP: Permission denied\n")),
         false => assert!(code == 0 && out.contains("64 bytes from 127.0.0.1: seq=0 time="), "{code} {out}"),
     }

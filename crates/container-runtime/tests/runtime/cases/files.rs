@@ -134,8 +134,8 @@ pub async fn changes_exclude_mount_points_created_by_the_engine(lab: Lab) -> Lab
     lab
 }
 
-/// The kernel restricts what a container can do with files on pseudo-filesystems such as `/proc`. Copying them must
-/// fail, because the copy would use the daemon's privileges.
+/// The kernel restricts what a container can do with files on pseudo-filesystems such as `/proc`. The runtime must
+/// refuse to copy such files, because the copy would bypass those restrictions by using the daemon's privileges.
 pub async fn the_kernels_files_are_neither_read_nor_written_by_a_copy(lab: Lab) -> Lab {
     let mounts = vec![Mount { target: "/k".into(), read_only: false, source: MountSource::Bind("/proc".into()) }];
     let id = lab.create(sh("sleep 1000").tap(|c| c.mounts = mounts)).await;

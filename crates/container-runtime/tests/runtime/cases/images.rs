@@ -55,7 +55,7 @@ pub async fn a_saved_image_loads_and_runs_with_its_settings_and_whiteouts(lab: L
     assert_eq!((i.stop_signal, i.labels["l"].as_str()), (2, "1"));
     let (code, out) = lab.run(c).await;
     assert_eq!((code, out.as_str()), (0, "hi\n/data\n/a:\nkept\n\n/b:\nnew\nsame\n4"));
-    // The index survives a restart of the daemon.
+    // The image index survives a restart of the daemon.
     let lab = lab.restart().await;
     assert_eq!(lab.runtime.images().inspect("team/app:1").unwrap().image.id, loaded[0].id);
     lab
@@ -124,7 +124,7 @@ pub async fn damaged_and_hostile_archives_are_refused_and_change_nothing(lab: La
         assert_eq!(listing(&lab), before, "{name}");
     }
     assert!(!outside.exists());
-    // A symlink that points outside is harmless, because it is resolved inside the layer.
+    // A symlink that points outside the layer is harmless, because it is resolved as if the layer's directory were `/`.
     let target = format!("/../../../../../..{}", lab.dir.display());
     if target.len() < 100 {
         let sly = docker(Tar::default().dir(&lab.dir.to_str().unwrap()[1..]).link("l", &target).file("l/outside", "x"));
@@ -253,8 +253,8 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
     lab
 }
 
-/// An image built on top of a built-in image must still run too. Such images are recognised by their content alone, not
-/// by label, name or author.
+/// An image built on top of a built-in image must still run too. The runtime recognises such an image by its content
+/// alone, not by its labels, name or author.
 pub async fn a_built_in_image_still_runs_after_save_and_load(lab: Lab) -> Lab {
     let archive = save(&lab, &["swarmlab/tools:1.0"]);
     let tools = lab.runtime.images().resolve("swarmlab/tools:1.0").unwrap();

@@ -1,4 +1,4 @@
-//! The container test cases, which run both with and without root.
+//! The container test cases, which run both with and without root privileges.
 
 mod commands;
 mod files;

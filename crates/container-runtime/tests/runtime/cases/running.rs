@@ -97,8 +97,8 @@ pub async fn limits_are_enforced_as_root_and_accepted_without(lab: Lab) -> Lab {
     lab
 }
 
-/// The container is limited to two processes and its main command is one of them. The shim's intermediate child
-/// processes must therefore not count towards the limit.
+/// The container is limited to two processes: its main command and the exec process. The exec can only succeed if the
+/// shim's intermediate child processes don't count towards that limit.
 pub async fn an_exec_needs_no_more_processes_than_its_own(lab: Lab) -> Lab {
     let mut c = sh("exec sleep 1000");
     c.resources.pids = Some(2);
@@ -120,7 +120,8 @@ pub async fn device_nodes_created_in_a_container_cannot_be_opened(lab: Lab) -> L
     let (_, out) = lab.run(c.clone()).await;
     // The order of stdout and stderr is not defined.
     assert!(out.contains("given\n") && !out.contains("opened"), "{out}");
-    // A privileged container can open its own device nodes, but only with real root.
+    // A privileged container can open device nodes that it creates, but only if the daemon is the machine's real root
+    // user.
     c.privileged = true;
     c.cmd = sh("mknod /own c 1 3 && cat /own && echo opened").cmd;
     assert_eq!(lab.run(c).await.1.contains("opened"), !lab.rootless);

@@ -110,7 +110,8 @@ pub async fn logs_follow_tail_and_filter_in_order(lab: Lab) -> Lab {
     let id = lab.create(sh(lines).tap(|c| c.open_stdin = true)).await;
     lab.runtime.start(&id).await.unwrap();
     let follow = lab.runtime.logs(&id, LogOptions { follow: true, ..Default::default() }).await.unwrap();
-    // Stdout and stderr aren't ordered, so wait for the stderr line before triggering the last line.
+    // Stdout and stderr lines can be logged in either order, so wait for the stderr line before letting the container
+    // print its last line.
     lab.until_log(&id, "bad").await;
     let streams = lab.runtime.attach(&id, true, false, false).await.unwrap();
     streams.input.send(Input::Data(Bytes::from_static(b"go\n"))).await.unwrap();

@@ -158,8 +158,8 @@ pub async fn the_small_init_reaps_orphans_and_passes_signals_on(lab: Lab) -> Lab
     lab
 }
 
-/// An exec that starts late must not recreate the container's cgroup after its removal. The test harness detects this
-/// when it checks for leftover cgroups.
+/// An exec that starts while the container is exiting must not recreate the container's deleted cgroup. If it does, the
+/// test harness's check for leftover cgroups fails.
 pub async fn an_exec_racing_with_container_exit_leaks_nothing(lab: Lab) -> Lab {
     for _ in 0..10 {
         let id = lab.create(sh("sleep 1000")).await;
