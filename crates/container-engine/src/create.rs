@@ -47,8 +47,8 @@ impl Engine {
         }
     }
 
-    /// Creates the container's volumes and then the container. New volumes are listed in `made`, so that the caller can
-    /// roll back.
+    /// Creates the container's volumes and then the container. New volumes are added to `created_volumes`, so that the
+    /// caller can roll back.
     async fn make(
         &self,
         mut request: CreateContainer,

@@ -28,8 +28,8 @@ pub struct DockerEvent {
     pub attributes: BTreeMap<String, String>,
     /// The scope: `local` or `swarm`.
     pub scope: &'static str,
-    /// The container runtime's event that caused this Docker event, if any. The engine uses it to detect container
-    /// exits.
+    /// The container runtime's event that caused this Docker event, if any. Subscribers use it to detect container
+    /// exits and health changes.
     pub cause: Option<EventKind>,
 }
 

@@ -1,6 +1,6 @@
-//! The default seccomp filter. It blocks the same system calls as [Docker's default
-//! profile](https://docs.docker.com/engine/security/seccomp/). Most importantly, it blocks the creation of user
-//! namespaces, which would expose much of the kernel to unprivileged code.
+//! The default seccomp filter. It blocks the same system calls as
+//! [Docker's default profile](https://docs.docker.com/engine/security/seccomp/). Most importantly, it blocks the
+//! creation of user namespaces, which would expose much of the kernel to unprivileged code.
 //!
 //! Docker uses an allowlist and this filter is a denylist, so a system call that is on neither list is allowed here.
 //! Custom profiles are not supported. Programs built for a different architecture than the node's can't run under the
