@@ -36,7 +36,8 @@ impl Filters {
                         entry.insert(value);
                     }
                 }
-                // The format from before API 1.22, which the Docker CLI still sends. The boolean is ignored.
+                // The filter format from before API 1.22, which the Docker CLI still sends. It maps each value to a
+                // boolean, which is ignored.
                 Value::Object(values) => {
                     for (value, set) in values {
                         if !set.is_boolean() {
@@ -106,14 +107,16 @@ impl Filters {
         self.0.get(key).is_none_or(|values| values.is_empty() || values.contains(candidate))
     }
 
-    /// Like [`Self::matches_exactly`], but a prefix also matches. Used for IDs and for names of swarm objects.
+    /// Like [`Self::matches_exactly`], but a value also matches if it is a prefix of `candidate`. Used for IDs and for
+    /// names of swarm objects.
     pub fn matches_prefix(&self, key: &str, candidate: &str) -> bool {
         self.0
             .get(key)
             .is_none_or(|values| values.is_empty() || values.iter().any(|v| candidate.starts_with(v.as_str())))
     }
 
-    /// Like [`Self::matches_exactly`], but a substring also matches. Used for container and network names.
+    /// Like [`Self::matches_exactly`], but a value also matches if it is a substring of `candidate`. Used for container
+    /// and network names.
     pub fn matches_part(&self, key: &str, candidate: &str) -> bool {
         self.0.get(key).is_none_or(|values| values.is_empty() || values.iter().any(|v| candidate.contains(v.as_str())))
     }

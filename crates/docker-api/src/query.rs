@@ -117,7 +117,7 @@ impl QueryValue for bool {
     }
 }
 
-/// An absent parameter is `None`, and an empty one is `Some(false)`.
+/// An absent parameter is read as `None`, and a parameter with an empty value as `Some(false)`.
 impl QueryValue for Option<bool> {
     fn read(query: &Query, key: &str) -> Result<Self, QueryError> {
         query.get(key).map(|_| bool::read(query, key)).transpose()

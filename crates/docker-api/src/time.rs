@@ -52,7 +52,8 @@ impl UnixTime {
         Ok(Self::from_nanos(time.as_nanosecond()))
     }
 
-    /// Formats the time as seconds with nine decimals, for the query of `logs` and `events`.
+    /// Formats the time as Unix seconds with nine decimals, for use in the query string of a `logs` or `events`
+    /// request.
     pub fn to_param(self) -> String {
         format!("{}.{:09}", self.seconds, self.nanos)
     }

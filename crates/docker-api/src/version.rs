@@ -36,7 +36,7 @@ impl ApiVersion {
         }
     }
 
-    /// Checks that the engine supports this requested version.
+    /// Checks that the engine supports this API version, which a client has requested.
     pub fn check_supported(self) -> Result<Self, VersionError> {
         if self < Self::MIN {
             Err(VersionError::TooOld { client: self })

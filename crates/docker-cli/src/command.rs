@@ -1,4 +1,5 @@
-//! The command tree: names, arguments and help pages, and resolving a command line to a command.
+//! The tree of commands, with their names, arguments and help pages. This module also finds the command that a command
+//! line refers to.
 
 mod help;
 
@@ -8,7 +9,7 @@ use crate::flags::{self, Flag, Flags, List, Parsed, parse};
 use std::future::Future;
 use std::pin::Pin;
 
-/// The future of a running command.
+/// The `Future` that executes a command.
 pub type Running<'a> = Pin<Box<dyn Future<Output = Result> + 'a>>;
 
 /// A command with parsed flags and arguments, ready to run.
@@ -59,7 +60,8 @@ pub struct Command {
     pub arity: Arity,
     /// Whether flags may follow positional arguments.
     pub interspersed: bool,
-    /// Equivalent full commands, shown as aliases on the help page.
+    /// Other full command names that do the same thing, such as `docker ps` for `docker container ls`. The help page
+    /// shows them as aliases.
     pub also: &'static [&'static str],
     /// The subcommands of a group.
     pub commands: Vec<Command>,
@@ -84,8 +86,8 @@ crate::flags! {
 }
 
 impl Command {
-    /// Returns the usage error for a flag value that only proves invalid after parsing, when the file that it names is
-    /// read.
+    /// Returns the usage error for a flag that names a file. Such a flag can turn out to be invalid after parsing, when
+    /// the file is read.
     pub(crate) fn invalid_flag(&self, path: &str, flag: &str, value: &str, reason: &str) -> CliError {
         usage_error(EXIT_USAGE, &flags::invalid_value_message(flag, value, reason), self, path)
     }
@@ -155,7 +157,7 @@ impl Command {
         self
     }
 
-    /// Sets the equivalent full commands shown on the help page.
+    /// Sets the other full command names that the help page shows as aliases.
     pub fn also(mut self, also: &'static [&'static str]) -> Self {
         self.also = also;
         self
@@ -167,7 +169,8 @@ impl Command {
         self
     }
 
-    /// Stops flag parsing at the first positional argument, because the rest is the container's command line.
+    /// Stops flag parsing at the first positional argument, because the remaining words are the container's command
+    /// line.
     pub fn flags_first(mut self) -> Self {
         self.interspersed = false;
         self

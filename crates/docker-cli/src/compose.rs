@@ -43,7 +43,7 @@ pub struct File {
     pub notes: Vec<String>,
 }
 
-/// The environment in which a Compose file is loaded.
+/// The settings and callbacks that are needed to load a Compose file.
 pub struct LoadOptions<'a> {
     /// Looks up an environment variable.
     pub variable: &'a dyn Fn(&str) -> Option<String>,
@@ -60,7 +60,7 @@ pub struct LoadOptions<'a> {
 pub type Surroundings<'a> = LoadOptions<'a>;
 
 impl LoadOptions<'_> {
-    /// Makes a path from the Compose file absolute.
+    /// Converts a path in the Compose file to an absolute path.
     fn absolute(&self, path: &str) -> String {
         match path.starts_with('/') {
             true => path.to_owned(),

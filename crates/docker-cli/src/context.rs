@@ -1,4 +1,5 @@
-//! The environment of a command: the engine client, and the [`Host`] that performs the command's I/O.
+//! Everything that a command needs in order to run: the engine client, and the [`Host`] that performs the command's
+//! I/O.
 //!
 //! Commands do no I/O themselves. On Linux, [`crate::native`] implements `Host`. In a web page, a `Host` can wrap an
 //! engine compiled to WebAssembly.
@@ -49,11 +50,11 @@ pub struct Packing {
     pub path: String,
     /// Whether to follow `path` if it is a symlink.
     pub follow: bool,
-    /// The name in the archive, or `.` to archive only a directory's contents.
+    /// The name that `path` gets in the archive, or `.` to archive only a directory's contents.
     pub name: String,
     /// Filters the directory's contents. If `None`, everything is included.
     pub chooser: Option<Chooser>,
-    /// Whether entries are owned by root instead of their local owner.
+    /// Whether the archive records the root user as the owner of every file, instead of the file's actual owner.
     pub roots: bool,
 }
 
@@ -72,7 +73,7 @@ pub trait Host {
     fn send(&self, request: Request) -> Local<'_, std::result::Result<Response, ClientError>>;
     /// Sends a request that upgrades its connection to a bidirectional stream.
     fn converse(&self, request: Request) -> Local<'_, std::result::Result<Box<dyn Conversation>, ClientError>>;
-    /// Proxies standard input and output to an engine connection until it closes.
+    /// Connects standard input and output to the engine, and copies data both ways until the connection closes.
     fn relay(&self) -> Local<'_, std::result::Result<(), ClientError>> {
         Box::pin(async { Err(ClientError::Broken("streams are not supported in this environment".into())) })
     }
@@ -80,8 +81,8 @@ pub trait Host {
     fn now(&self) -> UnixTime;
     /// Sleeps for `duration`.
     fn sleep(&self, duration: Duration) -> Local<'_, ()>;
-    /// Resolves on the next interrupt (Ctrl-C). Once this has been called, an interrupt that arrives between calls is
-    /// remembered and makes the next call resolve immediately.
+    /// Completes on the next interrupt (Ctrl-C). After the first call to this method, an interrupt that arrives between
+    /// calls is remembered and makes the next call complete immediately.
     fn interrupted(&self) -> Local<'_, ()>;
     /// Returns the value of an environment variable.
     fn env(&self, name: &str) -> Option<String>;
@@ -170,8 +171,8 @@ pub type Joined = AttachOptions;
 
 /// A bidirectional stream to a container.
 pub trait Conversation {
-    /// Starts catching signals, so that [`run`](Self::run) can forward them to the container and they don't kill this
-    /// process.
+    /// Starts catching signals, so that they don't kill this process and [`run`](Self::run) can forward them to the
+    /// container.
     ///
     /// Call this before starting the container, because a signal may arrive right after the container's first output.
     fn catch_signals(&mut self);
@@ -247,8 +248,8 @@ impl Context {
         }
     }
 
-    /// Runs `action` for each name and prints what it returns. Continues after failures and reports them together at
-    /// the end.
+    /// Runs `action` for each name and prints what it returns. If `action` fails for a name, the remaining names are
+    /// still processed, and all errors are reported at the end.
     pub async fn each<'a, F>(&'a self, names: &'a [String], action: F) -> Result
     where
         F: AsyncFn(&'a str) -> Result<String>,

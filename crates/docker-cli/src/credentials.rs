@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 /// The key for Docker Hub in `config.json`.
 pub const DOCKER_HUB: &str = "https://index.docker.io/v1/";
 
-/// Returns the `config.json` key for an image's registry.
+/// Returns the key under which `config.json` stores the credentials for an image's registry.
 pub fn registry(image: &ImageReference) -> &str {
     if image.domain == "docker.io" { DOCKER_HUB } else { &image.domain }
 }
@@ -43,7 +43,8 @@ pub fn header(settings: &Value, registry: &str) -> String {
     encoded(&login(settings, registry))
 }
 
-/// Returns the `X-Registry-Config` value, which holds all credentials for requests that may pull several images.
+/// Returns the value of the `X-Registry-Config` header, which holds the credentials for all registries. It is sent with
+/// requests that may pull several images.
 pub fn headers(settings: &Value) -> String {
     let registries = settings.get("auths").and_then(Value::as_object).into_iter().flat_map(|auths| auths.keys());
     encoded(&Value::Object(registries.map(|registry| (registry.clone(), login(settings, registry))).collect()))

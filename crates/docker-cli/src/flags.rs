@@ -61,19 +61,19 @@ pub(crate) fn invalid_value_message(flag: &str, value: &str, reason: &str) -> St
     format!("invalid argument {value:?} for {flag:?} flag: {reason}")
 }
 
-/// The result of parsing a flag value. The error is Docker's message.
+/// The result of parsing a flag value. On failure, it holds the error message that Docker would print.
 pub type Taken = Result<(), String>;
 
 /// A set of flags for one or more commands. Implement it with [`flags!`](crate::flags!).
 pub trait Flags: Default + 'static {
-    /// Returns all flags, starting with those of embedded groups.
+    /// Returns all flags in this set, starting with the shared flags that it includes from other sets.
     fn declared() -> Vec<Flag>;
 
     /// Parses one occurrence of a flag into its field. Returns `None` if there is no such field.
     fn take(&mut self, field: &str, value: &str) -> Option<Taken>;
 }
 
-/// No flags.
+/// The empty set of flags, for commands that take no flags.
 impl Flags for () {
     fn declared() -> Vec<Flag> {
         Vec::new()

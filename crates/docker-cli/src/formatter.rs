@@ -1,5 +1,5 @@
-//! Formats the engine's JSON as table rows and text pages. This module does no I/O, and callers pass in the current
-//! time.
+//! Formats the engine's JSON as table rows and as multi-line reports, such as the output of `docker info`. This module
+//! does no I/O, and callers pass in the current time.
 
 pub mod container;
 pub mod context;
@@ -67,7 +67,7 @@ pub fn display_image(image: &str) -> String {
     }
 }
 
-/// Formats an object of strings as `key=value,...`.
+/// Formats a JSON object whose values are strings as `key=value,...`.
 pub fn labels(value: Option<&Value>, sorted: bool) -> String {
     let Some(Value::Object(map)) = value else {
         return String::new();

@@ -28,6 +28,6 @@ pub use native::main;
 /// The environment variable that overrides how long tasks must run, in milliseconds, before `docker service create`
 /// considers them stable. Docker has no such variable.
 ///
-/// It speeds up the automated replay of exercise solutions. The exercises' checks observe the service for longer
-/// anyway, and the default wait of five seconds adds up over hundreds of solutions.
+/// It saves time when swarmlab runs the solutions to exercises automatically. The default wait of five seconds adds up
+/// over hundreds of solutions, and the exercises' checks observe the service for longer anyway.
 pub const MONITOR: &str = "SWARMLAB_MONITOR_MS";

@@ -1,4 +1,4 @@
-//! Turns snapshots of a service's tasks into progress messages while it converges. This module does no I/O;
+//! Turns snapshots of a service's tasks into progress messages while the service converges. This module does no I/O;
 //! [`crate::commands::service::wait`] does the polling.
 
 mod display;
@@ -111,7 +111,8 @@ impl Watch {
         }
     }
 
-    /// Processes one poll. Returns the messages to show and whether the service has converged.
+    /// Updates the progress from the latest list of the service's tasks. Returns the messages to show and whether the
+    /// service has converged.
     pub fn update(
         &mut self,
         service: &Value,
@@ -169,8 +170,8 @@ impl Tasks {
         (out, running == wanted)
     }
 
-    /// Picks one task per replica slot, or per node for a global service: the task that is earliest in its lifecycle.
-    /// This is needed because the old task is still listed during a restart.
+    /// Picks one task per replica slot, or per node for a global service. During a restart, both the old and the new
+    /// task are listed, so the task that is earliest in its lifecycle is picked.
     fn choose<'a>(&self, tasks: &'a [Value], active: &BTreeSet<String>) -> BTreeMap<(i64, &'a str), &'a Value> {
         let mut chosen: BTreeMap<(i64, &str), &Value> = BTreeMap::new();
         for task in tasks.iter().filter(|task| desired(task) != 0 && observed(task) != 0) {
@@ -283,8 +284,8 @@ mod tests {
         assert_eq!((texts(&messages), done), (vec!["overall progress: 0 out of 1 tasks".to_owned()], false));
     }
 
-    /// Like this CLI, the Docker 28.2 CLI waits forever if a service's tasks exit and aren't restarted
-    /// (`--restart-condition none`). One-off work should run as a job.
+    /// If a service's tasks exit and aren't restarted (`--restart-condition none`), this CLI waits forever, and so does
+    /// the Docker 28.2 CLI. Users should run one-off work as a job instead.
     #[test]
     fn a_completed_task_does_not_count_as_running() {
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});

@@ -1,5 +1,6 @@
 //! Runs this CLI and the Docker CLI against one real Docker Engine and compares output, errors, exit codes and the
-//! resulting specs. Needs root, `dockerd`, `docker` and `unshare`. If any is missing, the test says so and passes.
+//! resulting specs. Needs root privileges, `dockerd`, `docker` and `unshare`. If any of these is missing, the test
+//! prints a notice and passes.
 //!
 //! The engine runs in its own network, mount and UTS namespaces and keeps its state in a temporary directory.
 
@@ -123,8 +124,8 @@ impl Engine {
         let ours = ours()?;
         let folder = tempfile::Builder::new().prefix("swarmlab-official-").tempdir().map_err(|e| e.to_string())?;
         let d = folder.path().display();
-        // The DNS server is unreachable, so pulls fail immediately instead of timing out. A private `/run` isolates
-        // this engine from any engine on the host.
+        // Give the engine an unreachable DNS server, so that pulls fail immediately instead of timing out. A private
+        // `/run` isolates this engine from any other engine on the machine.
         let script = format!(
             "hostname clinode; ip link set lo up; ip addr add 10.79.0.1/24 dev lo; echo nameserver 127.0.0.1 > {d}/resolv.conf; \
              mount -t tmpfs tmpfs /run; mkdir -p /run/docker; mount --bind {d}/resolv.conf /etc/resolv.conf; \
@@ -233,8 +234,8 @@ impl Engine {
         let (create, update) = line.split_once('#').unwrap_or((line, ""));
         let mut results = Vec::new();
         for program in ["docker".to_owned(), self.ours.display().to_string()] {
-            // The engine updates a new service itself after allocating the service's ports. With either client, a
-            // `service update` at that moment fails with "out of sequence", so retry the update.
+            // The engine modifies a new service when it allocates the service's ports. With either client, a `service
+            // update` at that moment fails with "out of sequence", so retry the update.
             let script = format!(
                 "{program} service create -d --no-resolve-image --name compared {create} >/dev/null; \
                  docker service inspect -f '{{{{json .Spec}}}}' compared; \
@@ -253,7 +254,8 @@ impl Engine {
     fn compare_script(&self, script: &str) -> Result<String> {
         let run = |program: &str| -> Result<Vec<String>> {
             let run_line = |line: &str| {
-                // Don't replace the `--docker` flag of `docker context`.
+                // Protect the `--docker` flag of `docker context` from being replaced along with the command name
+                // `docker`.
                 let words = line.replace("--docker ", "--\0 ").replace("docker ", &format!("{program} "));
                 let output = self.shell(&words.replace('\0', "docker"))?;
                 let (out, err) = (text(&output.stdout), text(&output.stderr));
@@ -311,7 +313,8 @@ fn masked(text: &str) -> String {
     out + rest
 }
 
-/// Sorts a spec's environment and ports, because the Docker CLI sends an update's environment in random order.
+/// Sorts a spec's environment variables and ports, because the Docker CLI sends the variables in random order when it
+/// updates a service.
 fn sorted_env(spec: &str) -> String {
     let Ok(mut value) = serde_json::from_str::<serde_json::Value>(spec) else { return spec.to_owned() };
     if let Some(env) = value.pointer_mut("/TaskTemplate/ContainerSpec/Env").and_then(|env| env.as_array_mut()) {

@@ -16,7 +16,7 @@ pub enum Address {
     Ssh(Login),
 }
 
-/// An SSH destination and the engine socket on that host.
+/// An SSH destination, and the path of the engine's socket on that remote machine.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Login {
     /// The user name, or `None` to use ssh's default.
@@ -25,7 +25,7 @@ pub struct Login {
     pub host: String,
     /// The SSH port, or `None` to use ssh's default.
     pub port: Option<u16>,
-    /// The path of the engine socket on the host, or `None` for the default.
+    /// The path of the engine's socket on the remote machine, or `None` for the default path.
     pub socket: Option<String>,
 }
 

@@ -143,7 +143,8 @@ mod tests {
     use super::*;
     use crate::DEFAULT_HOST;
 
-    /// The metadata directory of the `mine` context, named after the SHA-256 digest of `mine`.
+    /// The metadata directory of the Docker context named `mine`. The directory's name is the SHA-256 digest of the
+    /// context's name.
     const CONTEXT_DIR: &str = "contexts/meta/3fd30542fe3f61b14bd4a4b2dc0b6fb30fa6f63ebce52dd1778aaa8c4dc02cff";
 
     #[test]

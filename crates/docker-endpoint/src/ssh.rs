@@ -20,7 +20,7 @@ pub(crate) struct Session {
     stream: Join<ChildStdout, ChildStdin>,
     /// A future that owns the ssh process and resolves to an error message when the process exits.
     end: Pin<Box<dyn Future<Output = String> + Send>>,
-    /// Whether any data has arrived from ssh, or the error about its exit has already been returned.
+    /// `true` once any data has arrived from ssh, or once a read has returned the error that explains why ssh exited.
     received: bool,
 }
 

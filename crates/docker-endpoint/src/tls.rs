@@ -73,7 +73,8 @@ pub(crate) async fn handshake(
 
 /// Describes a connection error, using Docker's wording for TLS errors.
 ///
-/// An engine that rejects the client certificate reports this only after the first request.
+/// If an engine rejects the client certificate, the error appears only after the first request, not during the
+/// handshake.
 pub fn reason(error: &(dyn Error + 'static)) -> String {
     let unverified = "tls: failed to verify certificate: x509:";
     match find_tls_error(error) {

@@ -16,7 +16,7 @@ pub enum Call {
 /// The arguments of `COPY` or `ADD`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Copying {
-    /// The source paths, which may contain wildcards.
+    /// The paths to copy from, which may contain wildcards.
     pub sources: Vec<String>,
     /// The destination path.
     pub to: String,
@@ -79,7 +79,7 @@ pub enum Command {
 pub struct Step {
     /// The 1-based number of the instruction's first line.
     pub line: usize,
-    /// The source text, joined into one line.
+    /// The instruction as written in the Dockerfile, with continuation lines joined into one line.
     pub text: String,
     /// The parsed instruction.
     pub command: Command,
@@ -141,8 +141,8 @@ pub fn parse(text: &str, name: &str) -> Result<Dockerfile, Error> {
     Ok(Dockerfile { steps, escape })
 }
 
-/// Parses an `ONBUILD` trigger from a base image. It is validated again because the image may have been built
-/// elsewhere.
+/// Parses an `ONBUILD` instruction (a trigger) stored in a base image. The trigger is validated again, because another
+/// builder may have created the image.
 ///
 /// # Errors
 /// Returns Docker's error message if the trigger is invalid.

@@ -66,7 +66,8 @@ impl Settings {
         triggers
     }
 
-    /// Returns the program and arguments of a command. Shell form is wrapped in the current shell.
+    /// Returns the program and arguments of a command. A command in shell form is passed as an argument to the current
+    /// `SHELL`.
     pub fn program(&self, call: &Call) -> Vec<String> {
         match call {
             Call::Program(words) => words.clone(),
@@ -134,7 +135,7 @@ impl Settings {
                 let history = format!("ENTRYPOINT {}", quoted(&words));
                 self.config.insert("Entrypoint".into(), json!(words));
                 if !self.has_command {
-                    // The inherited `Cmd` was meant for the base image's entrypoint.
+                    // Clear the inherited `Cmd`, because it was meant for the base image's entrypoint.
                     self.config.remove("Cmd");
                 }
                 history

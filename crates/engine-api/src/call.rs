@@ -27,7 +27,7 @@ pub(crate) struct Call {
     pub parts: Parts,
     /// The client's API version.
     pub version: ApiVersion,
-    /// The request body, which can be taken once.
+    /// The request body. Only one caller can take it and read it.
     pub body: Body,
 }
 
@@ -36,7 +36,7 @@ pub(crate) struct Call {
 const MAX_DRAIN_BYTES: usize = 16 << 20;
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// A shared request body that can be taken once.
+/// A shared handle to a request body. Only one caller can take the body and read it.
 #[derive(Clone)]
 pub(crate) struct Body(Arc<Mutex<Option<BodyStream>>>);
 
@@ -57,7 +57,7 @@ impl Body {
     }
 
     /// Reads and discards the body of a rejected request. Responding before the body is read would close the
-    /// connection, and many clients then report a broken pipe instead of the error.
+    /// connection, and many clients would then report a broken pipe instead of showing the error response.
     pub async fn skip(&self) {
         let Some(body) = self.take() else { return };
         let _ = tokio::time::timeout(DRAIN_TIMEOUT, Limited::new(body, MAX_DRAIN_BYTES).collect()).await;
@@ -139,8 +139,9 @@ impl Call {
         }
     }
 
-    /// Returns the content type of an output stream. Clients before API 1.42 only know the raw-stream content type.
-    /// They inspect the container to find out whether it has a TTY.
+    /// Returns the content type of a container's output stream. Clients before API 1.42 only know the raw-stream
+    /// content type. To find out whether the stream is multiplexed, they inspect the container and check whether it has
+    /// a TTY.
     pub fn stream_content_type(&self, tty: bool) -> &'static str {
         const MULTIPLEXED_SINCE: ApiVersion = ApiVersion { major: 1, minor: 42 };
         if tty || self.version < MULTIPLEXED_SINCE {
@@ -181,7 +182,8 @@ pub(crate) fn required_version(version: Option<u64>, raw: &str, noun: &str) -> R
     }
 }
 
-/// Runs file-heavy work on a blocking thread, so that it doesn't delay the event loop's heartbeats.
+/// Runs slow file operations on a separate thread, so that they don't block the node's event loop and delay its
+/// heartbeats.
 pub(crate) async fn blocking<T, E>(work: impl FnOnce() -> std::result::Result<T, E> + Send + 'static) -> Result<T>
 where
     T: Send + 'static,

@@ -54,8 +54,8 @@ pub struct Api {
 }
 
 impl Api {
-    /// Creates a node's API. This must be called within a Tokio runtime, because it spawns a task that publishes swarm
-    /// events.
+    /// Creates a node's API. This must be called within a Tokio runtime, because it spawns an async task that publishes
+    /// swarm events.
     pub fn new(
         swarm: Arc<dyn Swarm>,
         engine: Engine,

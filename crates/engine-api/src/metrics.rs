@@ -19,7 +19,8 @@ pub struct Metrics {
 }
 
 impl Metrics {
-    /// Starts collecting metrics for the node behind `api`. An error indicates a bug in the metric definitions.
+    /// Starts collecting metrics for the node that `api` belongs to. An error indicates a bug in the metric
+    /// definitions.
     pub fn of(api: &Arc<Api>) -> Result<Self> {
         let actions = actions()?;
         let clock = actions.clone();
@@ -53,7 +54,7 @@ fn actions() -> Result<HistogramVec> {
     Ok(actions)
 }
 
-/// A registry with helpers for recording the values of one scrape.
+/// A Prometheus metrics registry, with helpers for recording the values of one scrape.
 struct Scrape(Registry);
 
 impl Scrape {
@@ -182,7 +183,7 @@ async fn swarm(scrape: &Scrape, api: &Api) -> Result<()> {
 /// Records the standard process metrics that Prometheus client libraries export.
 fn process(scrape: &Scrape) -> Result<()> {
     // Parse the fields after the command name (see `proc_pid_stat(5)`). Fields 14 and 15 are CPU times, and field 24 is
-    // the RSS in pages.
+    // the resident set size in memory pages.
     let stat = std::fs::read_to_string("/proc/self/stat").unwrap_or_default();
     let fields: Vec<&str> = stat.rsplit(')').next().unwrap_or_default().split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3).and_then(|text| text.parse::<f64>().ok()).unwrap_or(0.0);

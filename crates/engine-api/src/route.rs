@@ -27,8 +27,8 @@ pub fn answer(
     request: Request<impl HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + 'static>,
 ) -> BoxFuture<'static, Answer> {
     let (parts, body) = request.into_parts();
-    // Box the future, which holds the combined state of all handlers. Unboxed, its type exceeds the compiler's limits,
-    // and idle connections would hold memory for that state.
+    // Box the future, because it holds the combined state of all handlers. Without the box, the future's type would
+    // exceed the compiler's limits, and idle connections would reserve memory for that state.
     respond(api, parts, Body::new(body)).boxed()
 }
 

@@ -14,7 +14,7 @@ use swarm_types::{
 };
 use tokio::sync::{broadcast, mpsc};
 
-/// The future of a fallible swarm request. The error's kind determines the HTTP status.
+/// The pending result of a request to the swarm. If the request fails, the error's kind determines the HTTP status.
 pub type SwarmReply<'a, T> = BoxFuture<'a, Result<T, ControlError>>;
 
 /// The swarm backend of the API.

@@ -61,7 +61,8 @@ impl Node {
     }
 
     async fn with_swarm(swarm: FakeSwarm) -> Self {
-        // When running as root, create `docker0` in a private network namespace instead of on the host.
+        // When running as the root user, create `docker0` in a private network namespace, so that the machine's own
+        // network isn't changed.
         let _ = nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWNET);
         let dir = tempfile::tempdir().unwrap();
         let api = Api::new(Arc::new(swarm), engine(dir.path()).await, "node1", dir.path());
@@ -294,7 +295,7 @@ async fn prune_filters_by_label_and_age() {
         node.post(&format!("/{kind}/prune?filters={filters}"), json!({})).await
     };
     let left = async || node.get("/containers/json?all=1").await.json().as_array().unwrap().len();
-    // `until` accepts a duration. Nothing here is two days old.
+    // The `until` filter accepts a duration. This prune removes nothing, because no object in the test is two days old.
     assert_eq!(prune("containers", json!({"until": ["48h"]})).await.json()["ContainersDeleted"], json!([]));
     assert_eq!(prune("images", json!({"until": ["48h"], "dangling": ["false"]})).await.status, 200);
     assert_eq!(

@@ -9,7 +9,8 @@ use tokio::sync::mpsc;
 
 use crate::call::Call;
 
-/// How long an upload may stall. Containers and images stay locked during the upload.
+/// How long an upload may stall before it fails. A limit is needed because containers and images stay locked during the
+/// upload.
 const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The maximum number of bytes to read and discard from a rejected upload.
@@ -38,8 +39,8 @@ pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
                     let _ = send.send(piece).await;
                     return;
                 }
-                // Drain part of a rejected upload, because many clients report a broken pipe instead of the error if
-                // they can't finish sending.
+                // Read and discard part of a rejected upload. If clients can't finish sending, many of them report a
+                // broken pipe instead of showing the error response.
                 if send.send(piece).await.is_err() {
                     left = left.min(MAX_DRAIN_BYTES);
                 }

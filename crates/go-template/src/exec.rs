@@ -18,8 +18,8 @@ pub enum Absent {
     Error(&'static str),
     /// Print `<no value>`.
     NoValue,
-    /// Fail with the message that this function builds from the parent's name (`None` for the root) and the field's
-    /// name.
+    /// Fail with the message that this function builds from the name of the parent object (`None` for the top-level
+    /// object) and the name of the field.
     Fails(fn(Option<&str>, &str) -> String),
     /// Use the zero value for fields that the engine omits when empty, and fail for any other field. Used for engine
     /// objects.
@@ -187,7 +187,7 @@ impl State<'_> {
             }
             return self.arg(first, dot);
         };
-        // `and` and `or` short-circuit.
+        // `and` and `or` stop evaluating their arguments as soon as the result is known.
         if name == "and" || name == "or" {
             let mut value = None;
             for arg in &command.args[1..] {

@@ -17,8 +17,8 @@ pub use exec::Absent;
 
 use serde_json::Value;
 
-/// The key prefix that marks a map as a one-argument method. With `{"\0Label": {"a": "b"}}`, `{{.Label "a"}}` yields
-/// `b`.
+/// The key prefix that makes a JSON map act as a template method with one argument. For the data `{"\0Label": {"a":
+/// "b"}}`, the template `{{.Label "a"}}` prints `b`.
 pub const METHOD: char = '\0';
 
 /// The maximum length of a template in bytes. This is larger than the maximum size of a swarm config, because a config
@@ -42,7 +42,7 @@ pub struct Language<'a> {
     pub call: &'a Function<'a>,
 }
 
-/// The language of `--format`.
+/// The template functions and the template name that are used for `--format`.
 const FORMAT: Language<'static> =
     Language { name: "", docker: true, functions: &[], call: &|_, _| Err("not a function".into()) };
 

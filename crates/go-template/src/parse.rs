@@ -34,7 +34,7 @@ pub struct Command {
     pub position: Position,
 }
 
-/// A source position and its text, for error messages.
+/// A position in the template and the text at that position, for error messages.
 #[derive(Debug, Clone)]
 pub struct Position {
     pub line: usize,
@@ -335,7 +335,7 @@ impl Parser<'_> {
         {
             return Err(self.error(format!("unexpected . after term {:?}", &self.text[start..last_field])));
         }
-        // For a chain of fields, Go reports the position of the second field.
+        // For a chain of fields such as `.A.B`, Go's error messages report the position of the second field.
         let chained = usize::from(matches!(kind, ArgKind::Dot) && fields.len() > 1);
         let column = match chained {
             1 => start + 1 + fields[0].len(),

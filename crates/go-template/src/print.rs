@@ -10,8 +10,8 @@ pub type Maybe = Option<Value>;
 /// The maximum width and precision of a `printf` verb.
 const MAX_WIDTH: usize = 10_000;
 
-/// JSON has no byte string type, so bytes are stored as an object that has only this key, with the base64-encoded bytes
-/// as its value.
+/// JSON has no byte string type, so bytes are stored as an object with this single key. The key's value is the bytes in
+/// base64.
 const BYTES: &str = "\0bytes";
 
 /// Wraps bytes as a template value. They print as numbers by default, as text with `%s`, and as base64 with `json`.
@@ -23,7 +23,7 @@ fn as_bytes(value: &Value) -> Option<Vec<u8>> {
     value.get(BYTES).and_then(Value::as_str).and_then(|text| STANDARD.decode(text).ok())
 }
 
-/// Converts wrapped bytes to an array of numbers. Other values are returned unchanged.
+/// Converts a value created by [`bytes()`] to an array of numbers. Other values are returned unchanged.
 pub fn listed(value: Value) -> Value {
     match as_bytes(&value) {
         Some(content) => content.into(),

@@ -84,7 +84,7 @@ async fn links() -> Vec<String> {
 
 const AUTOMATIC: EndpointRequest = EndpointRequest { ipv4: None, ipv6: None, mac: None };
 
-/// Opens a driver that has `docker0` as the network `default`.
+/// Opens a bridge driver and sets up a network with the ID `default` on the `docker0` bridge.
 async fn docker0(dir: &Path) -> BridgeDriver {
     let mut driver = BridgeDriver::open(dir).await.unwrap();
     driver.ensure(&BridgeNetwork::docker0("default")).await.unwrap();

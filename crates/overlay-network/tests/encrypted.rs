@@ -55,8 +55,8 @@ async fn two_nodes(lab: &Lab) -> ([Node; 2], [Place; 2], [[Container; 2]; 2]) {
     (nodes, places, containers.try_into().ok().unwrap())
 }
 
-/// Sends a message between two containers. Returns the IP protocols seen on the wire, and whether the message was
-/// readable.
+/// Sends a message between two containers. Returns the IP protocols that were captured between the nodes, and whether
+/// the message appeared in plaintext.
 fn on_the_wire(wire: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Vec<u8>, bool) {
     let listening = within(&to.namespace(), || UdpSocket::bind((at, 0)).unwrap());
     listening.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
@@ -93,7 +93,7 @@ fn only_encrypted_traffic_is_unreadable_on_the_wire() {
         tcp_echo(&one, &two, places[0].v6()).unwrap();
         assert_eq!(wire.udp_to(4789), 0);
 
-        // The ESP namespace is removed with the last encrypted network.
+        // The namespace for encryption (ESP) is removed when the last encrypted network is removed.
         let pin = nodes[0].config.netns_dir.join(PIN);
         assert!(pin.exists());
         nodes[0].driver.remove(OTHER).await.unwrap();

@@ -48,7 +48,7 @@ fn written(text: &str) -> Vec<String> {
             true => line.to_owned(),
             false => member(line),
         })
-        // The address field implies the family, so the listing omits the family match.
+        // An address field implies IPv4 or IPv6, so the inspected rules omit the explicit check for the IP version.
         .map(|line| line.replace("meta nfproto ipv4 dnat ip to ip daddr", "dnat ip to ip daddr"))
         .collect()
 }

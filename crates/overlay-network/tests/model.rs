@@ -41,8 +41,8 @@ fn sorted(steps: &[Step]) -> BTreeSet<String> {
     steps.iter().map(|step| format!("{step:?}")).collect()
 }
 
-/// Resets a new namespace's sysctls to the model's defaults. A new namespace inherits its IPv4 sysctls from the host
-/// (`devinet_init_net` in `devinet.c`), where Docker or other software may have changed them.
+/// Resets a new namespace's sysctls to the model's defaults. A new namespace inherits the machine's IPv4 sysctls (see
+/// `devinet_init_net` in the kernel's `devinet.c`), which Docker or other software may have changed.
 async fn reset_sysctls(namespace: &NetNamespace, model: &ModelNamespace) {
     let of_links = ["promote_secondaries", "route_localnet", "rp_filter", "send_redirects"];
     let keys = of_links.iter().flat_map(|name| ["all", "default"].map(|scope| format!("net/ipv4/conf/{scope}/{name}")));

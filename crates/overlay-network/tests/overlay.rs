@@ -252,7 +252,7 @@ fn retain_removes_networks_of_previous_daemons_too() {
         for (id, vni) in [(NETWORK, 4097), (OTHER, 4098), ("ccccccccccccccccccccccccc", 4099)] {
             one.driver.ensure(&network(id, vni, 1)).await.unwrap();
         }
-        // Namespaces that other programs pinned in the directory must be left alone.
+        // The driver must not remove namespaces that other programs have bind-mounted in the same directory.
         let foreign = one.config.netns_dir.join("0123456789ab");
         NetNamespace::pinned(&foreign, None).unwrap();
         one.restart().await;
@@ -341,7 +341,8 @@ fn setup_recovers_from_a_crash_at_any_step() {
         let whole = one.driver.plan(NETWORK).unwrap();
         let desired = network(NETWORK, 4097, 1);
         let underlay = NetNamespace::at(&one.namespace).unwrap();
-        // Simulate a crash after pinning the namespace and after creating each link, always before peers are set.
+        // Simulate a daemon crash at each stage of the setup: after the namespace is bind-mounted, and after each link
+        // is created. In every case, the peers haven't been set yet.
         for links in 0..=whole.links.len() {
             one.driver.remove(NETWORK).await.unwrap();
             let mut half = NetPlan { links: whole.links.clone(), ..NetPlan::default() };
@@ -391,7 +392,7 @@ fn a_container_that_moves_is_found_at_once() {
         let c = two.run(NETWORK, &place(5, 2)).await;
         one.driver.set_peers(NETWORK, &peers([&place(5, 2)])).await.unwrap();
         tcp_echo(&b.namespace(), &c.namespace(), moved.v4()).unwrap();
-        // Move the container back while the other containers still have its MAC address cached.
+        // Move the container back to its original node while the other containers still have its MAC address cached.
         one.driver.detach(NETWORK, &moved.port(0).endpoint).await.unwrap();
         drop(b);
         let b = two.run(NETWORK, &there).await;

@@ -79,7 +79,8 @@ fn a_virtual_address_leads_to_tasks_of_all_nodes_in_turn() {
         );
         assert_eq!(ask(&b.namespace(), at).unwrap().1, balancer(2));
         ping(&client.namespace(), VIRTUAL).unwrap();
-        // A task that connects to its own service can be routed to itself.
+        // When a container connects to its own service, the load balancer may route the connection back to the same
+        // container.
         assert_eq!(survey(&a.namespace(), at, 4).len(), 2);
 
         // Without backends, connections are refused immediately instead of timing out.

@@ -185,7 +185,7 @@ endpoint! {
     AttachContainer {
         /// The key sequence for detaching from the container.
         detach_keys: String = "detachKeys",
-        /// Replays the logs first.
+        /// Sends the container's earlier output first.
         logs: bool = "logs",
         /// Streams new output as it is produced.
         stream: bool = "stream",
@@ -218,7 +218,8 @@ endpoint! {
     StatsContainer {
         /// Streams samples continuously. Defaults to true.
         stream: Option<bool> = "stream",
-        /// With `stream=false`, returns without waiting for a second sample.
+        /// With `stream=false`, responds with the first sample of resource usage instead of waiting for a second
+        /// sample.
         one_shot: bool = "one-shot",
     }
 }

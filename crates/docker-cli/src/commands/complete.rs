@@ -43,7 +43,7 @@ pub fn next(root: &Command, words: &[String]) -> Next {
     }
     match (group, command.name) {
         ("service", "create") => Next::Object("image"),
-        // A new object has no existing name to complete.
+        // These commands don't refer to an existing object, so there are no names to suggest.
         (_, "create" | "init" | "join") if group != "container" => Next::Words(Vec::new()),
         ("service" | "node" | "network" | "volume" | "secret" | "config", "ls" | "prune") => Next::Words(Vec::new()),
         ("service", _) => Next::Object("service"),

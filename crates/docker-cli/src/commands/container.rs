@@ -49,7 +49,8 @@ pub fn group() -> Command {
     Command::group("container", "Manage containers", commands)
 }
 
-/// Returns the subcommands that are also available at the top level under the same name.
+/// Returns the subcommands that also work without the word `container`, such as `docker run` for `docker container
+/// run`.
 pub fn shortcuts() -> Vec<Command> {
     let mut commands = vec![
         attach::command(),

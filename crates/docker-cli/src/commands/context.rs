@@ -18,7 +18,8 @@ use sha2::{Digest, Sha256};
 const DEFAULT: &str = "default";
 const DEFAULT_DESCRIPTION: &str = "Current DOCKER_HOST based configuration";
 const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
-/// The `--docker` keys for TLS material, and the file name under which each is stored.
+/// The keys of the `--docker` flag that name TLS certificates and keys, each with the name under which the file is
+/// stored.
 const TLS_FILES: [(&str, &str); 3] = [("ca", "ca.pem"), ("cert", "cert.pem"), ("key", "key.pem")];
 
 crate::flags! { struct LsFlags;
@@ -127,7 +128,7 @@ fn check_name(name: &str) -> Result {
     }
 }
 
-/// A context's endpoint settings and its TLS files by file name.
+/// A Docker context's endpoint settings, and the contents of its TLS files, keyed by file name.
 struct EndpointConfig {
     engine: Value,
     files: Vec<(&'static str, Vec<u8>)>,

@@ -47,7 +47,8 @@ fn settings_or_empty(context: &Context) -> Value {
     })
 }
 
-/// Returns the `config.json` key for the registry given by name or URL.
+/// Returns the key under which `config.json` stores a registry's credentials. `args` identifies the registry by name or
+/// URL.
 fn server(args: &[String]) -> String {
     match args.first().map_or("", String::as_str) {
         "" | "docker.io" | "index.docker.io" | "registry-1.docker.io" => DOCKER_HUB.to_owned(),

@@ -11,14 +11,16 @@ use docker_api::query::{InspectNetwork, ListFiltered};
 use serde_json::{Value, json};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Resolves `self` to the ID of the connected node. Other names are returned unchanged.
+/// Resolves the node name `self` to the ID of the node that the client is connected to. Other names are returned
+/// unchanged.
 pub async fn node_reference(client: &Client, name: &str) -> Result<String> {
     if name != "self" {
         return Ok(name.to_owned());
     }
     let info = client.get("/info").await?;
     match text(&info, "Swarm.NodeID") {
-        // The node has no swarm ID. Try to list the nodes, because the engine's error for that request explains why.
+        // The node has no node ID. Try to list the swarm's nodes, because the engine's error for that request explains
+        // why the ID is missing.
         "" => match client.get("/nodes").await {
             Err(error) => Err(error.into()),
             Ok(_) => Err(CliError::new("node ID not found in /info")),
@@ -79,7 +81,8 @@ pub async fn networks(client: &Client, requests: &[NetworkRequest]) -> Result<Ve
     Ok(out)
 }
 
-/// Converts `--secret` or `--config` values to references with IDs. Duplicate targets are rejected.
+/// Converts `--secret` or `--config` values to references that include each object's ID. Two values with the same
+/// target file are rejected.
 pub async fn files(client: &Client, wanted: &[(String, Value)], what: &str) -> Result<Vec<Value>> {
     let mut targets = BTreeSet::new();
     for (_, reference) in wanted {
@@ -113,7 +116,8 @@ pub async fn with_ids(client: &Client, wanted: Vec<(String, Value)>, what: &str)
     Ok(out)
 }
 
-/// Combines `--env-file` and `-e` values, in that order. A bare name takes its value from the environment.
+/// Combines `--env-file` and `-e` values, in that order. A name without `=VALUE` takes its value from the CLI's own
+/// environment.
 pub fn environment(host: &dyn crate::context::Host, files: &[String], texts: &[String]) -> Result<Vec<String>> {
     let lookup = |name: &str| host.env(name);
     let mut out = Vec::new();

@@ -45,7 +45,7 @@ impl<'a> Screen<'a> {
         }
     }
 
-    /// Sleeps until the next poll. Returns `false` if the user interrupted.
+    /// Sleeps until the next poll. Returns `false` if the user pressed Ctrl-C.
     pub async fn pause(&self) -> bool {
         let host = self.context.host();
         matches!(select(host.sleep(POLL_INTERVAL), host.interrupted()).await, Either::Left(_))

@@ -38,7 +38,7 @@ fn check_name(name: &str) -> Result {
     }
 }
 
-/// Adds a filter for the stack's label to `filters`.
+/// Adds a label filter to `filters`, so that only the objects of this stack match.
 fn stack_filters(stack: &str, mut filters: Filters) -> Result<Filters> {
     check_name(stack)?;
     filters.add("label", format!("{STACK}={stack}"));

@@ -7,7 +7,7 @@ use serde_json::{Map, Value, json};
 /// The version assumed for a file that doesn't specify one.
 const DEFAULT_VERSION: &str = "3.13";
 
-/// The options that swarm mode ignores, as listed by Docker.
+/// The Compose options that swarm mode ignores. The list is the same as Docker's.
 const UNSUPPORTED: [&str; 16] = [
     "build",
     "cgroupns_mode",
@@ -198,7 +198,7 @@ fn section(
     };
     let mut out = Map::new();
     for (key, value) in map.iter().filter(|(key, _)| !key.starts_with("x-")) {
-        // A bare key such as `front:` is a valid empty network, but not a valid service.
+        // A key without a value, such as `front:`, is a valid definition of a network, but not of a service.
         let empty = Value::Object(Map::new());
         let value = if value.is_null() && name != "services" { &empty } else { value };
         out.insert(key.clone(), Value::Object(shape::known(fields, value, &format!("{name}.{key}"), env)?));
@@ -274,12 +274,13 @@ pub fn show(file: &File) -> Result<String, String> {
             out[name] = sort_like_go(entries.collect());
         }
     }
-    // Don't fold long strings.
+    // Don't wrap long strings onto several lines.
     let options = serde_saphyr::ser_options! { compact_list_indent: false, folded_wrap_chars: 100_000 };
     serde_saphyr::to_string_with_options(&out, options).map_err(|error| error.to_string())
 }
 
-/// Mappings with user-defined keys. Their entries are kept even if empty.
+/// The fields whose values are mappings with user-defined keys. The entries of these mappings are kept even if they are
+/// empty.
 const PAIRS: [&str; 7] = ["args", "labels", "environment", "driver_opts", "options", "sysctls", "networks"];
 
 /// Sorts keys like Go's YAML encoder: letters come last, and numbers sort by value.

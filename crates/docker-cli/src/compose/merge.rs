@@ -44,7 +44,7 @@ fn add(base: &mut Map<String, Value>, over: Value) {
         let key = KEYED.iter().find(|(list, _)| *list == name).map(|(_, key)| *key);
         match (base.get_mut(&name), value) {
             (Some(Value::Object(base)), value @ Value::Object(_)) => {
-                // Options for the previous log driver don't apply to a different one.
+                // If the later file selects a different log driver, the earlier file's logging options no longer apply.
                 if name == "logging" && base.get("driver") != value.get("driver") && value.get("driver").is_some() {
                     base.clear();
                 }

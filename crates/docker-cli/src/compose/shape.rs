@@ -9,7 +9,7 @@ use crate::spec::values::split_words;
 use docker_api::time::{format_duration, parse_duration};
 use serde_json::{Map, Value, json};
 
-/// The names and shapes of a mapping's fields.
+/// The fields of a YAML mapping, each with its name and its expected type ([`Shape`]).
 pub type Fields = &'static [(&'static str, Shape)];
 
 /// The expected type of a value.
@@ -50,7 +50,8 @@ pub enum Shape {
     Networks,
     /// A ulimit: a single value, or soft and hard values.
     Limit,
-    /// A boolean, or the legacy mapping with the external `name`.
+    /// The `external` option: either a boolean or, in the legacy form, a mapping that holds the external object's
+    /// `name`.
     External,
     /// A mapping with these fields.
     Fields(Fields),

@@ -4,8 +4,8 @@
 //! As in Docker, modifiers also apply without braces. `$TAG-alpine` treats `alpine` as the default, so it expands to
 //! just the value of `TAG`.
 
-/// Interpolates the variables in `text`. The error is the malformed text or a message about a missing required
-/// variable.
+/// Interpolates the variables in `text`. On failure, returns either the malformed text or a message that a required
+/// variable is missing.
 pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -31,7 +31,8 @@ pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<Str
     Ok(out)
 }
 
-/// Returns the length of the variable name and its modifier, or 0 if `text` doesn't start with a name.
+/// Returns the combined length of the variable name and its modifier (such as `:-default`), or 0 if `text` doesn't
+/// start with a name.
 fn substitution(text: &str) -> usize {
     let is_name = |(at, c): (usize, char)| c == '_' || c.is_ascii_alphabetic() || (at > 0 && c.is_ascii_digit());
     let name = text.char_indices().take_while(|entry| is_name(*entry)).count();

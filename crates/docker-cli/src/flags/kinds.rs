@@ -139,7 +139,7 @@ kinds! {
             _ => Ok([pair(text)]),
         }
     };
-    /// Environment variables: `NAME=VALUE`, or a bare name to be looked up in the environment.
+    /// Environment variables: `NAME=VALUE`, or just `NAME` to take the value from the CLI's own environment.
     many Variable: Vec<String>, "list", |text| match text.split('=').next() {
         None | Some("") => Err(format!("invalid environment variable: {text}")),
         _ => Ok([text.to_owned()]),

@@ -121,7 +121,8 @@ pub const HISTORY: Kind = Kind {
 
 /// Converts a layer of an image's history to a list row.
 pub fn history_row(layer: &Value, now: UnixTime, trunc: bool, human: bool) -> Value {
-    /// 2000-01-01. Earlier times are meaningless, because reproducible builds set timestamps near 1970.
+    /// The Unix time of 2000-01-01. Earlier creation times are meaningless, because reproducible builds set timestamps
+    /// near 1970.
     const EPOCH: i64 = 946_684_800;
     let id = text(layer, "Id");
     let created = UnixTime::new(int(layer, "Created"), 0);

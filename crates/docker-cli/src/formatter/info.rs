@@ -97,7 +97,7 @@ struct Page(String);
 impl Page {
     fn line(&mut self, text: std::fmt::Arguments<'_>) {
         use std::fmt::Write;
-        // Writing to a String does not fail.
+        // Ignore the result, because writing to a `String` can't fail.
         let _ = writeln!(self.0, "{text}");
     }
 

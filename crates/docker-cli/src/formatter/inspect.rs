@@ -4,7 +4,8 @@ use go_template::print::go_json_escaped;
 use go_template::{Absent, Template};
 use serde_json::{Value, json};
 
-/// Renders objects as an indented JSON array, or applies the template to each and prints one per line.
+/// Renders objects as an indented JSON array, or applies the template to each object and puts each result on its own
+/// line.
 ///
 /// `type_name` is the objects' Go type, if Docker knows it. Returns the output and the errors for objects that failed
 /// to render.

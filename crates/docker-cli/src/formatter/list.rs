@@ -14,11 +14,11 @@ pub struct Kind {
     pub table: &'static str,
     /// The Go type name of a row, used in error messages.
     pub type_name: &'static str,
-    /// The templates for the `raw` format, with and without `-q`.
+    /// The two templates for `--format raw`: the first is used with `-q`, and the second without it.
     pub raw: Option<(&'static str, &'static str)>,
 }
 
-/// Renders rows. An empty `format` is the default table.
+/// Renders the rows of a list. An empty `format` selects the default table.
 pub fn render(kind: Kind, format: &str, quiet: bool, rows: &[Value]) -> Result<String, String> {
     let default = format!("table {}", kind.table);
     let format = match format {

@@ -114,7 +114,7 @@ pub fn page(node: &Value) -> String {
 }
 
 fn line(out: &mut String, text: std::fmt::Arguments<'_>) {
-    // Writing to a String does not fail.
+    // Ignore the result, because writing to a `String` can't fail.
     let _ = writeln!(out, "{text}");
 }
 

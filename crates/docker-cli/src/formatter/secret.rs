@@ -76,7 +76,7 @@ pub fn config_page(config: &Value) -> String {
     out
 }
 
-// Writing to a String does not fail.
+// Write errors are ignored in this function, because writing to a `String` can't fail.
 fn head(object: &Value, id: &str, name: &str) -> String {
     let mut out = format!("{id}{}\n{name}{}", text(object, "ID"), text(object, "Spec.Name"));
     let found: BTreeMap<_, _> = at(object, "Spec.Labels").and_then(Value::as_object).into_iter().flatten().collect();

@@ -24,7 +24,7 @@ pub const LIST: Kind = Kind {
     raw: None,
 };
 
-/// Converts a sample to a list row. `container` is the name or ID that the user gave.
+/// Converts one sample of a container's resource usage to a list row. `container` is the name or ID that the user gave.
 pub fn list_row(stats: &Value, container: &str, trunc: bool) -> Value {
     let id = text(stats, "id");
     let used = int(stats, "memory_stats.usage") - cache(stats);

@@ -71,8 +71,8 @@ struct Packer<W: Write> {
 }
 
 impl<W: Write> Packer<W> {
-    /// Adds `path` to the archive recursively. `relative` is the same path relative to the archive root, and is passed
-    /// to the callback that decides which files to include.
+    /// Adds `path` to the archive recursively. `relative` is the same path relative to the directory being archived,
+    /// and is passed to the callback that decides which files to include.
     fn add(&mut self, path: &Path, name: &Path, relative: &str) -> Result<(), String> {
         let failed = |error: io::Error| format!("{}: {}", path.display(), reason(&error));
         let metadata = fs::symlink_metadata(path).map_err(failed)?;
@@ -124,7 +124,7 @@ impl<W: Write> Packer<W> {
     }
 }
 
-/// Extracts an archive. Symlinks may point anywhere, but nothing is written through them.
+/// Extracts an archive. Its symlinks may point anywhere, but they are never followed when files are written.
 pub async fn unpack(mut archive: ByteStream, folder: PathBuf, renamed: Renamed) -> Result<(), String> {
     let (sender, pieces) = mpsc::channel(4);
     let unpacking = tokio::task::spawn_blocking(move || {

@@ -44,7 +44,7 @@ impl DetachKeys {
                 }
                 continue;
             }
-            // The partial match wasn't the detach sequence after all, so forward it.
+            // The keys that were held back turned out not to be the detach sequence, so forward them to the container.
             out.extend_from_slice(&self.sequence[..self.matched]);
             self.matched = 0;
             if self.sequence.first() == Some(byte) {

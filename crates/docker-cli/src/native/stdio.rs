@@ -22,7 +22,7 @@ fn write_or_exit(mut stream: impl Write, bytes: &[u8]) {
     if let Err(error) = stream.write_all(bytes).and_then(|()| stream.flush())
         && error.kind() == std::io::ErrorKind::BrokenPipe
     {
-        // The exit code is 128 + SIGPIPE.
+        // 141 is 128 + SIGPIPE, the exit code that shells report for a process killed by that signal.
         std::process::exit(141);
     }
 }

@@ -145,8 +145,8 @@ async fn forward_resizes(client: &Client, path: Option<&str>) {
         loop {
             if let Some((rows, columns)) = size() {
                 let query = Resize { height: Some(rows), width: Some(columns) }.to_query();
-                // Retry, because the engine rejects resizes until the container has started. The container starts with
-                // the terminal size that it was created with.
+                // Retry, because the engine rejects resize requests until the container has started. Until a request
+                // succeeds, the container keeps the terminal size that it was created with.
                 for _ in 0..10 {
                     if client.post(path, &query, None).await.is_ok() {
                         break;

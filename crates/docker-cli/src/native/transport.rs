@@ -87,7 +87,7 @@ async fn connect(endpoint: &Endpoint) -> Result<Box<dyn docker_endpoint::Stream>
     })
 }
 
-/// Proxies standard input and output to an engine connection until the engine closes it.
+/// Connects standard input and output to the engine, and copies data both ways until the engine closes the connection.
 pub async fn relay(endpoint: &Endpoint) -> Result<(), ClientError> {
     let (mut from, mut to) = tokio::io::split(connect(endpoint).await?);
     let input = async {

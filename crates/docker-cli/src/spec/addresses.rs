@@ -20,7 +20,7 @@ pub fn extra_host(text: &str) -> Parse<(String, String)> {
     };
     let bare = address.strip_prefix('[').and_then(|a| a.strip_suffix(']')).filter(|a| !a.is_empty());
     let bare = bare.unwrap_or(address);
-    // The engine replaces `host-gateway` with the host's address.
+    // The engine replaces the special value `host-gateway` with the address of the machine that runs the container.
     if bare != "host-gateway" && bare.trim().parse::<IpAddr>().is_err() {
         return Err(format!("invalid IP address in add-host: {bare:?}"));
     }
@@ -40,7 +40,7 @@ pub fn dns_search(text: &str) -> Parse<String> {
     let bare = domain.trim_end();
     let bare = bare.strip_suffix('.').unwrap_or(bare);
     let is_label = |label: &str| {
-        // Docker's regular expression allows colons before a label.
+        // Docker's regular expression allows colons before each dot-separated part of the domain.
         let label = label.trim_start_matches(':');
         let inner = |c: char| c.is_ascii_alphanumeric() || c == '-';
         !label.is_empty() && label.chars().all(inner) && !label.starts_with('-') && !label.ends_with('-')
@@ -79,7 +79,8 @@ pub fn is_mac(text: &str) -> bool {
     bytes.is_some_and(|bytes| matches!(bytes, 6 | 8 | 20))
 }
 
-/// Parses `ADDRESS/BITS` as strictly as Go does. Host bits are kept, and an IPv4-mapped IPv6 address becomes IPv4.
+/// Parses `ADDRESS/BITS` as strictly as Go does. The address bits after the prefix aren't cleared, and an IPv4-mapped
+/// IPv6 address becomes IPv4.
 pub fn subnet(text: &str) -> Parse<IpNet> {
     let read = || {
         let (address, bits) = text.split_once('/')?;
@@ -140,7 +141,7 @@ pub fn host_and_port(host: &str, port: &str) -> String {
     if host.contains(':') { format!("[{host}]:{port}") } else { format!("{host}:{port}") }
 }
 
-/// Parses the comma-separated subnets of `--default-addr-pool` and clears their host bits.
+/// Parses the comma-separated subnets of `--default-addr-pool`, and clears the address bits after each subnet's prefix.
 pub fn pools(text: &str) -> Parse<Vec<String>> {
     let invalid = |cidr: &str| format!("invalid string being converted to CIDR: {cidr}");
     // Docker's flag parser, `pflag`, strips all quote characters from the value.

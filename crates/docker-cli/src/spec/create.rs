@@ -108,7 +108,7 @@ pub(super) fn log_driver(flags: &ServiceFlags, name: &str) -> Value {
     driver
 }
 
-/// Removes variable assignments that a later one overrides.
+/// Removes duplicate assignments to an environment variable, keeping only the last assignment.
 fn without_overridden(env: &[String]) -> Vec<String> {
     let mut out: Vec<String> = Vec::new();
     for text in env {

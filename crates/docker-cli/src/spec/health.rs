@@ -12,8 +12,8 @@ pub(super) struct HealthFlags<'a> {
     pub times: [(&'static str, Option<i64>); 4],
 }
 
-/// Extracts [`HealthFlags`] from container or service flags, which are separate structs because their help texts
-/// differ.
+/// Extracts [`HealthFlags`] from the flags of a container or of a service. This is a macro because those flags are two
+/// separate structs, with different help texts.
 macro_rules! health_flags {
     ($flags:expr) => {
         $crate::spec::health::HealthFlags {

@@ -13,8 +13,8 @@ pub fn set(object: &mut Value, key: &str, value: Value) {
     }
 }
 
-/// Sets each field whose value isn't null, so flags that weren't given are skipped. Returns `true` if any field was
-/// set.
+/// Sets each field whose new value isn't null. Null stands for a flag that wasn't given. Returns `true` if any field
+/// was set.
 pub fn set_given<const N: usize>(object: &mut Value, fields: [(&str, Value); N]) -> bool {
     let given = fields.into_iter().filter(|(_, value)| !value.is_null());
     let count = given.map(|(key, value)| object_mut(object).insert(key.to_owned(), value)).count();

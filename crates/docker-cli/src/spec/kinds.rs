@@ -29,7 +29,7 @@ crate::kinds! {
     many Link: Vec<String>, "list", |text| addresses::link(text).map(|_| [text.to_owned()]);
     /// Subnets for new networks.
     many Pools: Vec<String>, "ipNetSlice", |text| if text.is_empty() { Ok(Vec::new()) } else { addresses::pools(text) };
-    /// Namespaced kernel parameters.
+    /// Kernel parameters (sysctls). Only parameters that can be set per namespace are allowed.
     many Sysctl: Pairs, "map", |text| values::sysctl(text).map(|()| [pair(text)]);
     /// Mounts in Engine API format.
     many Mount: Vec<Value>, "mount", |text| Ok([values::mount(text)?]);
@@ -39,9 +39,9 @@ crate::kinds! {
     many Network: Vec<NetworkRequest>, "network", |text| Ok([network_request::network(text)?]);
     /// Ulimits in Engine API format.
     many Ulimit: Vec<Value>, "ulimit", |text| Ok([values::ulimit(text)?]);
-    /// Secret names and their references, without IDs.
+    /// The name of each secret, with a reference to the secret whose ID isn't filled in yet.
     many Secret: Vec<(String, Value)>, "secret", |text| Ok([values::file_reference(text, "secret")?]);
-    /// Config names and their references, without IDs.
+    /// The name of each config, with a reference to the config whose ID isn't filled in yet.
     many Config: Vec<(String, Value)>, "config", |text| Ok([values::file_reference(text, "config")?]);
     /// Placement preferences in Engine API format.
     many Preference: Vec<Value>, "pref", |text| Ok([values::preference(text)?]);

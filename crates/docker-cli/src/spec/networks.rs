@@ -1,4 +1,5 @@
-//! Builds a container's endpoints from `--network` and the flags that configure its first network.
+//! Builds a container's network endpoints from `--network` and from flags such as `--ip`, which apply to the
+//! container's first network.
 
 use super::addresses::is_mac;
 use super::container_flags::ContainerFlags;
@@ -49,8 +50,8 @@ pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
     }
 }
 
-/// Applies `--network-alias`, `--link`, `--ip` and similar flags to the first network. Fails if that network's
-/// `--network` value already sets the same option.
+/// Applies `--network-alias`, `--link`, `--ip` and similar flags to the container's first network. Fails if that
+/// network's `--network` value already sets the same option.
 fn add_flags(flags: &ContainerFlags, request: &mut NetworkRequest) -> Parse<()> {
     let conflict = |flag: &str, what: &str| {
         Err(format!("conflicting options: cannot specify both --{flag} and per-network {what}"))

@@ -10,14 +10,14 @@ use crate::flags::csv;
 use serde_json::{Value, json};
 use std::net::IpAddr;
 
-/// One container port of a port specification.
+/// A single container port from a `-p` value, and the host address and port on which it is published.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct PortBinding {
     /// The host address to listen on, or empty for all addresses.
     pub host_ip: String,
     /// The host port. If `None`, the engine chooses one.
     pub host: Option<u16>,
-    /// End of a range to choose the host port from.
+    /// If the host port is to be chosen from a range, the last port of that range.
     pub host_end: Option<u16>,
     /// Port inside the container.
     pub container: u16,

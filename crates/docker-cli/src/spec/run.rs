@@ -41,7 +41,7 @@ pub fn container_request(
         "AttachStderr": stderr,
         "Tty": flags.tty,
         "OpenStdin": interactive,
-        // `docker run` resets `StdinOnce` to false for a detached container.
+        // For a detached container, `docker run` later resets `StdinOnce` to false.
         "StdinOnce": interactive,
         "Env": env,
         "Cmd": if command.is_empty() { Value::Null } else { json!(command) },
@@ -181,7 +181,8 @@ fn restart_policy(text: &str) -> Result<Value, String> {
     Ok(json!({ "Name": name, "MaximumRetryCount": count }))
 }
 
-/// Applies `-v`. A value with a source is a bind mount or named volume, and one without is an anonymous volume.
+/// Applies the `-v` flags. `SOURCE:TARGET` is a bind mount or a named volume, and `TARGET` alone is an anonymous
+/// volume.
 fn volumes(flags: &ContainerFlags, body: &mut Value, host: &mut Value) -> Result<(), String> {
     let mut binds = Vec::new();
     for text in &flags.volume {

@@ -234,7 +234,8 @@ fn health(flags: &ServiceChanges, c: &mut Value) -> Result<(), String> {
         return Ok(());
     }
     let health = child(c, "Healthcheck");
-    // Re-enabling a disabled health check restores the image's test.
+    // If the health check was disabled, remove the `NONE` marker so that the image's health check command applies
+    // again.
     if array(health, "Test").first().and_then(Value::as_str) == Some("NONE") {
         object_mut(health).shift_remove("Test");
     }
@@ -370,7 +371,8 @@ fn endpoint(flags: &ServiceChanges, spec: &mut Value) {
     }
     all.retain(|_, port| !remove.iter().any(|other| removal_key(other) == removal_key(port)));
     let mut all: Vec<Value> = all.into_values().collect();
-    // A port that already existed isn't added again, even if the same command removes it.
+    // Ignore `--publish-add` for a port that was already published before this update, even if the same command also
+    // removes that port.
     let is_new = |port: &&Value| !before.iter().any(|other| port_text(other) == port_text(port));
     all.extend(add.iter().filter(is_new).cloned());
     all.sort_by_key(port_text);

@@ -5,7 +5,7 @@ use super::json::{object_mut, set};
 use crate::flags::csv;
 use serde_json::{Value, json};
 
-/// The result of parsing a flag value. The error is Docker's message.
+/// The result of parsing a flag value. On failure, it holds the error message that Docker would print.
 pub(super) type Parse<T> = Result<T, String>;
 
 /// Splits a command line into words as a shell does, without expansions.
@@ -161,7 +161,7 @@ fn add_pair(object: &mut Value, path: &[&str], pair: &str) {
     }
 }
 
-/// Makes a mount source absolute, relative to the working directory, if the source starts with a dot.
+/// If a mount's source path starts with a dot, resolves it against the working directory.
 fn absolute(path: &str) -> String {
     if !path.starts_with('.') {
         return path.to_owned();
@@ -178,7 +178,8 @@ pub(super) fn is_long_form(text: &str) -> bool {
     text.match_indices('=').any(|(at, _)| is_word(text[..at].chars().last()) && is_word(text[at + 1..].chars().next()))
 }
 
-/// Parses a `--secret` or `--config` value into the name and a reference without an ID.
+/// Parses a `--secret` or `--config` value. Returns the object's name, and a reference to the object whose ID isn't
+/// filled in yet.
 pub fn file_reference(text: &str, what: &str) -> Parse<(String, Value)> {
     let fields = csv(text)?;
     let (mut name, mut target, mut uid, mut gid, mut mode) =
@@ -289,7 +290,7 @@ pub fn generic_resource(text: &str) -> Parse<Value> {
     }
 }
 
-/// Checks a container's `--sysctl` value. Only namespaced parameters are allowed.
+/// Checks a container's `--sysctl` value. Only kernel parameters that can be set per namespace are allowed.
 pub fn sysctl(text: &str) -> Parse<()> {
     const NAMES: &[&str] = &["msgmax", "msgmnb", "msgmni", "sem", "shmall", "shmmax", "shmmni", "shm_rmid_forced"];
     let allowed = text.split_once('=').is_some_and(|(key, _)| {
@@ -321,7 +322,8 @@ pub fn capabilities(texts: &[String]) -> Vec<String> {
     out
 }
 
-/// Parses an `--env-file`. Comments and blank lines are skipped, and a bare name takes its value from `lookup`.
+/// Parses an `--env-file`. Comments and blank lines are skipped, and a name without `=VALUE` takes its value from
+/// `lookup`.
 pub fn env_file(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Parse<Vec<String>> {
     let mut out = Vec::new();
     for line in text.trim_start_matches('\u{feff}').lines() {

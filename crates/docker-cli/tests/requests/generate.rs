@@ -1,5 +1,5 @@
-//! Generates command lines from the grammar of ports, networks and addresses. Most are valid, and many are slightly
-//! malformed.
+//! Generates command lines with random port, network and address arguments. Most of the lines are valid, and the others
+//! are slightly malformed.
 
 use proptest::prelude::*;
 use proptest::sample::select;

@@ -4,7 +4,7 @@
 use crate::official::Docker;
 use docker_cli::command::{Action, read};
 
-/// The commands that support all of Docker's flags.
+/// The commands for which this CLI supports all of Docker's flags.
 const COMPLETE: &[&str] = &[
     "commit",
     "config",

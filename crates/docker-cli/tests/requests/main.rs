@@ -142,7 +142,8 @@ impl Line {
         Ok(Self { words, input, variant })
     }
 
-    /// Builds the outcome of this command line. For `docker info`, only the server section is kept.
+    /// Builds the `Outcome` (exit code, output and requests) of this command line. For `docker info`, only the server
+    /// section of the output is kept.
     fn outcome(&self, code: i64, out: String, err: String, requests: &[Value]) -> Outcome {
         let out = match (self.words.as_slice(), out.split_once("\nServer:\n")) {
             ([info], Some((_, server))) if info == "info" => server.to_owned(),

@@ -69,7 +69,7 @@ impl Docker {
             .spawn()
             .map_err(failed)?;
         if let Some(mut stdin) = child.stdin.take() {
-            // A client that doesn't read its input may have exited already.
+            // Ignore write errors, because a client that doesn't read its input may have exited already.
             let _ = stdin.write_all(line.input.as_bytes());
         }
         let output = child.wait_with_output().map_err(failed)?;

@@ -15,7 +15,7 @@ use super::mount::{mount, read_mount};
 use super::ports::read_ports;
 use super::{Fields, InvalidField, Result};
 
-/// Parses a create request. Unsupported fields are rejected by name.
+/// Parses a request to create a container. If the request sets an unsupported field, the error names that field.
 pub fn read_create(body: &Value) -> Result<CreateContainer> {
     let fields = Fields::new(body, "ContainerCreateConfig")?;
     if body.as_object().is_none_or(Map::is_empty) {
@@ -286,7 +286,7 @@ fn read_bind(text: &str) -> Result<Mount> {
     };
     let kind = if source.starts_with('/') { MountKind::Bind } else { MountKind::Volume };
     let mut mount = Mount { kind, source: source.into(), target: target.into(), ..Mount::default() };
-    // `-v` creates a missing source directory, but `--mount` doesn't.
+    // If the directory to mount doesn't exist on the node, `-v` creates it, but `--mount` doesn't.
     mount.bind_create_mountpoint = kind == MountKind::Bind;
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
@@ -323,7 +323,7 @@ fn read_tmpfs(target: String, options: &str) -> Result<Mount> {
     Ok(mount)
 }
 
-/// Parses an extra host in the form `name:address`.
+/// Parses an extra `/etc/hosts` entry (`--add-host`) in the form `name:address`.
 fn read_extra_host(text: &str) -> Result<HostEntry> {
     match text.split_once(':') {
         Some((name, address)) if !name.is_empty() => {
@@ -426,8 +426,8 @@ pub(super) fn config_with_defaults(given: &Value) -> Value {
     merge_defaults(config_template(), given)
 }
 
-/// Returns `HostConfig` as `inspect` shows it. Values that an API client sent take precedence, and the rest come from
-/// the container.
+/// Returns `HostConfig` as `docker inspect` shows it. Values that an API client sent take precedence, and the other
+/// values come from the container's actual configuration.
 pub(super) fn host_config(config: &ContainerConfig, record: &Record) -> Value {
     let list = |values: &[String]| if values.is_empty() { Value::Null } else { json!(values) };
     let number = |value: Option<i64>| value.unwrap_or_default();

@@ -149,7 +149,7 @@ impl Shown<'_> {
         shown
     }
 
-    /// Returns the client's configuration merged with the image's.
+    /// Returns the configuration that the container was created with, merged with the image's configuration.
     fn config(&self) -> Value {
         let mut config = config_with_defaults(&self.record.settings(self.inspect));
         if let Some(map) = config.as_object_mut() {
@@ -166,7 +166,7 @@ impl Shown<'_> {
         self.inspect.state.status == Status::Running
     }
 
-    /// Returns the networks sorted by name, as Go serializes a map.
+    /// Returns the container's networks sorted by name, which is the order in which Go serializes a map.
     fn networks(&self) -> Value {
         let mut attachments = self.record.attachments();
         attachments.sort_by(|a, b| a.network.cmp(&b.network));

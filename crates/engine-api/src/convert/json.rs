@@ -39,7 +39,8 @@ pub struct Fields<'a> {
 }
 
 impl<'a> Fields<'a> {
-    /// Wraps a document's root object. `name` is the first component of every path.
+    /// Wraps the top-level object of a JSON document. `name` is the first component of the field paths in error
+    /// messages.
     pub fn new(value: &'a Value, name: &str) -> Result<Self, InvalidField> {
         match value {
             Value::Object(map) => Ok(Self { map, path: name.to_owned() }),

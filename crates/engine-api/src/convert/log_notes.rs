@@ -1,8 +1,8 @@
 //! The extra attributes on a container's log lines: the labels and environment variables selected by its log options,
 //! and a tag.
 //!
-//! Docker stores these attributes with each line. They never change, so this engine computes them on demand for `docker
-//! logs --details`.
+//! Docker stores these attributes with each line. The attributes never change, so this engine instead computes them on
+//! demand for `docker logs --details`.
 
 use std::collections::BTreeMap;
 

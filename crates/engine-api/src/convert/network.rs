@@ -8,7 +8,7 @@ use swarm_types::{
 
 use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, read_annotations, read_driver, time};
 
-/// Formats a swarm network for `GET /networks`. That endpoint uses the JSON format of local networks rather than the
+/// Formats a swarm network for `GET /networks`. That API route uses the JSON format of local networks rather than the
 /// format of swarm objects.
 pub fn network(from: &Network) -> Value {
     let ipam = from.ipam.as_ref().or(from.spec.ipam.as_ref());
@@ -38,7 +38,8 @@ pub fn network(from: &Network) -> Value {
     })
 }
 
-/// Returns the IPAM driver options that the user set. If the user set any, Docker adds an option of its own.
+/// Returns the IPAM driver options that the user set. If there are any, this also adds the `ipam.serial` option, as
+/// Docker does.
 fn ipam_options(from: &Network) -> Option<Labels> {
     let mut options = from.spec.ipam.as_ref().map(|ipam| ipam.driver.options.clone()).filter(|all| !all.is_empty())?;
     options.insert("com.docker.network.ipam.serial".to_owned(), "true".to_owned());

@@ -42,8 +42,8 @@ fn endpoint(name: &str, id: &str, mac: Option<String>, ipv4: Option<String>, ipv
     })
 }
 
-/// Adds what this node knows about a swarm network that it is attached to, such as its containers and peers, to the
-/// network's JSON.
+/// Extends a swarm network's JSON with the details that only an attached node knows, such as the node's own containers
+/// and the peer nodes.
 pub fn add_local_view(shown: &mut Value, status: &NetworkStatus, members: Vec<NetworkMember>, verbose: bool) {
     let network = &*status.network;
     let mut containers = containers(members);
@@ -116,10 +116,10 @@ fn peer_name(node: NodeId) -> String {
     format!("{:.PEER_NAME$x}", Sha256::digest(format!("peer {node}")))
 }
 
-/// Groups the endpoints of all nodes by service. A task is only listed once it accepts connections.
+/// Groups the network's endpoints on all nodes by service. A task is only listed once it accepts connections.
 ///
-/// Standalone containers and the ingress load balancers belong to no service and are listed under the empty name. Other
-/// load balancers aren't listed.
+/// Standalone containers and the ingress load balancers belong to no service, so they are listed under the empty string
+/// as the service name. Other load balancers aren't listed.
 fn services(status: &NetworkStatus) -> Map<String, Value> {
     let mut by_name: BTreeMap<&str, Vec<&(NetworkPeer, EndpointRecord)>> = BTreeMap::new();
     for entry in &status.endpoints {
@@ -209,7 +209,7 @@ mod tests {
         }
     }
 
-    /// Returns node 1's view of these endpoints.
+    /// Returns the status of a network with these endpoints, as node 1 sees it.
     fn status(ingress: bool, endpoints: Vec<(u128, EndpointRecord)>) -> NetworkStatus {
         let peers = vec![node(1), node(2)];
         let by_id = peers.iter().map(|peer| (peer.id, peer.clone())).collect();

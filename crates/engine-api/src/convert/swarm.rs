@@ -32,8 +32,9 @@ pub fn cluster_info(from: &Cluster) -> Writer {
         .put("DataPathPort", from.data_path_port)
 }
 
-/// Returns the trusted root certificate, along with the DER subject and public key of the root CA that signs node
-/// certificates. During a CA rotation, the old root is the trusted one and the new root signs.
+/// Returns the trusted root CA certificate, along with the DER subject and public key of the CA that signs node
+/// certificates. During a CA rotation, the trusted certificate belongs to the old CA, while the subject and key belong
+/// to the new CA.
 fn root_info(root: &RootCa) -> NodeTlsInfo {
     let mut info = NodeTlsInfo { trust_root: root.certificate.clone(), ..NodeTlsInfo::default() };
     let signs = root.rotation.as_ref().map_or(&root.certificate, |new| &new.certificate);
@@ -62,8 +63,8 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
             .put("CACert", authority.certificate.as_str())
             .build()
     });
-    // Omit a user-supplied root CA certificate. Clients send the whole spec back in an update, and would then send the
-    // certificate without its private key.
+    // Leave out a root CA certificate that the user supplied. Clients send the whole spec back in an update, so they
+    // would otherwise send that certificate without its private key.
     let ca = Writer::default()
         .list("ExternalCAs", external)
         .duration("NodeCertExpiry", from.node_cert_expiry)

@@ -1,5 +1,5 @@
-//! Handlers for `docker save` and `docker load`. They only stream the image archives, which the container runtime reads
-//! and writes.
+//! Handlers for `docker save` and `docker load`. The handlers only transfer the image archives. The container runtime
+//! creates and unpacks them.
 
 use docker_api::limits::MAX_IMAGE_ARCHIVE;
 use docker_api::query::{LoadImages, SaveImages};

@@ -90,8 +90,8 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
     answer
 }
 
-/// A callback that returns whether the client has unread data on its socket. The server adds it to each request's
-/// extensions.
+/// A callback that returns whether the client has yet to read data that was sent to it. The HTTP server adds this
+/// callback to each request's extensions.
 #[derive(Clone)]
 pub struct Unread(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
@@ -111,7 +111,7 @@ async fn wait_for_headers_read(unread: Option<Unread>) {
     }
 }
 
-/// Returns the output as a stream of chunks, keeping the input open until the output ends.
+/// Returns a process's output as a stream of chunks, and keeps the process's input open until the output ends.
 fn output(attached: Attached, tty: bool) -> impl futures_util::Stream<Item = Bytes> {
     futures_util::stream::unfold(attached, move |mut attached| async move {
         let bytes = framed(attached.output.recv().await?, tty)?;
@@ -151,8 +151,8 @@ async fn proxy(io: TokioIo<hyper::upgrade::Upgraded>, source: Source, past: Vec<
                 break;
             }
         }
-        // Return the input channel so that it isn't dropped yet, because the output continues after the client's input
-        // ends.
+        // Return the input channel to keep it open, because the process may still produce output after the client's
+        // input ends.
         input
     };
     let to_client = async move {

@@ -110,8 +110,8 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     Ok(reply::json(json!({"Warnings": if warnings.is_empty() { Value::Null } else { json!(warnings) }})))
 }
 
-/// `POST /containers/{id}/wait`. The headers are sent immediately, so that the client knows the wait has begun. The
-/// body follows when the condition is met.
+/// `POST /containers/{id}/wait`. The response headers are sent immediately, so that the client knows the wait has
+/// begun. The body follows when the container reaches the requested state.
 pub(crate) async fn wait(call: &Call, id: &str) -> Result {
     let WaitContainer { condition } = call.query()?;
     let condition = WaitCondition::parse(&condition)?;

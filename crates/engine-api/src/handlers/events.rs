@@ -83,7 +83,7 @@ fn nanos(time: UnixTime) -> i64 {
 fn line(event: &DockerEvent) -> String {
     let mut shown = json!({});
     if matches!(event.kind, "container" | "image") {
-        // These fields date from API versions before 1.22, but clients still read them.
+        // These fields are left over from API versions before 1.22, but clients still read them.
         shown["status"] = json!(event.action);
         shown["id"] = json!(event.id);
         if let (true, Some(image)) = (event.kind == "container", event.attributes.get("image")) {

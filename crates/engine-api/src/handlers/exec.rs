@@ -49,7 +49,8 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     let runtime = call.api.engine.runtime().clone();
     let state = runtime.exec_inspect(id)?;
     if state.config.tty != tty && !detach {
-        // The `Tty` setting from the request that created the exec determines how the output is framed.
+        // The output format follows the `Tty` setting of the request that created the exec instance, not the setting in
+        // this start request.
         tracing::debug!(exec = id, "exec was started with a different Tty setting than it was created with");
     }
     if let Some((height, width)) = console_size(&fields) {
@@ -58,7 +59,7 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     let attached = match runtime.exec_start(id).await {
         Ok(attached) => attached,
         // If the command can't be started, clients expect the error message as output on the upgraded connection. They
-        // then inspect the exec to get its exit code.
+        // then request `GET /exec/{id}/json` to get the exit code.
         Err(error) if !detach && matches!(error.kind, Kind::CommandNotFound | Kind::CommandNotExecutable) => {
             error_streams(&error)
         }

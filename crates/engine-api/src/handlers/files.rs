@@ -23,7 +23,7 @@ fn query(call: &Call) -> Result<ContainerPath> {
     }
 }
 
-/// Adds the container's name, as the client wrote it, to the error about a missing file.
+/// Returns a function that adds the container's name, as the client wrote it, to an error about a missing file.
 fn in_container(name: &str) -> impl Fn(container_runtime::Error) -> ApiError {
     move |mut error| {
         if error.kind == Kind::NotFound {

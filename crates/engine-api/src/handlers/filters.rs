@@ -1,4 +1,4 @@
-//! The filters that all `prune` endpoints share. Image listings use `until` too.
+//! The filters that all `prune` endpoints share. `docker images` also uses the `until` filter.
 
 use container_runtime::now_nanos;
 use docker_api::Filters;
@@ -8,7 +8,7 @@ use docker_api::time::{UnixTime, parse_since};
 use crate::call::Call;
 use crate::reply::{ApiError, Result};
 
-/// The filters that select which unused objects a prune removes.
+/// The filters that select which unused objects are pruned.
 pub(crate) struct PruneFilter {
     /// All filters, including those specific to one kind of object.
     pub filters: Filters,

@@ -63,8 +63,8 @@ fn matches(call: &Call, filters: &Filters, network: &Value, kinds: &[&str], dang
 /// Returns the swarm's networks. A manager lists all of them. A worker, or a manager without a leader, lists only the
 /// networks that the managers have sent to it.
 ///
-/// The swarm's `bridge` and `host` networks only exist for services to refer to. They are omitted because each node
-/// already lists its local networks with those names.
+/// The swarm has its own `bridge` and `host` networks, which exist only so that services can refer to them. They are
+/// omitted because each node already lists its local networks with those names.
 async fn swarm(call: &Call) -> Vec<Value> {
     known_swarm_networks(call).await.iter().filter(|entry| !entry.is_predefined()).map(|entry| network(entry)).collect()
 }
@@ -257,7 +257,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
     for network in stored_networks(call).await.unwrap_or_default() {
         let annotations = &network.spec.annotations;
         let skipped = network.spec.ingress || !chosen(network.meta.created_at.as_nanos(), &annotations.labels);
-        // The managers refuse to remove a network that is in use.
+        // Networks that are in use are safe from this request, because the managers refuse to remove them.
         if !skipped && call.control(ControlRequest::RemoveNetwork(network.id.to_string())).await.is_ok() {
             deleted.push(annotations.name.clone());
         }

@@ -70,7 +70,8 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     Ok(reply::empty(StatusCode::OK))
 }
 
-/// `POST /nodes/{id}/lost`, a swarmlab extension. See [`ControlRequest::LoseNode`].
+/// `POST /nodes/{id}/lost`, a swarmlab extension that marks a node as down immediately. See
+/// [`ControlRequest::LoseNode`].
 pub(crate) async fn lost(call: &Call, id: &str) -> Result {
     call.control(ControlRequest::LoseNode(id.to_owned())).await?;
     Ok(reply::empty(StatusCode::OK))

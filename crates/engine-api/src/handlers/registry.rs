@@ -1,6 +1,7 @@
-//! Handlers that use registries: pull, push, login and distribution inspect.
+//! Handlers that use registries: pull, push, login and manifest lookup (`GET /distribution`).
 //!
-//! Nodes can't reach Docker Hub, so a name without a registry either refers to a local image or fails immediately.
+//! Nodes can't reach Docker Hub, so a request for an image name without a registry fails immediately unless the node
+//! already has that image.
 
 use std::future::Future;
 
@@ -18,7 +19,7 @@ use tokio::sync::mpsc;
 use crate::call::Call;
 use crate::reply::{self, ApiError, Result};
 
-/// The number of progress lines buffered for a slow reader.
+/// The number of progress lines to buffer for a client that reads slowly.
 const PROGRESS_QUEUE: usize = 64;
 
 /// Returns the credentials in the `X-Registry-Auth` header.

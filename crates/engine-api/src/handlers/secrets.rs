@@ -37,7 +37,8 @@ async fn list(call: &Call, secrets: bool) -> Result {
     filters.validate(&["name", "names", "id", "label"])?;
     let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
     let mut request = ObjectFilters { ids: all("id"), names: all("name"), labels: all("label") };
-    // The `names` filter needs an exact match, which the managers don't support, so filter their results again here.
+    // The `names` filter needs an exact match, which the managers don't support, so apply that filter here to the list
+    // that the managers return.
     let exact = all("names");
     if request.names.is_empty() {
         request.names.clone_from(&exact);

@@ -164,8 +164,8 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
     Ok(reply::json(json!({"Warnings": warnings_json(discarded)})))
 }
 
-/// Returns the request's registry credentials, which nodes use to pull the image. The outer `None` means that there is
-/// no header.
+/// Returns the request's registry credentials, which nodes use to pull the image. Returns `None` if the
+/// `X-Registry-Auth` header is missing or empty, and `Some(None)` if the header holds no credentials.
 fn request_login(call: &Call) -> Option<Option<SecretString>> {
     let value = call.parts.headers.get("X-Registry-Auth")?.to_str().ok().filter(|value| !value.is_empty())?;
     Some(registry::login(call).map(|_| SecretString(value.to_owned())))

@@ -78,7 +78,8 @@ pub(crate) async fn unlock_key(call: &Call) -> Result {
 pub(crate) async fn unlock(mut call: Call) -> Result {
     let key = convert::swarm::read_unlock(&call.json().await?)?;
     call.api.swarm.unlock(key).await.map_err(|error| match error.kind {
-        // Docker returns 409 if the swarm isn't locked, although other failed preconditions are 400.
+        // Docker responds with status 409 if the swarm isn't locked, although it uses status 400 for other failed
+        // preconditions.
         ControlErrorKind::FailedPrecondition => ApiError::conflict(error.message),
         _ => error.into(),
     })?;

@@ -11,7 +11,7 @@ use crate::call::Call;
 use crate::convert::swarm::cluster_info;
 use crate::reply::{self, Result};
 
-/// The reported engine version, which is swarmlab's own rather than a Docker version.
+/// The engine version that the API reports. It is swarmlab's version rather than a Docker version.
 pub const ENGINE_VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "-swarmlab");
 
 /// `GET /_ping` and `HEAD /_ping`

@@ -114,7 +114,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
         }
         let (task_engine, name) = (engine.clone(), volume.name.clone());
         let bytes = blocking(move || Ok::<_, ApiError>(task_engine.volumes().size(&name))).await?;
-        // Check the volume's users again, because a container may have started using the volume in the meantime.
+        // Check again that no container uses the volume, because a container may have started using it in the meantime.
         if engine.volume_users(&volume.name).is_empty() && engine.volumes().remove(&volume.name).is_ok() {
             deleted.push(volume.name);
             freed += bytes;

@@ -19,8 +19,8 @@ pub fn tap_remedy(why: &str) -> &'static str {
     }
 }
 
-/// The queue length in packets. With the kernel's default of 1000, any fast transfer over a delayed link would lose
-/// packets.
+/// The length of the `netem` queue in packets. With the kernel's default of 1000, any fast transfer over a delayed link
+/// would lose packets.
 pub(super) const MAX_QUEUED_PACKETS: u32 = 20_000;
 
 /// A packet delay.
@@ -51,7 +51,7 @@ impl NetNamespace {
             .execute_on_link(device, |index| route::set_delay(index, delay.mean, delay.jitter, MAX_QUEUED_PACKETS))
         {
             Ok(()) => Ok(true),
-            // The kernel returns these errors for a qdisc that it doesn't have and can't load.
+            // The kernel returns these errors if `netem` isn't built in and its module can't be loaded.
             Err(error) if matches!(error.errno, Errno::ENOENT | Errno::EOPNOTSUPP) => Ok(false),
             Err(error) => Err(netlink(what())(error)),
         }

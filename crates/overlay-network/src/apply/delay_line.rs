@@ -57,7 +57,8 @@ pub struct DelayLine {
 type QueuedFrame = Reverse<(Instant, u64, Vec<u8>)>;
 
 impl NetNamespace {
-    /// Inserts a delay line between a port and its bridge. The port is disconnected until [`DelayLine::run`] is called.
+    /// Inserts a delay line (the userspace substitute for `netem`) between a bridge and one of its ports. The port is
+    /// disconnected until [`DelayLine::run`] is called.
     ///
     /// # Errors
     /// Fails if TAP devices aren't available or the names are taken. The port then stays in its bridge.

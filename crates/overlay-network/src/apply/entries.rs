@@ -23,7 +23,8 @@ fn neighbor(index: u32, entry: &Neighbor) -> route::Neighbor {
 
 fn forwarding(index: u32, entry: &ForwardingEntry) -> route::Neighbor {
     let (state, flags, ip) = match entry.to {
-        // Use `NUD_NOARP` (static), because in a bridge FDB `NUD_PERMANENT` marks the port's own address.
+        // Use `NUD_NOARP` (static) rather than `NUD_PERMANENT`, which in a bridge's forwarding database would mark the
+        // address as the bridge port's own.
         ForwardTo::Port => (libc::NUD_NOARP, libc::NTF_MASTER, None),
         ForwardTo::Remote(remote) => (libc::NUD_PERMANENT, libc::NTF_SELF, Some(remote)),
     };
@@ -79,7 +80,8 @@ fn change<T>(
         let results = socket.execute_each(&requests).map_err(netlink(format!("add entries to {link}")))?;
         for (entry, result) in entries.iter().zip(results) {
             let result = match result {
-                // Replace an entry that the kernel added itself, such as an address learned on another port.
+                // Replace an entry that the kernel added by itself, such as a MAC address that it learned on another
+                // bridge port.
                 Err(error) if error.is_already_exists() => socket.execute(&describe(index, entry).replace()),
                 result => result,
             };

@@ -54,7 +54,7 @@ impl NetNamespace {
         }
     }
 
-    /// Executes a request that needs the link's index.
+    /// Executes a request that identifies a link (a network interface) by its index.
     pub(super) fn execute_on_link(
         &self,
         link: &str,

@@ -110,8 +110,8 @@ impl NetNamespace {
         Ok(Self { socket, file: Some(file), filter: OnceLock::new() })
     }
 
-    /// Returns the socket for nftables and conntrack. The socket is kept open, because closing it waits for all pending
-    /// nftables deletions to finish, which takes tens of milliseconds.
+    /// Returns the socket for nftables and conntrack. The socket is kept open, because closing it blocks until all
+    /// pending nftables deletions have finished, which takes tens of milliseconds.
     pub(crate) fn filter(&self) -> Result<&Socket, NetError> {
         if let Some(filter) = self.filter.get() {
             return Ok(filter);

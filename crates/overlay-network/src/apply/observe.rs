@@ -42,7 +42,7 @@ impl NetNamespace {
         Ok(observed)
     }
 
-    /// Sends a dump request and parses each reply with `read`.
+    /// Sends a netlink request that lists kernel objects (a dump), and parses each reply with `read`.
     pub(crate) fn list<T>(
         &self,
         request: &netlink::Request,
@@ -84,7 +84,8 @@ impl NetNamespace {
             let Some(mac) = entry.mac.map(Mac) else { continue };
             match entry.ip {
                 Some(remote) => table.insert(ForwardingEntry { mac, to: ForwardTo::Remote(remote) }),
-                // Keep only static entries. In a bridge FDB, a permanent entry is the port's own address.
+                // Keep only static entries. In a bridge's forwarding database, an entry marked as permanent is the
+                // bridge port's own address.
                 None if entry.bridge.is_some() && entry.state == libc::NUD_NOARP => {
                     table.insert(ForwardingEntry { mac, to: ForwardTo::Port })
                 }
@@ -116,7 +117,8 @@ fn observed_link(link: &route::Link, name_of: &impl Fn(u32) -> Option<String>) -
         let route::BridgePort { hairpin, learning, flooding, isolated } = port;
         BridgePort { hairpin, learning, flooding, isolated }
     });
-    // Our VXLAN links always have learning off and ARP proxying on.
+    // This driver always creates VXLAN links with learning off and ARP proxying on, so ignore the VXLAN settings of any
+    // other link.
     let vxlan = link.vxlan.filter(|vxlan| vxlan.proxy && !vxlan.learning);
     ObservedLink {
         index: link.index,

@@ -12,7 +12,7 @@ use crate::plan::AddressPool;
 /// The name of both the network and its bridge.
 pub const GATEWAY_BRIDGE: &str = "docker_gwbridge";
 
-/// Docker's name for the ingress namespace's endpoint on `docker_gwbridge`.
+/// Docker's name for the endpoint that connects the ingress network's namespace to `docker_gwbridge`.
 pub const INGRESS_ENDPOINT: &str = "ingress-sbox";
 
 impl BridgeNetwork {

@@ -110,7 +110,8 @@ impl Leases {
 
     fn forget(&mut self, endpoint: &str) -> bool {
         self.state.macs.remove(endpoint);
-        // Use `count` rather than `any`, which would stop after the first pool.
+        // Release the address in every pool. This uses `count` because `any` would stop after the first pool that has a
+        // lease.
         self.state.pools.iter_mut().filter_map(|pool| pool.release(endpoint).then_some(())).count() > 0
     }
 
@@ -133,7 +134,8 @@ fn parse(text: &str) -> Option<LeaseState> {
     (expected == format!("{:016x}", checksum(json.as_bytes()))).then(|| serde_json::from_str(json).ok())?
 }
 
-/// Computes the FNV-1a hash of `bytes`. That is enough to detect torn or edited files, the only risks here.
+/// Computes the FNV-1a hash of `bytes`. This simple hash is enough, because it only has to detect partly written or
+/// edited files.
 pub(super) fn checksum(bytes: &[u8]) -> u64 {
     bytes
         .iter()

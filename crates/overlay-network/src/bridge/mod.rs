@@ -89,7 +89,7 @@ impl BridgeDriver {
 
     /// Returns the subnets used by networks or by the node itself. A new network must not overlap them.
     pub async fn occupied(&self) -> Result<Vec<Cidr>, NetError> {
-        // `observe` only lists routes if the plan contains one.
+        // Put a dummy route in the plan, because `observe` only lists the existing routes if the plan contains a route.
         let plan =
             NetPlan { routes: vec![default_route(IpAddr::V4(Ipv4Addr::UNSPECIFIED), "lo")], ..NetPlan::default() };
         let observed = self.namespace.observe(&plan).await?;
@@ -219,8 +219,8 @@ fn default_route(via: IpAddr, interface: &str) -> RoutePlan {
     RoutePlan { destination, via: Some(via), dev: interface.into() }
 }
 
-/// Returns the name of an endpoint's veth: `veth` plus 11 hex digits of a hash, to fit the 15-byte limit. The name is
-/// deterministic, so a restarted daemon can find the link again.
+/// Returns the name of an endpoint's veth interface: `veth` plus 11 hex digits of a hash, to fit the 15-byte limit on
+/// interface names. The name is deterministic, so a restarted daemon can find the interface again.
 fn veth_name(network: &str, endpoint: &str) -> String {
     format!("veth{:011x}", checksum(format!("{network}/{endpoint}").as_bytes()) >> 20)
 }

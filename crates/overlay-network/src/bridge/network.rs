@@ -14,7 +14,7 @@ pub struct BridgeNetwork {
     pub id: String,
     /// Interface name of the bridge, at most 15 bytes.
     pub bridge: String,
-    /// The address pools: at most one per family, IPv4 first.
+    /// The address pools: at most one for IPv4, followed by at most one for IPv6.
     pub pools: Vec<AddressPool>,
     /// The MTU. Docker's default is 1500.
     pub mtu: u32,
@@ -71,7 +71,7 @@ impl EndpointRequest {
 pub struct EndpointInfo {
     /// The addresses with their subnets' prefix lengths, IPv4 first.
     pub addresses: Vec<Cidr>,
-    /// The default gateways, at most one per family. Empty if the network provides no outbound access.
+    /// The default gateways: at most one for IPv4 and one for IPv6. Empty if the network provides no outbound access.
     pub gateways: Vec<IpAddr>,
     /// The MAC address.
     pub mac: Mac,

@@ -92,7 +92,8 @@ pub fn protocol_name(protocol: PortProtocol) -> &'static str {
 
 impl PortAllocator {
     fn ports(&self) -> MutexGuard<'_, Ports> {
-        // Ignore poisoning. The list is always updated in one step, so a panic can't leave it inconsistent.
+        // Ignore mutex poisoning. The list of ports is always updated in one step, so a panic can't leave it
+        // inconsistent.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -221,7 +222,7 @@ fn open(protocol: PortProtocol, address: SocketAddr) -> Result<Option<OwnedFd>, 
         setsockopt(&fd.as_fd(), sockopt::Ipv6V6Only, &true)?;
     }
     if protocol == PortProtocol::Tcp {
-        // Lingering connections of a previous container must not block the port.
+        // Set `SO_REUSEADDR`, so that lingering connections of a previous container don't block the port.
         setsockopt(&fd.as_fd(), sockopt::ReuseAddr, &true)?;
     }
     bind(fd.as_raw_fd(), &SockaddrStorage::from(address))?;

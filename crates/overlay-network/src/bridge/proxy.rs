@@ -1,5 +1,6 @@
-//! A userland proxy for traffic that reaches a published port's own socket: connections over `::1`, or all traffic if
-//! there are no NAT rules. As with `docker-proxy`, the target sees the node's address as the source.
+//! A userland proxy for traffic that reaches the socket that reserves a published port. That means connections over
+//! `::1`, or all traffic if there are no NAT rules. As with `docker-proxy`, the container sees the node's address
+//! instead of the client's.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -21,7 +22,7 @@ const MAX_CONNECTIONS: usize = 256;
 /// The maximum number of clients tracked per UDP socket. Datagrams from further clients are dropped.
 const MAX_UDP_CLIENTS: usize = 256;
 
-/// How long a UDP client is remembered without a reply. Docker uses the same value.
+/// How long the proxy remembers a UDP client for which no reply arrives. Docker uses the same value.
 const UDP_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The maximum size of a datagram.
@@ -103,7 +104,8 @@ async fn proxy_tcp(listener: Shared<TcpListener>, target: SocketAddr) {
                 }
                 drop(permit);
             })),
-            // Accept errors, such as too many open files or an aborted connection, are transient.
+            // Errors from `accept`, such as too many open files or an aborted connection, are temporary, so wait and
+            // try again.
             Err(_) => tokio::time::sleep(Duration::from_millis(50)).await,
         }
     }

@@ -47,7 +47,7 @@ pub enum Answer {
     Ignore,
 }
 
-/// Answers one query, using the names on the container's networks, which `view` lists.
+/// Answers one DNS query by looking up the name on the container's networks. `view` lists those networks.
 pub fn answer(names: &Names, view: &DnsView, query: &[u8], transport: Transport, rotation: &mut Rotation) -> Answer {
     let parsed = match parse(query) {
         Ok(parsed) => parsed,
@@ -72,7 +72,8 @@ pub(super) fn failure(query: &[u8], code: ResponseCode) -> Option<Vec<u8>> {
     }
 }
 
-/// Parses a query that has exactly one question. For any other message, the error says how to respond.
+/// Parses a DNS query that has exactly one question. For any other message, returns `Err` with the action to take
+/// instead.
 fn parse(query: &[u8]) -> Result<Message, Answer> {
     let Some(header) = query.first_chunk::<HEADER>() else { return Err(Answer::Ignore) };
     let is_reply = header[2] & QR != 0;
@@ -134,8 +135,8 @@ fn records(names: &Names, view: &DnsView, question: &Query, rotation: &mut Rotat
     Some(addresses.into_iter().map(data).collect())
 }
 
-/// Normalizes a name for table lookup: lowercase, without a trailing dot. Returns `None` if it can't be one of our
-/// names, for example because a label contains a dot.
+/// Normalizes a DNS name for lookup: lowercase, without a trailing dot. Returns `None` if the name can't be in the name
+/// tables, for example because one of its DNS labels contains a dot.
 fn text(name: &Name) -> Option<String> {
     let mut text = String::with_capacity(64);
     for label in name.iter() {
@@ -199,8 +200,9 @@ fn reply(parsed: &Message, query: &[u8], code: ResponseCode, records: &[Data], t
         written += 1;
     }
     if let Some(edns) = edns {
-        // The OPT record: root name, type, our payload size as the class, extended RCODE, version 0, the query's DO bit
-        // and no options.
+        // Append the EDNS (OPT) record. Its fields are the empty DNS root name, the record type, our maximum payload
+        // size (in the class field), the extended response code, version 0, the query's DNSSEC OK bit and an empty list
+        // of options.
         reply.push(0);
         reply.extend(u16::from(RecordType::OPT).to_be_bytes());
         reply.extend(MAX_UDP_SIZE.to_be_bytes());

@@ -1,5 +1,5 @@
-//! Sends a single query to a single DNS server, as lab checks do from inside a container's namespace. This is a
-//! diagnostic tool rather than a resolver: it has no cache or search list.
+//! Sends a single query to a single DNS server. The checks in lab exercises use this to test DNS from inside a
+//! container's network namespace. It is a diagnostic tool rather than a resolver, so it has no cache or search list.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;

@@ -8,8 +8,8 @@ use super::DnsView;
 /// A group of names and the addresses that they resolve to on one network.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NameEntry {
-    /// The names, which are case-insensitive. Names without addresses get an empty reply instead of being forwarded
-    /// upstream.
+    /// The names, which are case-insensitive. A query for a name without addresses gets an empty reply instead of being
+    /// forwarded to an upstream server.
     pub names: Vec<String>,
     /// The addresses. If several entries share a name, their addresses are concatenated in order.
     pub addresses: Vec<IpAddr>,
@@ -127,8 +127,8 @@ pub struct Rotation {
 }
 
 impl Rotation {
-    /// Creates counters that begin at index `start`, modulo the number of addresses. Giving each container a different
-    /// start spreads the load from clients that resolve only once.
+    /// Creates round-robin counters that begin at index `start`, modulo the number of addresses. Giving each container
+    /// a different `start` spreads the load even if each client looks up a name only once.
     pub fn new(start: usize) -> Self {
         Self { start, counters: BTreeMap::new() }
     }

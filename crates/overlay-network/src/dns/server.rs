@@ -30,7 +30,7 @@ const MAX_OUTSTANDING: usize = 64;
 const MAX_CONNECTIONS: usize = 16;
 /// The maximum length of a query. A name takes at most 255 bytes, and the rest leaves room for options.
 const MAX_QUERY_SIZE: usize = 4096;
-/// The number of datagrams to answer before yielding to other tokio tasks.
+/// The number of UDP queries to answer before letting other tokio tasks run.
 const BATCH: usize = 32;
 /// How long a TCP connection may be idle between queries.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -107,7 +107,7 @@ impl DnsServers {
     pub async fn start(&self, container: &str, pid: u32, view: DnsView) -> Result<(), NetError> {
         self.stop(container);
         for task in self.take_stopping(container) {
-            // The task was aborted, so a cancellation error is expected.
+            // The old server's tokio task was aborted, so ignore the cancellation error.
             let _ = task.await;
         }
         let namespace = NetNamespace::of_pid(pid)?;
@@ -162,8 +162,8 @@ impl Drop for Shared {
     }
 }
 
-/// Binds the sockets. Must run in the container's namespace. We rely on std setting `SO_REUSEADDR` on the listener,
-/// because connections to a previous daemon's server may linger.
+/// Binds the UDP and TCP sockets. Must run in the container's network namespace. Connections to a previous daemon's
+/// server may linger, so this relies on the standard library setting `SO_REUSEADDR` on the TCP listener.
 fn bind() -> io::Result<(std::net::UdpSocket, std::net::TcpListener)> {
     let udp = std::net::UdpSocket::bind((ADDRESS, PORT))?;
     let tcp = std::net::TcpListener::bind((ADDRESS, PORT))?;

@@ -260,7 +260,8 @@ fn an_unknown_version_of_edns_is_refused_as_rfc_6891_says() {
         panic!("not a reply")
     };
     let reply = Message::from_vec(&bytes).unwrap();
-    // Extended code 16 is split: its upper bits are in the OPT record and its lower bits in the header.
+    // The extended response code 16 is stored in two parts: its upper bits are in the OPT record, and its lower bits
+    // are in the header.
     assert_eq!(u16::from(reply.metadata.response_code), 16);
     assert_eq!(reply.edns.unwrap().version(), 0);
 }

@@ -1,10 +1,10 @@
 //! Security associations, which hold the keys for ESP packets to and from each node.
 //!
-//! All nodes share the secrets that the managers distribute. A sender derives a separate key for each combination of
-//! receiver, daemon start and secret. A random security parameter index (SPI) identifies the key. The receiver derives
-//! the same key from the SPI and the two nodes' addresses, so no handshake is needed and packets from a restarted node
-//! can be decrypted immediately. Initialization vectors count up from a random value, so even if two daemon starts pick
-//! the same SPI, the chance of reusing a nonce is about 1 in 2^60.
+//! All nodes share the secrets that the managers distribute. A sender derives a separate key for each receiver and each
+//! secret, and derives new keys whenever its daemon starts. A random security parameter index (SPI) identifies the key.
+//! The receiver derives the same key from the SPI and the two nodes' addresses, so no handshake is needed and packets
+//! from a restarted node can be decrypted immediately. Initialization vectors count up from a random value, so even if
+//! a restarted daemon picks the same SPI again, the chance of reusing a nonce is about 1 in 2^60.
 //!
 //! The first secret is used for encryption and any secret can be used for decryption, so key rotation loses no packets.
 //! Replayed packets are rejected, with one exception: after the receiver restarts, an old packet can be replayed once
@@ -95,7 +95,7 @@ impl Associations {
     }
 
     /// Decrypts a packet in place, and returns the payload's protocol and position. Returns `None` in the same cases as
-    /// [`Association::open`], or if the packet is a replay.
+    /// [`Association::open`], or if the same packet has been received before.
     pub fn open(&mut self, from: IpAddr, packet: &mut [u8]) -> Option<(u8, Range<usize>)> {
         let (spi, sequence) = spi_and_sequence(packet)?;
         let known = self.from.get_mut(&from).into_iter().flatten().find(|one| one.association.spi() == spi);
@@ -108,8 +108,8 @@ impl Associations {
         if !window.is_new(sequence) {
             return None;
         }
-        // An unknown SPI means that the sender restarted or switched secrets, so try each secret. Decrypt a copy,
-        // because a wrong key destroys the data.
+        // An unknown security parameter index (SPI) means that the sender restarted or switched secrets, so try each
+        // secret. Decrypt a copy of the packet, because a wrong key destroys the data.
         let (opened, incoming, right) = self.secrets.iter().find_map(|secret| {
             let association = derive(secret, from, self.local, spi)?;
             let mut tried = packet.to_vec();
@@ -134,7 +134,7 @@ impl hkdf::KeyType for Length {
     }
 }
 
-/// Derives the association for an SPI and a direction between two nodes.
+/// Derives the security association (the key) with index `spi` for packets from node `from` to node `to`.
 fn derive(secret: &SecretBytes, from: IpAddr, to: IpAddr, spi: u32) -> Option<Association> {
     let octets = |ip: IpAddr| match ip {
         IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),

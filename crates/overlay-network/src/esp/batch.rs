@@ -41,8 +41,8 @@ impl SendBatch {
         Self { bytes: vec![0; 4 * MAX_PACKET], filled: 0, packets: Vec::with_capacity(MAX_BATCH) }
     }
 
-    /// Gives `make` a buffer of `room` bytes to write a packet into, and queues the packet unless it returns `None`.
-    /// Flushes the batch first if it is full.
+    /// Calls `make` to write a packet into a buffer of `room` bytes, and queues the packet unless `make` returns
+    /// `None`. If the batch is full, its packets are sent first.
     pub fn add(
         &mut self,
         socket: &UdpSocket,
@@ -89,7 +89,7 @@ impl SendBatch {
 
 /// A batch of received packets.
 pub(super) struct ReceiveBatch {
-    /// One slot per packet. The kernel only allocates the pages that are written to.
+    /// The receive buffer, with one slot per packet. The kernel only allocates the memory pages that are written to.
     bytes: Vec<u8>,
     names: Vec<libc::sockaddr_in6>,
     parts: Vec<libc::iovec>,

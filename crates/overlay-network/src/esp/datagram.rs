@@ -4,7 +4,7 @@
 use std::net::IpAddr;
 use std::ops::Range;
 
-/// The headroom needed for the largest IP header that we prepend.
+/// The number of bytes to reserve before a payload, so that the largest IP header can be prepended.
 pub(super) const HEADROOM: usize = V6;
 const V4: usize = 20;
 const V6: usize = 40;
@@ -44,7 +44,7 @@ pub(super) fn received(from: IpAddr, packet: &[u8]) -> Option<usize> {
 }
 
 /// Prepends an IP header to the payload in `buffer`, and returns the packet's position. Returns `None` if there is no
-/// headroom or the address families differ.
+/// room before the payload, or if one address is IPv4 and the other is IPv6.
 pub(super) fn write(from: IpAddr, to: IpAddr, buffer: &mut [u8], payload: Range<usize>) -> Option<Range<usize>> {
     match (from, to) {
         (IpAddr::V4(from), IpAddr::V4(to)) => {

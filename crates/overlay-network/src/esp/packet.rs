@@ -23,7 +23,7 @@ const TRAILER: usize = 2;
 const ICV: usize = 16;
 const ALIGNMENT: usize = 4;
 
-/// SPIs up to this value are reserved (RFC 4303, 2.1).
+/// Security parameter indexes (SPIs) up to this value are reserved (RFC 4303, 2.1).
 pub(super) const RESERVED_SPIS: u32 = 255;
 
 /// The sizes in bytes of the key and the salt. The salt is the part of the nonce that isn't transmitted.
@@ -147,7 +147,7 @@ mod tests {
         digits.chunks(2).map(|pair| pair[0] << 4 | pair[1]).collect()
     }
 
-    /// The AES-128 vector with a 32-bit sequence number from "Test Cases for the use of GCM in ESP"
+    /// Uses the test vector for AES-128 with a 32-bit sequence number from "Test Cases for the use of GCM in ESP"
     /// (draft-mcgrew-gcm-test-01).
     #[test]
     fn packets_are_those_of_the_published_test_vector() {
@@ -203,7 +203,8 @@ mod tests {
             let (protocol, range) = association.open(&mut same).unwrap();
             prop_assert_eq!((protocol, &same[range]), (17, &payload[..]));
             let mut damaged = packet.clone();
-            // Corrupt any byte. That includes the SPI, which normally selects the association.
+            // Corrupt one randomly chosen byte. It may be in the security parameter index (SPI), which the receiver
+            // would normally use to select the key.
             damaged[at.index(packet.len())] ^= by;
             prop_assert!(association.open(&mut damaged).is_none());
             prop_assert!(association.open(&mut packet[..at.index(packet.len())].to_vec()).is_none());

@@ -12,7 +12,8 @@ use std::net::IpAddr;
 
 use super::datagram::UDP;
 
-/// The ESP next-header value for a datagram with a pending checksum. RFC 3692 reserves this number for experiments.
+/// The value of ESP's next-header field for a datagram whose inner checksum hasn't been computed yet. RFC 3692 reserves
+/// this number for experiments.
 pub(super) const PARTIAL_CHECKSUM: u8 = 253;
 /// The size of the virtio-net header before each packet (`struct virtio_net_hdr_v1_hash_tunnel`).
 pub(super) const VNET_HEADER_SIZE: usize = 24;
@@ -69,7 +70,8 @@ impl Offload {
         Some(Self { sum, segment: if *vnet_header.get(1)? == 0 { 0 } else { word(4)? } })
     }
 
-    /// Builds the virtio-net header for a datagram at offset `start`. `more` is added to the outer UDP offset.
+    /// Builds the virtio-net header for a datagram that begins at offset `start` in its packet. `more` is added to the
+    /// offset that is reported for the outer UDP header, as some kernel versions require.
     pub fn vnet_header(self, start: usize, more: usize, datagram: &[u8]) -> [u8; VNET_HEADER_SIZE] {
         let mut vnet_header = [0; VNET_HEADER_SIZE];
         let mut word = |at: usize, value: usize| vnet_header[at..at + 2].copy_from_slice(&(value as u16).to_ne_bytes());
@@ -115,7 +117,7 @@ impl Headers {
         put(head, LENGTH, total as u16);
         let (at, length) = if self.ipv6 { (IP + 4, total - IP - 40) } else { (IP + 2, total - IP) };
         let before = self.change(head, at, length as u16);
-        // The TCP pseudo-header sum includes the length, so adjust it by the same amount.
+        // The checksum of the TCP pseudo-header covers the length, so adjust the checksum by the change in length.
         let sum = number(head, self.tcp + TCP_CHECKSUM).unwrap_or(0);
         put(head, self.tcp + TCP_CHECKSUM, update_checksum(sum, before, length as u16));
     }
@@ -135,7 +137,8 @@ impl Headers {
         head.get(self.tcp + 4..).and_then(|rest| rest.first_chunk()).map_or(0, |bytes| u32::from_be_bytes(*bytes))
     }
 
-    /// Returns the headers with the per-segment fields zeroed, for comparison.
+    /// Returns the headers with zeros in the fields that differ from segment to segment, so that the headers of two
+    /// segments can be compared.
     fn common_fields(self, head: &[u8]) -> Vec<u8> {
         let mut head = head.to_vec();
         let lengths = if self.ipv6 { IP + 4..IP + 6 } else { IP + 2..IP + 6 };
@@ -269,13 +272,13 @@ impl Coalescer {
         }
     }
 
-    /// Disables coalescing, so that the kernel receives single segments.
+    /// Stops merging TCP segments, so that the kernel receives them one by one.
     pub fn stop_coalescing(&mut self) {
         self.enabled = false;
     }
 
-    /// Takes the pending datagram, and returns its sender, length and pending offloads. Its bytes are in `buffer`,
-    /// after the headroom.
+    /// Removes the pending datagram, and returns its sender, its length, and the checksum and segmentation work that is
+    /// left for the kernel. The datagram's bytes are in `buffer`, after the space reserved for headers.
     pub fn finish(&mut self) -> Option<(IpAddr, usize, Offload)> {
         self.close();
         let length = std::mem::take(&mut self.length);

@@ -1,9 +1,10 @@
-//! The isolated network namespace in which encrypted networks send their plaintext VXLAN packets. Its only exit is a
-//! TUN device that leads to the worker thread, which exchanges ESP packets with other nodes.
+//! The isolated network namespace in which encrypted networks send their plaintext VXLAN packets. The only way out of
+//! it is a TUN device that leads to a thread in the daemon. That thread exchanges ESP packets with other nodes, and
+//! serves all of the node's encrypted networks.
 //!
-//! This fails closed: no failure can leak plaintext, and a plaintext packet sent to the node's own VXLAN port doesn't
-//! reach an encrypted network. The namespace is pinned, so it outlives the daemon, but encrypted traffic between nodes
-//! is lost while no daemon runs. One thread serves all of a node's encrypted networks.
+//! With this design, no failure can leak plaintext, and a plaintext packet sent to the node's own VXLAN port doesn't
+//! reach an encrypted network. The namespace is pinned (bind-mounted), so it outlives the daemon, but encrypted traffic
+//! between nodes is lost while no daemon runs.
 
 use std::fs::File;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -79,8 +80,8 @@ impl EspTunnel {
         node: &NetNamespace,
         secrets: Vec<SecretBytes>,
     ) -> Result<Self, NetError> {
-        // Make the daemon's user namespace the owner of this network namespace. The node's root user may enter the
-        // overlay networks' namespaces, but must not be able to enter this one.
+        // Make the daemon's user namespace the owner of this network namespace. The node's root user is allowed to
+        // enter the overlay networks' namespaces, but must be kept out of this namespace.
         let namespace = Arc::new(NetNamespace::pinned(pin, None)?);
         let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(unsupported)?;
         let socket = node.within(|| esp_socket(local))?.map_err(io(format!("open a socket for ESP at {local}")))?;
@@ -115,7 +116,7 @@ impl EspTunnel {
         self.thread.as_ref().is_some_and(|thread| !thread.is_finished())
     }
 
-    /// Returns the underlay namespace for the VXLAN links of encrypted networks.
+    /// Returns the namespace through which the VXLAN links of encrypted networks send their packets.
     pub fn namespace(&self) -> Arc<NetNamespace> {
         Arc::clone(&self.namespace)
     }
@@ -127,7 +128,7 @@ impl EspTunnel {
         let _ = self.wake.write(1);
     }
 
-    /// Stops the thread and unpins the namespace.
+    /// Stops the encryption thread and removes the bind mount that keeps the namespace alive.
     pub fn remove(self) -> Result<(), NetError> {
         let pin = self.pin.clone();
         drop(self);

@@ -27,9 +27,9 @@ const MAX_PACKET: usize = VNET_HEADER_SIZE + 65535;
 /// The maximum number of packets to read from the TUN device before servicing the ESP socket.
 const BATCH_SIZE: usize = 16;
 
-/// The values to try adding to the UDP header offset in the virtio-net header of a coalesced packet. Linux 6.17 and
-/// some later versions expect the offset to include a 14-byte Ethernet header, which TUN devices don't have. Newer
-/// versions expect the true offset.
+/// The corrections to try for the UDP header offset in the virtio-net header of a coalesced packet. Linux 6.17 and some
+/// later versions expect the offset to include a 14-byte Ethernet header, although TUN devices have no such header.
+/// Versions after those expect the true offset.
 const OFFSETS: [usize; 2] = [0, 14];
 
 /// The state of the worker thread.
@@ -46,9 +46,9 @@ pub(super) struct Worker {
 }
 
 impl Worker {
-    /// Creates a worker that moves packets between the TUN device and the ESP socket bound to `local`. The first secret
-    /// is used for encryption, and any secret can be used for decryption. New secrets arrive on `rotations`, and
-    /// `woken` signals their arrival.
+    /// Creates the state of the thread that moves packets between the TUN device and the ESP socket bound to `local`.
+    /// The first secret is used for encryption, and any secret can be used for decryption. New secrets arrive on the
+    /// `rotations` channel, and `woken` signals their arrival.
     pub fn new(
         local: IpAddr,
         tun: File,
@@ -57,7 +57,7 @@ impl Worker {
         rotations: Receiver<Vec<SecretBytes>>,
         woken: Arc<EventFd>,
     ) -> Self {
-        // Offload is IPv4-only, because VXLAN over IPv6 must have a UDP checksum.
+        // Merge TCP segments only over IPv4, because VXLAN over IPv6 requires a UDP checksum.
         let coalesce = local.is_ipv4() && netlink::carry_unfinished(&tun).is_ok();
         let associations = Associations::new(local, secrets);
         Self {
@@ -72,7 +72,8 @@ impl Worker {
         }
     }
 
-    /// Forwards packets until the sender of `rotations` is dropped. Fails if the TUN device is removed.
+    /// Forwards packets until the sending end of the `rotations` channel is dropped. Fails if the TUN device is
+    /// removed.
     pub fn run(mut self) -> Result<(), NetError> {
         let (mut taken, mut outgoing, mut incoming) = (vec![0; MAX_PACKET], SendBatch::new(), ReceiveBatch::new());
         loop {
@@ -127,7 +128,7 @@ impl Worker {
         Ok([0, 1].map(|end| ends[end].any() == Some(true)))
     }
 
-    /// Segments a VXLAN packet if necessary, then encrypts and queues the segments.
+    /// Splits a VXLAN packet into segments if necessary, then encrypts and queues the segments.
     fn seal(&mut self, taken: &mut [u8], outgoing: &mut SendBatch) {
         let Some((vnet_header, packet)) = taken.split_at_mut_checked(VNET_HEADER_SIZE) else { return };
         let Some((to, range)) = datagram::read(packet) else { return };

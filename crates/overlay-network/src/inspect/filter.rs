@@ -140,7 +140,8 @@ fn verdict_text(verdict: &Verdict) -> String {
     }
 }
 
-/// Unpacks a type number into data types. In a concatenation, the first field takes the highest bits.
+/// Splits an nftables type number into the data types that it encodes. If it encodes several concatenated fields, the
+/// first field's type is in the highest bits.
 fn types(number: u32) -> Vec<u32> {
     let mut types = Vec::new();
     let mut rest = number;

@@ -53,7 +53,7 @@ impl NetNamespace {
         let mut all = BTreeSet::new();
         for entry in found.iter().filter(|entry| tables(entry.index) || entry.bridge.is_some_and(tables)) {
             let (Some(mac), remote) = (entry.mac, entry.ip) else { continue };
-            // Skip multicast addresses and the ports' own addresses, which the kernel marks as permanent.
+            // Skip multicast addresses and the bridge ports' own MAC addresses, which the kernel marks as permanent.
             let permanent = entry.state & libc::NUD_PERMANENT != 0;
             let is_local = remote.is_none() && permanent;
             let multicast = mac[0] & 1 == 1;

@@ -47,7 +47,7 @@ pub struct Link {
     pub mtu: u32,
     /// The bridge that the link is attached to.
     pub master: Option<String>,
-    /// For a veth, the peer's index in the peer's namespace.
+    /// For one end of a veth pair, the interface index that the other end has in its own namespace.
     pub peer: Option<u32>,
     /// The addresses in CIDR notation.
     pub addresses: Vec<String>,

@@ -24,11 +24,11 @@ pub(super) struct Joined {
     /// The network namespace that each endpoint's container had when it was attached. Used to detect that a container
     /// has exited and its PID has been reused.
     inside: BTreeMap<String, NamespaceId>,
-    /// The load balancer backends that may have connections: backends that are serving, and backends that are draining
-    /// but still exist.
+    /// The load balancer backends that may have open connections: those that receive new connections, and those that no
+    /// longer do but still exist.
     backends: BTreeSet<IpAddr>,
-    /// The firewall rules that are loaded in the kernel, or `None` if the conntrack table isn't known to be consistent
-    /// with them.
+    /// The firewall rules that are loaded in the kernel. `None` if the conntrack table may still hold entries that
+    /// contradict the loaded rules.
     applied: Option<OverlayRules>,
 }
 
@@ -63,15 +63,17 @@ impl Joined {
     /// Like [`Self::settle`], but skips the sysctls. Used to update the neighbour and forwarding tables and the
     /// addresses.
     ///
-    /// Reading sysctls needs a new thread, which on a busy machine would delay traffic to a new task. [`Self::settle`]
-    /// handles the sysctls, and runs first whenever the network's configuration changes.
+    /// Reading sysctls needs a new thread. On a busy machine, starting that thread would delay traffic to a newly
+    /// started container. [`Self::settle`] handles the sysctls, and runs first whenever the network's configuration
+    /// changes.
     pub async fn settle_tables(&self, config: &OverlayConfig) -> Result<(), NetError> {
         let plan = self.desired.tables(config.underlay());
         let observed = self.namespace.observe(&plan).await.map_err(self.context())?;
         if DesiredOverlay::has_its_links(&observed) {
             self.execute_plan(plan, &observed).await
         } else {
-            // The links were deleted externally. Recreating them requires the sysctls too.
+            // Another program deleted the links. Recreate them with `settle`, because new links also need their sysctls
+            // set.
             self.settle(config).await
         }
     }
@@ -108,8 +110,8 @@ impl Joined {
         let changed = self.namespace.replace_overlay_rules(&rules).await.map_err(self.context())?;
         if changed && !before.is_some_and(|before| only_adds_backends(&before, &rules)) {
             let connected = self.namespace.flush_stale_backends(&rules).map_err(self.context())?;
-            // Stop tracking backends that have no connections and no longer serve, because they can't get new
-            // connections.
+            // Stop tracking backends that have no connections and no longer belong to any service, because they can't
+            // get new connections.
             let serves = |backend| rules.services.iter().any(|service| service.backends.contains(&backend));
             self.backends.retain(|backend| connected.contains(backend) || serves(*backend));
         }
@@ -117,8 +119,8 @@ impl Joined {
         Ok(())
     }
 
-    /// Deletes the conntrack entries of backends that no longer exist, so that clients get a reset instead of a
-    /// timeout. A backend that has only stopped serving keeps its connections until it is removed.
+    /// Deletes the conntrack entries of backends that no longer exist, so that clients get a connection reset instead
+    /// of a timeout. A backend that has left the load balancer but still exists keeps its connections.
     pub async fn flush_removed_backends(&mut self) -> Result<(), NetError> {
         let serving: BTreeSet<IpAddr> =
             self.desired.services.iter().flatten().flat_map(|service| service.backends.iter().copied()).collect();
@@ -147,7 +149,7 @@ impl Joined {
                     self.desired.network.id
                 )));
             }
-            // Delete any stale veth whose peer was renamed or belonged to a previous process.
+            // Delete any stale veth pair whose other end was renamed or belonged to an earlier container process.
             self.namespace.delete_link(&name).await?;
         }
         self.namespace.apply(&overlay::veth(&self.desired.network, port)).await.map_err(self.context())?;

@@ -43,8 +43,8 @@ pub struct OverlayDriver {
 }
 
 impl OverlayDriver {
-    /// Opens a driver in the caller's namespace. Namespaces left by a previous daemon are adopted by
-    /// [`ensure`](Self::ensure) or removed by [`retain`](Self::retain).
+    /// Opens a driver in the caller's network namespace. Overlay namespaces that a previous daemon left behind are
+    /// reused by [`ensure`](Self::ensure) or removed by [`retain`](Self::retain).
     pub async fn open(config: OverlayConfig) -> Result<Self, NetError> {
         let ip = config.data_path;
         if ip.is_unspecified() || ip.is_multicast() || config.port == 0 {
@@ -221,7 +221,7 @@ impl OverlayDriver {
         self.joined.get(network).map(|joined| joined.plan(&self.config))
     }
 
-    /// Returns the path at which a network's namespace is pinned.
+    /// Returns the path at which a network's namespace is pinned (bind-mounted).
     pub fn pin(&self, network: &str) -> PathBuf {
         self.config.netns_dir.join(pin_name(network))
     }
@@ -233,8 +233,8 @@ impl OverlayDriver {
         Ok((joined, &self.config, &*self.node))
     }
 
-    /// Removes any leftover namespace that holds this network's VXLAN ID. Such a namespace exists if the ID previously
-    /// belonged to a deleted network that this daemon was never told to remove.
+    /// Removes any leftover namespace that holds this network's VXLAN ID. Such a namespace exists if the ID used to
+    /// belong to another network, and this daemon was never told that the other network was deleted.
     async fn free_vni(&self, network: &OverlayNetwork) -> Result<(), NetError> {
         let known: BTreeSet<String> = self.joined.keys().map(|id| pin_name(id)).collect();
         for name in pins(&self.config.netns_dir)? {

@@ -73,8 +73,8 @@ impl Flow {
             let kept = targets.any(|target| target == self.translated) || mesh.any(|to| (*to, port) == self.translated);
             !kept && ours(self.translated.0)
         } else {
-            // The flow is stale if it began before the port was published. Flows that are merely routed through the
-            // node are kept.
+            // An untranslated flow to a published port began before the port was published, so it is stale. Flows that
+            // the node only routes to a container's own address are kept.
             let published = targets.next().is_some() || mesh.next().is_some();
             published && !ours(original)
         }
@@ -106,10 +106,11 @@ impl NetNamespace {
         self.forget(&open, protocols, |flow| flow.is_translated() && backends.contains(&flow.translated.0))
     }
 
-    /// Deletes the UDP flows that these rules would send elsewhere. Returns the backends that still have connections.
+    /// Deletes the conntrack entries of UDP flows that `rules` would send to a different destination. Returns the
+    /// backends that still have connections.
     pub(crate) fn flush_stale_backends(&self, rules: &OverlayRules) -> Result<BTreeSet<IpAddr>, NetError> {
-        // NAT can only apply to flows of an IP version for which the load balancer has an address, so skip the other
-        // version.
+        // List only the IP versions (IPv4, IPv6) for which the load balancer has an address, because NAT can't apply to
+        // other flows.
         let open = self.open_connections(rules.load_balancer.iter().copied())?;
         self.forget(&open, &[Protocol::Udp], |flow| flow.is_stale_in_overlay(rules))?;
         let connected = open.iter().filter(|one| one.protocol != protocol_number(Protocol::Udp));

@@ -24,10 +24,10 @@ use super::{
 };
 use crate::apply::{NetError, NetNamespace, netlink};
 
-/// The prefix of the comment on each of our nftables tables. It identifies swarmlab as the creator, and the version of
-/// the [`lower`] module that compiled the table.
+/// The prefix of the comment that is attached to each of our nftables tables. It identifies swarmlab as the table's
+/// creator, and gives the version of the [`lower`] module that compiled the table.
 const COMMENT_PREFIX: &str = "swarmlab 1";
-/// The suffix of a node table's comment if the table publishes UDP ports.
+/// The suffix that is added to the comment on a node's nftables table if the table's rules publish UDP ports.
 const UDP: &str = " udp";
 /// The name suffix of the temporary table used during a replacement.
 const TEMPORARY_SUFFIX: &str = "-next";
@@ -59,8 +59,9 @@ impl NetNamespace {
     /// Call this after creating the bridges, because the sysctls of missing bridges are skipped.
     pub async fn apply_node_rules(&self, rules: &NodeRules) -> Result<bool, NetError> {
         self.set_sysctls(&node_settings(rules))?;
-        // Listing conntrack entries takes milliseconds. The table's comment therefore records whether UDP ports are
-        // published, so that the listing can be skipped if neither the old nor the new rules publish any, as at boot.
+        // Listing conntrack entries takes milliseconds, and is only needed if the old or the new rules publish UDP
+        // ports. Record in the table's comment whether its rules do, so that the listing can be skipped when possible,
+        // such as at boot.
         let note = if rules.has_udp_ports() { UDP } else { "" };
         let Some(former) = self.replace(NODE_TABLE, node_table(rules).as_ref(), note).await? else {
             return Ok(false);
@@ -109,8 +110,8 @@ impl NetNamespace {
         })?
     }
 
-    /// Replaces the named table with `table`, or deletes it if that is `None`. `note` is appended to the table's
-    /// comment.
+    /// Replaces the table called `name` with `table`, or deletes it if `table` is `None`. `note` is appended to the
+    /// table's comment.
     ///
     /// Returns `None` if nothing changed. Otherwise returns the previous table's comment, which is empty if there was
     /// no table.

@@ -57,7 +57,7 @@ pub fn rule(expressions: &[Expression], anonymous: &AnonymousSets) -> Option<Rul
     }
 }
 
-/// Parses the match at the start of `rest`. Returns it with the number of expressions consumed.
+/// Parses the rule condition at the start of `rest`. Returns the condition and the number of expressions consumed.
 fn matched(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match, usize)> {
     use Expression::{Compare, Connection, DestinationType, Lookup, Mask, NetworkOrder, Number};
     Some(match rest {
@@ -109,7 +109,8 @@ fn port(protocol: Protocol, next: &[Expression]) -> (Match, usize) {
     (Match::Transport([protocol].into()), 2)
 }
 
-/// Parses a subnet match. The leading family check is optional, because single-family tables omit it.
+/// Parses a condition that matches a subnet. The check for IPv4 or IPv6 before it is optional, because tables for a
+/// single IP version omit that check.
 fn network(rest: &[Expression]) -> Option<(Match, usize)> {
     let start = if family(rest).is_some() { 2 } else { 0 };
     let (load, rest) = rest.get(start..)?.split_first()?;
@@ -188,8 +189,8 @@ fn backends(members: &[Element]) -> Option<Vec<IpAddr>> {
     Some(numbered.into_values().collect())
 }
 
-/// Parses the family checks and field loads that form a set key. Returns the fields and the number of expressions
-/// consumed.
+/// Parses the expressions that build the key for a set lookup, which check the address family and load packet fields.
+/// Returns the fields and the number of expressions consumed.
 fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
     let (mut count, mut families) = (0, Vec::new());
     while let Some(family) = rest.get(count..).and_then(family) {
@@ -204,8 +205,8 @@ fn key(rest: &[Expression]) -> Option<(Vec<Field>, usize)> {
         register += width(field.kind());
         count += 1;
     }
-    // If the key has no address field of the checked family, the family check is a separate match rather than part of
-    // the key.
+    // A check for IPv4 or IPv6 is only part of the key if the key contains an address of that IP version. Otherwise the
+    // check is a separate condition.
     let has = |family: &Family| fields.iter().any(|field| matches!(field, Field::Address(of, _) if of == family));
     (!fields.is_empty() && families.iter().all(has)).then_some((fields, count))
 }

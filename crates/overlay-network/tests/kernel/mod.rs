@@ -1,7 +1,7 @@
 //! Test helpers that create and probe the namespaces of tests, nodes and containers.
 //!
-//! A test re-executes itself in isolation: as root in new network and mount namespaces, and as an unprivileged user in
-//! a new user namespace too. Everything that it creates disappears with that process.
+//! Each test re-executes itself in new network and mount namespaces. When it runs as an unprivileged user, it also gets
+//! a new user namespace. Everything that the test creates disappears when that process exits.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::io::{Read, Write};
@@ -22,8 +22,8 @@ const ORDINARY_USER: u32 = 65534;
 /// How long a test waits for an expected result. It is generous because the machine may be busy.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs `inside` in new namespaces as an unprivileged user and, if the caller is root, also as root. The two runs are
-/// parallel, because they mostly wait for the kernel to release links and namespaces.
+/// Runs `inside` in new namespaces as an unprivileged user. If the caller is the root user, runs it a second time as
+/// root. The two runs are parallel, because they mostly wait for the kernel to release links and namespaces.
 pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     if run_if_child(inside) {
         return;
@@ -48,7 +48,7 @@ fn run_if_child(inside: impl AsyncFnOnce()) -> bool {
     if std::env::var_os(MARK).is_none() {
         return false;
     }
-    // Keep our mounts from propagating to the host.
+    // Keep the test's mounts from propagating to the machine's own mount namespace.
     let private = nix::mount::MsFlags::MS_REC | nix::mount::MsFlags::MS_PRIVATE;
     nix::mount::mount(None::<&str>, "/", None::<&str>, private, None::<&str>).unwrap();
     tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(inside());
@@ -65,8 +65,8 @@ fn users(test: &str) -> Vec<bool> {
 }
 
 fn reexec(test: &str, ordinary: bool) -> Result<(), String> {
-    // Use `/proc/self/exe`, because an unprivileged user may not have access to the binary's directory, such as root's
-    // home.
+    // Use `/proc/self/exe`, because the test binary may be in a directory that an unprivileged user can't access, such
+    // as `/root`.
     let mut reexec = Command::new("/proc/self/exe");
     reexec
         .args(["--exact", test, "--nocapture", "--include-ignored", "--test-threads=1"])
@@ -96,7 +96,8 @@ fn reexec(test: &str, ordinary: bool) -> Result<(), String> {
                 check(libc::setgroups(0, std::ptr::null()))?;
                 check(libc::setresgid(gid, gid, gid))?;
                 check(libc::setresuid(uid, uid, uid))?;
-                // Changing the UID clears the dumpable flag, which makes `/proc/self` owned by root.
+                // Changing the UID clears the process's dumpable flag, and the root user then owns `/proc/self`. Set
+                // the flag again to regain access.
                 check(libc::prctl(libc::PR_SET_DUMPABLE, 1, 0, 0, 0))?;
             }
             check(libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS))?;
@@ -231,7 +232,7 @@ impl Drop for Server {
     }
 }
 
-/// Connects to a [`Server`], and returns its word and the client address that it saw.
+/// Connects to a [`Server`]. Returns the word that the server replied with, and the client address that the server saw.
 pub fn ask(client: &Path, at: SocketAddr) -> std::io::Result<(String, IpAddr)> {
     within(client, || {
         let mut stream = TcpStream::connect_timeout(&at, TIMEOUT)?;

@@ -80,7 +80,7 @@ impl Node {
         container
     }
 
-    /// Returns the number of steps by which a network's namespace differs from its plan.
+    /// Returns the number of steps that are needed to make a network's namespace match its plan.
     pub async fn missing(&self, network: &str) -> usize {
         let namespace = NetNamespace::at(&self.driver.pin(network)).unwrap();
         let plan = self.driver.plan(network).unwrap();
@@ -88,7 +88,8 @@ impl Node {
     }
 }
 
-/// A container's node and number. Container N has the addresses 10.0.1.N and fd00:1::N.
+/// Identifies a test container by the number of its node and its own number. Container N has the addresses 10.0.1.N and
+/// fd00:1::N.
 pub struct Place {
     pub number: u8,
     pub node: u8,

@@ -8,7 +8,7 @@ use super::namespaces::{Net, TIMEOUT, ask, in_namespaces};
 use super::node::*;
 use super::overlay::{FAMILIES, PORT};
 
-/// A port that no fault applies to. A datagram sent to it marks the end of a test's traffic (a sentinel).
+/// A port that no injected fault applies to. A datagram sent to this port marks the end of a test's traffic.
 const SENTINEL_PORT: u16 = 9;
 
 fn drop_of(peer: Option<IpAddr>, protocol: Option<Protocol>, port: Option<u16>, direction: Direction) -> FaultRule {
@@ -120,7 +120,8 @@ fn the_loss_rate_matches_the_configured_percentage() {
                 let mut arrived = 0;
                 for _ in 0..PACKETS {
                     sender.send(b"x").unwrap();
-                    // A veth delivers the packet before `send` returns, or shortly after.
+                    // Read the packets that have arrived so far. A veth pair delivers each packet before `send`
+                    // returns, or shortly afterwards.
                     while receiver.recv(&mut [0; 8]).is_ok() {
                         arrived += 1;
                     }
@@ -135,7 +136,8 @@ fn the_loss_rate_matches_the_configured_percentage() {
                     arrived += 1;
                 }
                 let expected = f64::from(PACKETS) * (1.0 - percent / 100.0);
-                // Allow six standard deviations, which fails by chance about once in a billion runs.
+                // Allow a difference of six standard deviations, so that the test fails by chance only about once in a
+                // billion runs.
                 let deviation = (f64::from(PACKETS) * percent / 100.0 * (1.0 - percent / 100.0)).sqrt();
                 let off = (f64::from(arrived) - expected).abs();
                 assert!(off <= 6.0 * deviation, "{arrived} of {PACKETS} arrived at {percent} % loss");

@@ -1,4 +1,4 @@
-//! Tests of the isolation between bridges, the node and the outside.
+//! Tests of the isolation between bridge networks, the node itself and other machines.
 
 use super::namespaces::{Net, in_namespaces};
 use super::node::*;

@@ -1,4 +1,5 @@
-//! Checks that `nft` lists a table identically whether we load the table over netlink or `nft` loads it from text.
+//! Checks that `nft list` prints the same output for a table that we load over netlink as for the same table loaded
+//! from text by `nft`.
 
 use std::collections::BTreeSet;
 

@@ -75,8 +75,8 @@ impl Net {
         };
         let net = Self(std::thread::spawn(make).join().unwrap());
         net.ip("link set lo up");
-        // Use Reno congestion control, so that benchmarks don't depend on the host's default algorithm. Some other
-        // algorithms pace their packets.
+        // Use Reno congestion control, so that benchmarks don't depend on the machine's default algorithm. Some other
+        // algorithms deliberately space out their packets.
         net.setting("net/ipv4/tcp_congestion_control", "reno");
         net
     }

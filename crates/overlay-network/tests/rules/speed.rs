@@ -15,8 +15,8 @@ use super::node::{Node, node_address};
 use super::overlay::{self, Overlay};
 use super::publishing::ingress;
 
-/// Returns this process's user and system CPU time in seconds. On a shared machine, that is more reliable than
-/// wall-clock time.
+/// Returns this process's user and system CPU time in seconds. On a shared machine, CPU time is a more reliable measure
+/// than wall-clock time.
 fn cpu_seconds() -> f64 {
     let usage = getrusage(UsageWho::RUSAGE_SELF).unwrap();
     let seconds = |time: nix::sys::time::TimeVal| time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6;
@@ -110,7 +110,7 @@ fn replacing_the_rules_of_many_services() {
 fn pin_to_cpu(number: usize) {
     let mut set = CpuSet::new();
     set.set(number).unwrap();
-    // This fails if only one CPU is available, which is fine.
+    // Ignore the error that occurs if only one CPU is available, because the benchmark still works in that case.
     let _ = sched_setaffinity(Pid::from_raw(0), &set);
 }
 
@@ -210,7 +210,8 @@ fn through_the_ingress_network() {
         let task = &net.containers[0];
         sink(task, 90);
         greet(task, 91);
-        // Like a real container, the task has a second interface on `docker_gwbridge`, which gives a direct path to it.
+        // Like a real container, the test container has a second interface on `docker_gwbridge`, through which the node
+        // can reach it directly.
         node.net.veth("veth-task", task, "eth1");
         node.net.ip("link set veth-task master docker_gwbridge");
         task.ip("address add 172.18.0.3/16 dev eth1\nroute add 192.0.2.0/24 via 172.18.0.1");

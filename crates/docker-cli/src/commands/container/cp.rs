@@ -229,7 +229,8 @@ async fn copy_from_container(context: &Context, flags: &Flags, from: (&str, &str
     let target = Location { kind: host.look(&shown, true).ok(), path: shown.clone() };
     let (folder, renamed) = destination(file_kind(&stat) == FileKind::Folder, &target)?;
     let renamed = match renamed.or(own_name) {
-        // When copying a directory's contents (`/.`), there is no leading component to replace.
+        // When only a directory's contents are copied (`/.`), the paths in the archive don't start with the directory's
+        // name, so there is nothing to strip.
         Some(name) => Renamed { without: usize::from(text(&stat, "name") != "."), below: name },
         None => Renamed::default(),
     };

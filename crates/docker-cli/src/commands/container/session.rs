@@ -25,8 +25,8 @@ pub async fn attach(
     Ok(conversation)
 }
 
-/// A pending request for a container's exit code. It is sent before the container starts so that a quick exit isn't
-/// missed.
+/// A pending request for a container's exit code. The request is sent before the container starts, so that the exit
+/// code isn't missed if the container exits immediately.
 pub struct Exit<'a> {
     head: Option<Local<'a, Answer<crate::client::Response>>>,
     response: Option<Answer<crate::client::Response>>,
@@ -57,7 +57,7 @@ impl<'a> Exit<'a> {
     }
 }
 
-/// Sends the wait request and gives the engine time to register it.
+/// Sends the request that waits for the container to exit, and gives the engine time to register that request.
 ///
 /// Returns when the response headers arrive, or after 500 ms, because some engines send nothing until the container
 /// exits.

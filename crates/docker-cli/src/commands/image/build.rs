@@ -39,7 +39,8 @@ pub fn command() -> Command {
         .also(&["docker image build", "docker build"])
 }
 
-/// Converts `NAME=VALUE` strings to a JSON object. A bare name takes its value from the environment.
+/// Converts `NAME=VALUE` strings to a JSON object. A name without `=VALUE` takes its value from the environment
+/// variable of that name.
 fn pairs(context: &Context, texts: &[String]) -> String {
     if texts.is_empty() {
         return String::new();
@@ -78,7 +79,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// Reads the build context from standard input, which holds either an archive or a bare Dockerfile.
+/// Reads the build context from standard input, which holds either an archive or just a Dockerfile.
 async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream)> {
     let mut input = context.host().open_input(None).map_err(CliError::new)?.fuse();
     let mut head = Vec::new();

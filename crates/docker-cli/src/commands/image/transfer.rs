@@ -66,7 +66,7 @@ pub async fn run(context: &Context, path: &str, query: &str, login: String, outp
     let mut display = Display::new(terminal.then(|| columns.unwrap_or(0)));
     let mut lines = JsonLines::new(response);
     while let Some(line) = next(&mut lines).await? {
-        // `aux` messages are for programs and are not displayed.
+        // Messages with an `aux` field carry data for programs to read, so they aren't displayed.
         if at(&line, "aux").is_some() {
             continue;
         }

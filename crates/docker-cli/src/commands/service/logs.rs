@@ -85,7 +85,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// Prefixes each log message with its source, such as `web.1.abcdef@node    | `.
+/// Prefixes each log message with the task and node that it came from, such as `web.1.abcdef@node    | `.
 struct Prefixer<'a> {
     context: &'a Context,
     flags: &'a Flags,

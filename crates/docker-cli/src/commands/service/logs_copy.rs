@@ -1,5 +1,5 @@
-//! Code shared by `service logs` and `logs`: parsing times and copying a log stream to standard output and standard
-//! error.
+//! Code shared by `docker service logs` and `docker logs`. It parses times, and copies a log stream to standard output
+//! and standard error.
 
 use crate::client::{ClientError, Response};
 use crate::context::Context;

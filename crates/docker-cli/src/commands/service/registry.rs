@@ -1,5 +1,5 @@
-//! Registry access for services: pins the image tag to a digest, so that all nodes run the same image, and provides the
-//! credentials that nodes pull with.
+//! Registry access for services. This module pins an image tag to a digest, so that all nodes run the same image. It
+//! also provides the credentials that nodes use to pull the image.
 
 use crate::client::path;
 use crate::commands::login::login_for;
@@ -17,7 +17,7 @@ pub fn login(context: &Context, image: &str, wanted: Option<bool>) -> Vec<(&'sta
 /// Pins the image in a service spec to its current digest and records the platforms that the image supports.
 ///
 /// If the registry lookup fails, the image is left unchanged and a warning is returned. The built-in `swarmlab/` images
-/// are never looked up, although nodes read their names as Docker Hub names.
+/// are never looked up, even though their names have the form of Docker Hub names.
 pub async fn pin(context: &Context, spec: &mut Value, login: &[(&'static str, String)]) -> Option<String> {
     let named = text(spec, "TaskTemplate.ContainerSpec.Image").to_owned();
     let image = named.parse::<ImageReference>().ok()?.with_default_tag();

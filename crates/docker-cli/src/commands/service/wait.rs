@@ -10,11 +10,12 @@ use docker_api::query::ListFiltered;
 use serde_json::Value;
 use std::collections::BTreeSet;
 
-/// How long all tasks must run before the service counts as converged, in nanoseconds. `UpdateConfig.Monitor` overrides
-/// it.
+/// How long all tasks must keep running before the service counts as converged, in nanoseconds. The service's
+/// `UpdateConfig.Monitor` setting overrides this default.
 const MONITOR: i128 = 5_000_000_000;
 
-/// Returns the monitoring period from the environment, if set. See [`crate::MONITOR`].
+/// Returns how long tasks must keep running to count as stable, if the environment variable [`crate::MONITOR`] sets
+/// that period.
 fn monitor_override(context: &Context) -> Option<i128> {
     let millis: u32 = context.host().env(crate::MONITOR)?.parse().ok()?;
     Some(i128::from(millis) * 1_000_000)
@@ -81,7 +82,8 @@ pub async fn converged(context: &Context, name: &str, quiet: bool) -> Result {
             let now = context.host().now().as_nanos();
             let wait = monitor - (now - *since.get_or_insert(now));
             if wait >= 0 {
-                // Round up, but never show more than the full period.
+                // Round the remaining time up to whole seconds. A time that is already a whole number of seconds stays
+                // unchanged.
                 let seconds = (wait - 1).max(0) / 1_000_000_000 + 1;
                 screen.show(&Message::new(
                     "verify",

@@ -212,7 +212,8 @@ async fn services(
             None => {
                 context.line(format_args!("Creating service {name}"));
                 if resolve != "never" {
-                    // Docker warns about a failed image lookup only when updating a service.
+                    // Discard the warning about a failed image lookup, because Docker prints it only when updating a
+                    // service.
                     let _ = registry::pin(context, &mut spec, &login).await;
                 }
                 let created = context.client.post_with(login, "/services/create", "", spec).await;

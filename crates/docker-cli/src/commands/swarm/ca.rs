@@ -126,8 +126,8 @@ async fn watch(context: &Context, quiet: bool) -> Result {
             return Ok(());
         }
         if !screen.pause().await {
-            // Docker's version of this message also mentions a SwarmKit tool. We omit that part, because the tool
-            // doesn't ship with Docker.
+            // Docker's version of this message also mentions a SwarmKit tool. That part is omitted here, because the
+            // tool doesn't ship with Docker.
             screen.plain("Operation continuing in background.");
             return Ok(());
         }

@@ -30,7 +30,7 @@ fn warning(flags: &Flags) -> String {
         true => "  - all images without at least one container associated to them\n  - all build cache\n",
         false => "  - all dangling images\n  - unused build cache\n",
     });
-    // Docker lists only these filters in the warning. The engine rejects any others.
+    // Docker's confirmation prompt lists only these filters. The engine rejects any other filter.
     let named = ["label", "label!", "until"].iter().flat_map(|key| {
         let values = flags.prune.filter.get(key);
         values.map(move |value| format!("  - {key}={value}\n"))

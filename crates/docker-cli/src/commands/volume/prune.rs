@@ -24,7 +24,7 @@ pub(super) fn command() -> Command {
 async fn run(context: &Context, flags: Flags, _: Vec<String>) -> Result {
     let mut wanted = flags.prune.filter;
     let mut warning = ANONYMOUS;
-    // Engines before API 1.42 prune named and anonymous volumes alike.
+    // Engines before API 1.42 prune both named and anonymous volumes.
     if context.client.version().await? < (ApiVersion { major: 1, minor: 42 }) {
         warning = ALL;
     } else if flags.all {

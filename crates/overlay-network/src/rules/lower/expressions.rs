@@ -11,9 +11,9 @@ use super::super::table::*;
 use super::{Anonymous, Reference, bytes, invalid, type_of};
 use crate::apply::NetError;
 
-/// The primary register. An IPv6 address occupies it and the next three.
+/// The primary nftables register. An IPv6 address occupies this register and the next three.
 pub const FIRST: u32 = 0;
-/// The secondary register, which follows the longest value in [`FIRST`].
+/// The secondary nftables register. It comes after the registers that the longest value stored at [`FIRST`] occupies.
 pub const SECOND: u32 = 4;
 /// The conntrack state bits for `IP_CT_ESTABLISHED` and `IP_CT_RELATED` (`NF_CT_STATE_BIT`).
 pub const ESTABLISHED: u32 = 1 << 1 | 1 << 2;
@@ -97,7 +97,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
         }
     }
 
-    /// Matches if any of these bits is set.
+    /// Adds expressions that match if any of `bits` is set in the loaded value.
     fn any_bit(&mut self, bits: u32) {
         self.expressions.push(Expression::Mask { at: FIRST, mask: bits.to_ne_bytes().to_vec() });
         self.compare(UNEQUAL, [0; 4]);
@@ -156,7 +156,7 @@ impl<'a, 'b> Lowering<'a, 'b> {
             Match::Chance(chances) => {
                 let kind = libc::NFT_NG_RANDOM.cast_unsigned();
                 self.expressions.push(Expression::Number { kind, modulus: CHANCES, to: FIRST });
-                // Comparison is bytewise, so the most significant byte must come first.
+                // The kernel compares values byte by byte, so the most significant byte must come first.
                 self.expressions.push(Expression::NetworkOrder { at: FIRST });
                 self.compare(LESS, chances.to_be_bytes());
             }

@@ -104,7 +104,8 @@ fn invalid(what: &str) -> NetError {
     NetError::Invalid(what.to_owned())
 }
 
-/// Encodes a value or a concatenation. Only the fields of a concatenation are padded to a multiple of 4 bytes.
+/// Encodes a single value or a concatenation of values. Each field of a concatenation is padded to a multiple of 4
+/// bytes, but a single value isn't padded.
 fn values(data: &[Datum]) -> Vec<u8> {
     match data {
         [one] => bytes(one),
