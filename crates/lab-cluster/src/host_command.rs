@@ -1,7 +1,8 @@
 //! The commands that a chapter can run at the `lab$` prompt, on the learner's machine: `swarmlab fault`, `swarmlab
 //! backup` and `curl` to a published port.
 //!
-//! They are all built in. No program on the learner's machine is run, because labs may be untrusted.
+//! All of these commands are built into swarmlab. No external program is run on the learner's machine, because labs may
+//! be untrusted.
 
 use std::fmt::Write as _;
 use std::time::{Instant, SystemTime, UNIX_EPOCH};
@@ -194,7 +195,8 @@ pub struct Riddle {
 }
 
 impl Riddle {
-    /// Returns the chosen node and the candidates to display instead of it.
+    /// Picks the node that gets the fault. Also returns the list of candidates, which is displayed instead of the
+    /// chosen node's name to keep the choice secret.
     fn pick(self, nodes: &[String]) -> Result<(String, Vec<String>), EngineError> {
         let chance =
             || SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |now| now.subsec_nanos() as usize / 1000);
@@ -256,7 +258,7 @@ pub fn parse(line: &str) -> Result<HostCommand, ParseError> {
             host_http::port(&curl.url)?;
             Ok(HostCommand::Curl(curl))
         }
-        // For these, clap's message is a whole help page.
+        // For these kinds of error, clap's message is a whole help page, so use a short error instead.
         Err(error)
             if matches!(error.kind(), DisplayHelp | DisplayHelpOnMissingArgumentOrSubcommand | DisplayVersion) =>
         {
@@ -409,7 +411,7 @@ pub fn describe_down_node(down: &crate::engine::DownNode) -> String {
 /// The text that is shown instead of a powered-off node's name when the learner has to find out which node it is.
 pub const HIDDEN_NODE: &str = "a node is switched off; its name is hidden because finding it is part of the exercise";
 
-/// The output of `fault ls`. With `hides_nodes`, nodes that are down aren't named.
+/// Formats the output of `swarmlab fault ls`. If `hides_nodes` is set, the names of nodes that are down are left out.
 pub fn list(broken: &FaultState, format: Format, hides_nodes: bool) -> String {
     if format == Format::Json {
         let nodes = if hides_nodes { &[][..] } else { &broken.nodes };

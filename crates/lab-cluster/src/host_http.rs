@@ -74,7 +74,8 @@ pub fn get(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>
     Ok(replies)
 }
 
-/// Sends the requests from the first node, for clusters without port forwarding. Every node serves a published port.
+/// Sends the requests from inside the first node, for clusters without port forwarding. Any node will do, because a
+/// published port is served on every node.
 fn get_via_node(cluster: &dyn Cluster, url: &str, requests: u32) -> Result<Vec<Reply>, EngineError> {
     let Some(node) = cluster.nodes().first() else { return Ok(Vec::new()) };
     match ask(cluster, &node.name, &["http", &with_scheme(url), &requests.to_string()])? {

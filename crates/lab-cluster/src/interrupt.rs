@@ -19,7 +19,7 @@ fn current() -> MutexGuard<'static, Option<Arc<dyn Cluster>>> {
     CURRENT.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-/// Unregisters the cluster when dropped.
+/// While this guard exists, Ctrl-C or SIGTERM shuts down the cluster that was registered with [`end_on_signal`].
 pub struct Guard(());
 
 impl Drop for Guard {

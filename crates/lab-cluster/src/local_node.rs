@@ -1,5 +1,5 @@
-//! Runs this machine itself as a node, for `swarmlab node`. It checks for conflicts with other engines, starts the daemon
-//! through [`own_machine`], and cleans up after it.
+//! Runs this machine itself as a node, for `swarmlab node`. This module checks for conflicts with other container
+//! engines, starts the daemon through [`own_machine`], and cleans up after the daemon exits.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
@@ -36,7 +36,7 @@ pub struct Options {
     pub state_dir: PathBuf,
     /// The Engine API's socket.
     pub socket: PathBuf,
-    /// A group that may use the socket in addition to root.
+    /// A group whose members may use the socket, in addition to the root user.
     pub group: Option<String>,
     /// Engine labels, each as `KEY=VALUE`.
     pub labels: Vec<String>,
@@ -44,7 +44,7 @@ pub struct Options {
     pub insecure_registries: Vec<String>,
 }
 
-/// The reason why this machine can't run as a node. Each message explains its variant.
+/// The reason why this machine can't run as a node. Each variant is described by its error message.
 #[derive(Debug, thiserror::Error)]
 #[allow(missing_docs)]
 pub enum NodeError {
@@ -193,8 +193,8 @@ fn lock_machine(socket: &Path) -> Result<UnixListener, NodeError> {
     })
 }
 
-/// Returns whether an engine is serving this socket. Connecting isn't enough to tell: just after an engine is killed,
-/// its socket still accepts connections but doesn't respond.
+/// Returns whether an engine is serving this socket. A successful connection doesn't prove that: just after an engine
+/// is killed, its socket still accepts connections but doesn't respond.
 fn is_serving(socket: &Path) -> bool {
     let started = Instant::now();
     while UnixStream::connect(socket).is_ok() {

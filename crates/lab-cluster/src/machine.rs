@@ -141,8 +141,8 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         ),
         "bridge" => Finding::missing("bridge", seen, load("bridge", "CONFIG_BRIDGE")),
         "veth" => Finding::missing("veth", seen, load("veth", "CONFIG_VETH")),
-        // The remaining features only produce a note when they are missing, because single-node steps work without
-        // them.
+        // A missing feature from here on is only a note rather than an error, because lab steps that use a single node
+        // work without these features.
         "vxlan" => Finding::note("vxlan", networks(&seen), load("vxlan", "CONFIG_VXLAN")),
         "nftables" => {
             Finding::note("nftables", networks(&seen), load("nf_tables", "CONFIG_NF_TABLES and CONFIG_NF_TABLES_INET"))
@@ -175,7 +175,7 @@ fn networks(seen: &str) -> String {
 /// only once.
 pub fn kernel_lacks(feature: &str) -> Option<String> {
     static ABILITIES: OnceLock<Vec<probe::Ability>> = OnceLock::new();
-    // Each inner list is an alternative, and all of its features are required.
+    // Each inner list is one way to support `feature`, and names all the kernel features that this way requires.
     let alternatives: &[&[&str]] = match feature {
         "delay" => &[&["netem"], &["tap"]],
         "encryption" => &[&["vxlan", "tap"]],

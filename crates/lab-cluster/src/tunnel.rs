@@ -34,8 +34,8 @@ async fn forward(socket: UnixStream, endpoint: Endpoint) {
         },
         Err(error) => error.to_string(),
     };
-    // Report the error as an HTTP response. If another response was already partly sent, the client can't mistake this
-    // one for its remainder.
+    // Report the error as an HTTP response. Even if an earlier response was only partly sent, the client can't mistake
+    // this error for the rest of that response.
     let body = serde_json::json!({ "message": format!("{endpoint}: {why}") }).to_string();
     let head = format!("HTTP/1.1 502 Bad Gateway\r\nContent-Length: {}\r\n\r\n", body.len());
     let _ = socket.write_all((head + &body).as_bytes()).await;

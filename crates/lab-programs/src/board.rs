@@ -1,7 +1,7 @@
-//! The versioned state that browser pages display for a lab or a swarm.
+//! The versioned state of a lab or a swarm, as displayed in the browser.
 //!
-//! The state consists of named JSON values. Each value records the version at which it last changed, so a page receives
-//! only the values that it hasn't seen. This module does no I/O.
+//! The state consists of named JSON values. Each value records the version at which it last changed, so a browser page
+//! receives only the values that it hasn't seen. This module does no I/O.
 
 use std::collections::BTreeMap;
 
@@ -43,8 +43,8 @@ impl Board {
         all.filter(|(_, (_, value))| !value.is_null()).map(|(name, _)| name)
     }
 
-    /// Forgets which values were removed up to version `moment`. Call this only once all browser pages have seen that
-    /// version.
+    /// Discards the records of values that were removed at or before version `moment`. Call this only after all browser
+    /// pages have seen that version.
     pub fn forget(&mut self, moment: u64) {
         self.parts.retain(|_, (at, value)| *at > moment || !value.is_null());
     }

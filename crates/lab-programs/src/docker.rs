@@ -12,7 +12,8 @@ use serde_json::Value;
 
 use crate::fetch::{self, ClientRequest, Server};
 
-/// The default address of the engine, both on most hosts and in a container that mounts its socket.
+/// The default address of the Docker engine. It works on most machines, and in a container that mounts the engine's
+/// socket.
 pub(crate) const SOCKET: &str = "unix:///var/run/docker.sock";
 
 /// A client for one Docker engine.

@@ -132,7 +132,7 @@ fn invalid(what: &str) -> io::Error {
 /// The reason why a body could not be copied completely.
 #[derive(Debug)]
 pub(crate) enum BodyError {
-    /// The connection closed with this many bytes remaining.
+    /// The connection closed while this many bytes of the body were still missing.
     Short(u64),
     Damaged,
     Read(io::Error),

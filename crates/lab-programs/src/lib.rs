@@ -31,7 +31,7 @@ pub use board::Board;
 pub use console::Console;
 pub use docker::Docker;
 
-/// A JavaScript module for creating DOM elements, shared by all of swarmlab's pages.
+/// A JavaScript module for creating DOM elements, shared by all of swarmlab's web pages.
 pub const ELEMENTS: &str = include_str!("elements.js");
 
 /// Returns 32 cryptographically random hexadecimal digits.

@@ -205,8 +205,8 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
     let any: IpAddr = if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(server)?;
-    // Without this socket option, the kernel reports a closed port but not an unreachable host. If setting the option
-    // fails, we merely wait for the timeout.
+    // Without this socket option, the kernel reports a closed port but not an unreachable host. If the option can't be
+    // set, the only effect is that a query to such a host waits for the timeout.
     let _ = match server {
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
@@ -297,8 +297,8 @@ mod tests {
 
     use super::*;
 
-    /// Returns a DNS response with a CNAME and two A records, and the query that it answers: an A query for the name
-    /// `alias.`.
+    /// Returns a DNS response and the query that it answers. The query asks for the A records of `alias.`, and the
+    /// response has a CNAME and two A records.
     fn answer() -> (Vec<u8>, Vec<u8>) {
         let query = question(7, "alias", Kind::A).unwrap();
         let mut bytes = query.clone();

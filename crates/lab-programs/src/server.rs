@@ -20,8 +20,8 @@ pub(crate) const ACCEPT_BACKOFF: Duration = Duration::from_millis(50);
 
 /// On a stop signal, runs `last` and exits with the code that `last` returns.
 ///
-/// This is needed because PID 1 ignores signals that it doesn't handle. Call this function before starting any other
-/// thread.
+/// A handler is needed because a container's PID 1 ignores signals that it doesn't handle. Call this function before
+/// starting any other thread.
 pub(crate) fn exit_on_stop_signal(last: impl FnOnce(Signal) -> i32 + Send + 'static) -> Result<(), String> {
     let stop: SigSet = [Signal::SIGTERM, Signal::SIGINT, Signal::SIGQUIT].into_iter().collect();
     stop.thread_block().map_err(|error| format!("failed to block signals: {error}"))?;

@@ -1,5 +1,5 @@
-//! The lab web server, which reports which task served a request. It uses plain threads and `std::net` to stay small
-//! and start quickly.
+//! The lab web server, which reports which swarm task served a request. It uses plain threads and `std::net` to stay
+//! small and start quickly.
 //!
 //! - `/` returns the version, hostname, task slot, node and addresses, as JSON if `Accept` or `?format=json` asks for
 //!   it. A UDP datagram to the same port gets the same text.
@@ -34,11 +34,11 @@ use crate::server::{self, Connections};
 const MAX_CONNECTIONS: usize = 64;
 /// The timeout for requests to the upstream server.
 const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(5);
-/// The directory for static files, which derived images can add.
+/// The directory for static files. An image that is built from this one can add files there.
 const PAGES: &str = "/srv/www";
 /// The maximum size of a static file, in bytes.
 const MAX_PAGE_SIZE: u64 = 1 << 20;
-/// How long open connections have to finish after a stop signal. Docker would kill the server after ten seconds.
+/// How long open connections may take to finish after a stop signal. Docker kills the server after ten seconds.
 const SHUTDOWN_GRACE: Duration = Duration::from_secs(5);
 
 struct Server {

@@ -1,10 +1,11 @@
 //! Backs up and restores a node's `swarm` directory, as `tar` does on a real manager whose daemon is stopped.
 //!
-//! sandbox-init does this while the node is powered off. The directory holds the swarm's keys, so root on the node can
-//! reach neither it nor the archive, which is stored next to the lab's disks. This module doesn't interpret the files.
+//! The sandbox's init process does this while the node is powered off. The directory holds the swarm's keys, so even
+//! the node's root user can't access the directory or the archive. The archive is stored next to the lab's disks. This
+//! module doesn't interpret the files.
 //!
 //! The archive starts with a manifest that holds the format version and each file's digest, because tar only has
-//! checksums for its headers. Backups from release 0.1.0 have no manifest and count as version 1.
+//! checksums for its headers. Backups from swarmlab 0.1.0 have no manifest and count as version 1.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};

@@ -1,8 +1,8 @@
 //! Resource limits that keep a runaway lab from affecting the rest of the machine.
 //!
-//! When swarmlab runs as root, cgroups enforce the limits and the lab can't change them. Otherwise only processes and
-//! inotify instances are limited, in a way that can't be raised from inside a user namespace, and the OOM killer
-//! prefers the lab's processes.
+//! When swarmlab runs as root, cgroups enforce the limits and the lab can't change them. Otherwise only the numbers of
+//! processes and inotify instances are limited. Those limits can't be raised from inside a user namespace, and the OOM
+//! killer kills the lab's processes before others.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,8 +1,8 @@
 //! The cgroups of a sandbox: one subtree per sandbox in every hierarchy, with one group per node.
 //!
-//! This works with cgroup v1, v2 and hybrid setups, but only as root. Without root, limits are accepted but not
-//! enforced, and the node daemon warns about that as Docker does. Each cgroup is recorded in the state directory before
-//! it is created, so that it can be found after a crash.
+//! This works with cgroup v1, v2 and hybrid setups, but requires root privileges. Without them, limits are accepted but
+//! not enforced, and the node daemon warns about that as Docker does. Each cgroup is recorded in the state directory
+//! before it is created, so that it can be found after a crash.
 
 use std::fs;
 use std::io;
@@ -35,7 +35,8 @@ impl Hierarchy {
 
     fn base(&self, id: &str) -> PathBuf {
         if self.is_v2() {
-            // In v2, a cgroup that contains processes can't have children with controllers, so start at the root.
+            // In v2, a cgroup that contains processes can't have children with controllers, so create the sandbox's
+            // cgroup at the top of the hierarchy.
             self.mount.join(format!("{PREFIX}{id}"))
         } else {
             // Nest below this process's cgroup, so that its limits also apply to the sandbox.
@@ -211,8 +212,8 @@ pub fn remove_group(path: &Path) -> io::Result<()> {
     result
 }
 
-/// Returns the paths that another user must own to create child cgroups and move processes into them. The limit files
-/// aren't included.
+/// Returns the paths that a user needs to own in order to create child cgroups and move processes into them. The files
+/// that set resource limits aren't included.
 pub fn delegated(groups: &[PathBuf]) -> impl Iterator<Item = PathBuf> {
     let files = ["", "cgroup.procs", "cgroup.threads", "cgroup.subtree_control", "tasks"];
     groups.iter().flat_map(move |group| files.map(|file| group.join(file))).filter(|path| path.exists())

@@ -1,5 +1,5 @@
-//! The port forwarder's persistent connection to the sandbox's init process. The connection delivers sockets from the
-//! lab's network and closes when the lab exits.
+//! The port forwarder's persistent connection to the sandbox's init process. The forwarder uses it to obtain sockets in
+//! the lab's network. The connection closes when the lab exits.
 
 use std::os::fd::{AsFd, OwnedFd};
 use std::path::Path;

@@ -1,9 +1,9 @@
-//! Where a learner's lab keeps its disks, so that they survive logout and reboot.
+//! Stores the disks of a learner's lab so that they survive logout and reboot.
 //!
-//! A lab's *disk directory* holds `nodes/NODE/{data,home}`, the backup, the file [`KEPT`] and a lock. It is normally in the
-//! persistent directory, and the sandbox mounts the disks from there. It is the sandbox's own [state] directory
-//! if `SWARMLAB_STATE_DIR` is set, if the home directory can't hold disks, or if swarmlab 0.1.0 stopped the lab and it hasn't
-//! been moved yet. Throw-away clusters use only the snapshots of this module.
+//! A lab's *disk directory* holds `nodes/NODE/{data,home}`, the backup, the file [`KEPT`] and a lock. It is normally in
+//! the persistent directory, and the sandbox mounts the disks from there. The sandbox's own [state] directory is used
+//! as the disk directory in three cases: `SWARMLAB_STATE_DIR` is set, the home directory can't hold disks, or swarmlab
+//! 0.1.0 stopped the lab and the lab hasn't been moved yet. Temporary clusters use this module only for snapshots.
 
 use std::fs::{self, File};
 use std::io;
@@ -20,14 +20,14 @@ use crate::tree_copy::copy_tree_as;
 use crate::users::Users;
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, mapped_root};
 
-/// How long to wait for a sandbox that has lost its runtime directory to notice that and exit.
+/// How long to wait for an old sandbox to notice that its runtime directory was deleted and to exit.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 /// How many times a failed snapshot is retried.
 const SNAPSHOT_ATTEMPTS: u32 = 3;
 /// The name prefix of a disk directory that is still being copied.
 const MOVING: &str = ".moving-";
-/// File systems that can be the upper layer of an overlay, by the magic numbers of statfs(2): ext4, XFS, Btrfs, F2FS, bcachefs
-/// and tmpfs. Containers need that, and home directories on NFS or eCryptfs don't offer it.
+/// The file systems that can be the upper layer of an overlay, as statfs(2) magic numbers: ext4, XFS, Btrfs, F2FS,
+/// bcachefs and tmpfs. Containers need an overlay, so a home directory on NFS or eCryptfs can't hold a lab's disks.
 const OVERLAY_CAPABLE: [u32; 6] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0xca45_1a4e, 0x0102_1994];
 
 /// The directories that hold this user's labs.
@@ -50,7 +50,7 @@ impl DiskStore {
         })
     }
 
-    /// The directory in which new labs get their disks.
+    /// Returns the directory in which the disks of new labs are stored.
     pub fn path(&self) -> &Path {
         &self.persistent
     }
@@ -66,7 +66,8 @@ impl DiskStore {
         if unmoved.join(KEPT).exists() { unmoved } else { self.persistent.join(name) }
     }
 
-    /// Returns the value for [`SandboxSpec::disks`]: the disk directory, unless it is the sandbox's state directory.
+    /// Returns the value for [`SandboxSpec::disks`]: the lab's disk directory, or `None` if that is the sandbox's state
+    /// directory.
     pub fn separate_dir_of(&self, name: &str) -> Option<PathBuf> {
         Some(self.dir_of(name)).filter(|dir| *dir != self.runtime.join(name))
     }
@@ -95,10 +96,11 @@ impl DiskStore {
         names
     }
 
-    /// Moves a stopped lab from the runtime directory to the persistent one. The original is deleted only after a complete copy
-    /// is in place, so this can be interrupted at any point and repeated.
+    /// Moves a stopped lab from the runtime directory to the persistent directory. The original is deleted only after a
+    /// complete copy is in place, so the move can be interrupted at any point and repeated.
     ///
-    /// Returns the new path of a different lab with the same name, if one was in the way.
+    /// If the destination already holds a different lab with the same name, that lab is renamed and its new path is
+    /// returned.
     pub fn move_lab(&self, name: &str) -> Result<Option<PathBuf>, SandboxError> {
         let (source, target) = (self.runtime.join(name), self.persistent.join(name));
         create_private(&self.persistent)?;
@@ -158,7 +160,7 @@ enum PersistentDirError {
     UnsupportedFileSystem(PathBuf),
 }
 
-/// `$XDG_STATE_HOME/swarmlab/labs`, or the reason why it can't hold disks.
+/// Returns `$XDG_STATE_HOME/swarmlab/labs`, or the reason why that directory can't hold disks.
 fn persistent_dir() -> Result<PathBuf, PersistentDirError> {
     let absolute = |name: &str| std::env::var_os(name).map(PathBuf::from).filter(|path| path.is_absolute());
     let state = absolute("XDG_STATE_HOME").or_else(|| absolute("HOME").map(|home| home.join(".local/state")));
@@ -202,8 +204,8 @@ pub fn claim(dir: &Path, nodes: &[NodeSpec]) -> Result<File, SandboxError> {
     Ok(lock)
 }
 
-/// Locks a disk directory. The state directory's lock isn't enough, because sessions with different runtime directories
-/// share the disks.
+/// Locks a disk directory. The state directory's lock isn't enough, because login sessions with different runtime
+/// directories share the same disks.
 fn lock(dir: &Path) -> Result<File, SandboxError> {
     let open = File::options().create(true).truncate(false).write(true).open(dir.join("lock"));
     let file = open.map_err(io_error(format!("open {}/lock", dir.display())))?;
@@ -216,7 +218,8 @@ fn lock(dir: &Path) -> Result<File, SandboxError> {
     })
 }
 
-/// Copies a running lab's disk directory. The copy is what a power cut would leave, provided that the lab is idle.
+/// Copies a running lab's disk directory. If the lab is idle, the copy matches what would be on the disks after a power
+/// loss.
 pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
     create_private(to)?;
     let mut attempts = 0..SNAPSHOT_ATTEMPTS;
@@ -229,7 +232,8 @@ pub fn snapshot(dir: &Path, to: &Path) -> Result<(), SandboxError> {
     state::keep_only_disks(to)
 }
 
-/// Replaces the empty disks of a sandbox that is about to boot in the state directory `dir` with copies of a [`snapshot`].
+/// Replaces a sandbox's empty disks with copies from a [`snapshot`] before the sandbox boots. `dir` is the sandbox's
+/// state directory.
 pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), SandboxError> {
     let (users, target) = (Users::of(dir, spec), spec.disks.as_deref().unwrap_or(dir));
     for (node, disk) in spec.nodes.iter().flat_map(|node| state::DISKS.map(|disk| (&node.name, disk))) {
@@ -252,7 +256,8 @@ fn copy_backup(from: &Path, to: &Path) -> Result<(), SandboxError> {
     }
 }
 
-/// Deletes a separate disk directory whose sandbox has exited, unless its disks are to be kept.
+/// Deletes a disk directory that is outside the state directory, after its sandbox has exited. Does nothing if the
+/// disks are marked to be kept.
 pub fn release(dir: &Path) -> Result<(), SandboxError> {
     if dir.join(KEPT).exists() { Ok(()) } else { state::remove(dir) }
 }

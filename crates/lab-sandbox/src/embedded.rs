@@ -1,7 +1,8 @@
 //! The book and the labs that are compiled into the binary.
 //!
-//! Only the binary includes them, so editing the book rebuilds no other crate. It [registers](register) them here because the
-//! sandbox erases them from the copy of the program that runs in the nodes, where they would reveal solutions.
+//! Only the binary's crate includes these files, so editing the book rebuilds no other crate. The binary
+//! [registers](register) the files here so that the sandbox can erase them from the copy of the program that runs in
+//! the nodes, where they would reveal solutions.
 
 use std::sync::OnceLock;
 

@@ -1,5 +1,5 @@
 //! Copies the parts of the machine's `/etc` that programs in a lab need, such as library paths, certificates and
-//! protocol names. Nothing that identifies the machine's users or purpose is copied.
+//! protocol names. Files that would reveal who uses the machine, or for what, aren't copied.
 
 use std::fs;
 use std::io;

@@ -1,7 +1,8 @@
 //! Network faults between a lab's nodes, and the rules that they translate to on each node.
 //!
-//! This module does no I/O. sandbox-init owns the list of faults and applies them in the nodes' network namespaces,
-//! whichever engine runs there. Faults therefore survive a node's restart and disappear with the lab.
+//! This module does no I/O. The sandbox's init process owns the list of faults and applies them in the nodes' network
+//! namespaces, regardless of which engine runs in the nodes. Faults therefore survive a node's restart and disappear
+//! with the lab.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -152,7 +153,7 @@ impl fmt::Display for Port {
 pub fn riddle<T: fmt::Display + Clone>(about: &str, candidates: &[T]) -> Option<T> {
     let names: Vec<String> = candidates.iter().map(T::to_string).collect();
     let text = format!("{about} {}", names.join(","));
-    // This is FNV-1a. Its lowest bits are too correlated to use.
+    // This is the FNV-1a hash. Its lowest bits are poorly distributed, so they are discarded below.
     let hash = text
         .bytes()
         .fold(0xcbf2_9ce4_8422_2325_u64, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
@@ -423,7 +424,7 @@ mod tests {
     #[test]
     fn a_riddle_blocks_one_port_and_names_it_only_when_solved() {
         let among: Vec<Port> = ["2377/tcp", "7946", "4789/udp"].iter().map(|text| text.parse().unwrap()).collect();
-        // Chapter 6 and its exercises rely on exactly these choices.
+        // Chapter 6 and its exercises depend on these exact results.
         let chosen = |node: &str| riddle(node, &among).unwrap().to_string();
         assert_eq!(
             ["worker1", "worker2", "worker3", "worker4"].map(chosen),

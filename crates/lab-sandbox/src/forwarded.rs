@@ -26,7 +26,7 @@ pub struct Forward {
     pub protocol: Protocol,
     /// The port in the lab.
     pub published: u16,
-    /// The node that publishes the port, or `None` if every node in the swarm does.
+    /// The node that publishes the port, or `None` if the port is published on every node in the swarm.
     pub node: Option<String>,
     /// The local address, or the reason why the port isn't reachable.
     pub at: Result<Local, NotForwarded>,

@@ -1,9 +1,10 @@
 //! The guard: the process that supervises a sandbox from outside. It creates the namespaces, maps the users, waits for
-//! sandbox-init to exit and then removes the cgroups and files.
+//! the sandbox's init process to exit and then removes the cgroups and files.
 //!
-//! It runs single-threaded as `swarmlab sandbox-init guard DIR` and inherits two files: [`SOCKET_FD`], on which the
-//! runner sends the spec and receives the boot's result, and [`LOCK_FD`], the state directory's lock. The lock of a
-//! separate disk directory is sent with the spec.
+//! It runs single-threaded as `swarmlab sandbox-init guard DIR` and inherits two files. [`SOCKET_FD`] connects it to
+//! the runner (the process that boots the sandbox), which sends the spec and receives the result of the boot.
+//! [`LOCK_FD`] is the state directory's lock. If the disks are in a separate directory, that directory's lock is sent
+//! with the spec.
 
 use std::ffi::OsString;
 use std::fs;
@@ -27,9 +28,9 @@ use crate::{
     SandboxError, SandboxSpec, cgroup, disks, init, io_error, mounts, probe, protocol, share, state, tree_copy,
 };
 
-/// The inherited descriptor of the socket to the runner.
+/// The inherited descriptor of the socket that connects to the runner (the process that boots the sandbox).
 pub const SOCKET_FD: i32 = 3;
-/// The inherited descriptor of the locked lock file.
+/// The inherited descriptor of the state directory's lock file, which is already locked.
 pub const LOCK_FD: i32 = 4;
 
 /// How often the guard process checks that the lab's state directory still exists. Inotify wouldn't report its removal:
@@ -75,14 +76,15 @@ pub fn inherited() -> Option<(OwnedFd, OwnedFd)> {
 fn guard(dir: &Path) -> ExitCode {
     let Some((socket, lock)) = inherited() else { return ExitCode::from(2) };
     let Ok(Some((spec, disk_lock))) = protocol::recv::<SandboxSpec>(socket.as_fd()) else {
-        // The runner has exited.
+        // The process that was booting the sandbox has exited.
         return exit_code(state::clean_up(dir));
     };
     let disk_dir = spec.disks.clone();
     let launched = launch(dir, spec, &socket).inspect_err(|error| {
         let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
     });
-    // Close this copy of the socket, so that the runner sees end of file as soon as the sandbox's init process exits.
+    // Close this copy of the socket, so that the process at the other end sees end of file as soon as the sandbox's
+    // init process exits.
     drop(socket);
     let lock = fs::File::from(lock);
     if let Ok((child, groups)) = launched {
@@ -153,10 +155,10 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         None => {
             drop(go_write);
             let mut go = [0u8; 1];
-            // End of file means that the guard failed or exited before it mapped the users.
+            // End of file means that the guard process failed or exited before it wrote the user ID mapping.
             if go_read.read(&mut go).unwrap_or(0) == 1 {
-                // In a trusted sandbox, dockerd's containers count against the same limits as the machine's own
-                // processes.
+                // Don't limit a trusted sandbox: there, dockerd's containers count against the same limits as the
+                // machine's own processes.
                 let limit = || if spec.trusted { Ok(()) } else { budget.limit_users() };
                 if let Err(error) = users.become_root().and_then(|()| limit()) {
                     let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);

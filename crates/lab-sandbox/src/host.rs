@@ -1,9 +1,9 @@
-//! A node's *host environment* (host for short): the namespaces in which learners are root and in which their shells
-//! and containers run.
+//! A node's *host environment*: the namespaces in which learners are the root user and in which their shells and
+//! containers run.
 //!
-//! Its user, mount and PID namespaces are nested below those of the node's init process and daemon. Root on the host
-//! has no privileges over the init process or the daemon, can't see their processes and can't change their mounts. The
-//! host owns the node's network and UTS namespaces, which the daemon joins.
+//! Its user, mount and PID namespaces are nested below those of the node's init process and daemon. The root user of
+//! the host environment has no privileges over the init process or the daemon, can't see their processes and can't
+//! change their mounts. The host environment owns the node's network and UTS namespaces, which the daemon joins.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -88,9 +88,10 @@ pub fn enter(handle: BorrowedFd<'_>) -> Result<(), Errno> {
     setns(handle, flags)
 }
 
-/// Prepares a forked process to run a check from outside the namespaces of the node's shells and containers. The
-/// process gets the same privileges as root in those namespaces, but runs the node's own programs and is invisible to
-/// learners. The daemon's directory `data` is unmounted, so that no symlink can lead there.
+/// Prepares a forked process to run a lab check from outside the namespaces of the node's shells and containers. The
+/// process gets the same privileges as the root user in those namespaces, but it runs programs that learners can't
+/// modify and is invisible to learners. The daemon's data directory `data` is unmounted, so that no symlink can lead
+/// there.
 pub fn judge(handle: BorrowedFd<'_>, data: &std::path::Path) -> Result<(), Errno> {
     nix::sched::unshare(CloneFlags::CLONE_NEWNS)?;
     nix::mount::umount2(data, nix::mount::MntFlags::MNT_DETACH)?;
@@ -114,7 +115,7 @@ fn main(spec: &SandboxSpec, node: &NodeSpec, go: File, ready: OwnedFd) -> ! {
     };
     let _ = File::from(ready).write_all(&status);
     if done {
-        // Detach stderr, because it is a log file on the machine.
+        // Replace stderr, so that this process doesn't keep a log file from outside the sandbox open.
         let _ = nix::unistd::dup2_stderr(std::io::stdin());
         close_all_but(&[0, 1, 2]);
         container_runtime::memory::give_back();

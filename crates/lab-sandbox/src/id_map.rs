@@ -12,8 +12,8 @@ pub fn write_map(child: Pid, file: &str, text: &str) -> Result<(), SandboxError>
     fs::write(&path, text).map_err(io_error(format!("write {path}")))
 }
 
-/// Maps the caller to root in the child's user namespace. Also maps a subordinate range if `newuidmap` and
-/// `/etc/subuid` provide one, which containers with non-root users need.
+/// Maps the calling user to the root user in the child's user namespace. Also maps a range of subordinate IDs if
+/// `newuidmap` and `/etc/subuid` provide one. Containers with non-root users need that range.
 pub fn map_caller(child: Pid) -> Result<(), SandboxError> {
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
     if map_ranges(child, uid, gid).is_some() {

@@ -1,5 +1,6 @@
-//! sandbox-init: PID 1 of the lab. It builds the sandbox from inside, starts the node inits, and kills, pauses or
-//! restarts them on request. It exits on request or when its runner is gone, which kills everything in the sandbox.
+//! The sandbox's init process (sandbox-init), which is PID 1 of the lab. It builds the sandbox from inside, starts each
+//! node's init process, and kills, pauses or restarts nodes on request. It exits on request, or when the process that
+//! booted the sandbox exits without detaching. Its exit kills everything in the sandbox.
 //!
 //! It runs a single poll loop and must stay single-threaded, because it creates processes with a raw `clone`.
 
@@ -36,7 +37,7 @@ const BRIDGE: &str = "lab0";
 /// ICMP unreachable.
 const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 const PREFIX: u8 = 24;
-/// How long a node's init may take to become ready. It normally takes a few milliseconds.
+/// How long a node's init process may take to become ready. It normally takes a few milliseconds.
 const NODE_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Runs the sandbox's init process. It is PID 1, so its exit terminates the sandbox.
@@ -87,8 +88,8 @@ struct Init<'a> {
     signals: SignalFd,
 }
 
-/// A node's init process that is starting, with one pipe that tells it to continue and one on which it reports
-/// progress.
+/// The init process of a node that is starting. One pipe tells the process to continue, and the process reports its
+/// progress on another pipe.
 struct Starting {
     pid: Pid,
     go: OwnedFd,
@@ -99,7 +100,8 @@ impl<'a> Init<'a> {
     fn build(dir: &Path, spec: &'a SandboxSpec, with_cgroups: bool) -> Result<Self, SandboxError> {
         let mut hierarchies = with_cgroups.then(cgroup::hierarchies);
         if let Some(hierarchies) = hierarchies.as_mut().filter(|_| !spec.trusted) {
-            // Only the machine's root can use the devices controller, and other users can't create device nodes anyway.
+            // Only the machine's root user can use the `devices` cgroup controller, and other users can't create device
+            // nodes anyway.
             hierarchies.retain(|hierarchy| hierarchy.options != "devices");
         }
         if hierarchies.is_some() {
@@ -290,9 +292,11 @@ impl<'a> Init<'a> {
                 return;
             }
             if attached && ready[ready.len() - 1] {
-                // `Detach` is the runner's only message after the spec. Anything else means that the runner has exited.
+                // After the spec, the process that booted the sandbox only ever sends `Detach`. Any other result means
+                // that the process has exited.
                 let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
-                // Detach before replying, so that the runner can exit as soon as it has the reply.
+                // Detach before replying, so that the process that booted the sandbox can exit as soon as it has the
+                // reply.
                 attached = false;
                 let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
             }
@@ -583,7 +587,8 @@ impl<'a> Init<'a> {
         self.nodes.iter().position(|node| node.spec.name == name).ok_or_else(|| unknown(name))
     }
 
-    /// Fails unless the lab has this node, in this sandbox or another.
+    /// Fails if the lab has no node with this name. The node may run in this sandbox or in another of the lab's
+    /// sandboxes.
     fn require_node(&self, name: &str) -> Result<(), SandboxError> {
         self.spec.nodes.iter().any(|node| node.name == name).then_some(()).ok_or_else(|| unknown(name))
     }
@@ -593,8 +598,8 @@ fn unknown(node: &str) -> SandboxError {
     SandboxError::Remote(format!("no node named {node:?}"))
 }
 
-/// Creates the listening socket for the init process of the sandbox or of a node, at a path that the node can't reach
-/// or replace.
+/// Creates the listening socket for a node's init process, or for the sandbox's init process if `node` is `None`.
+/// Processes in a node can't reach or replace the socket's path.
 fn listen(spec: &SandboxSpec, node: Option<&NodeSpec>) -> Result<OwnedFd, SandboxError> {
     let state = Path::new(root::STATE);
     if spec.share.is_none() {
@@ -659,8 +664,8 @@ fn await_status(node: &NodeSpec, starting: &Starting, expected: u8) -> Result<()
     }
 }
 
-/// Signals a process and all its descendants. Repeats until it finds no new process, because one can fork before it is
-/// stopped.
+/// Signals a process and all its descendants. Repeats until no new descendant is found, because a process can fork
+/// before the signal stops it.
 fn signal_tree(top: Pid, signal: Signal) {
     let mut done: Vec<i32> = Vec::new();
     loop {
@@ -683,8 +688,9 @@ fn signal_tree(top: Pid, signal: Signal) {
     }
 }
 
-/// Polls until a process has stopped. A signal is only delivered when the process next runs, and only its parent is
-/// notified. The wait is bounded because a process in disk I/O doesn't stop until the I/O completes.
+/// Polls until a process has stopped. Polling is needed because a signal is only delivered when the process next runs,
+/// and only the process's parent is notified of the stop. The wait is bounded because a process that is waiting for
+/// disk I/O doesn't stop until the I/O completes.
 fn await_stopped(pid: i32) {
     for _ in 0..500 {
         match field(pid, "State:") {

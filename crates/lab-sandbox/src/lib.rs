@@ -7,7 +7,8 @@
 //!                                 └─ the node's programs: its daemon, shells and commands
 //! ```
 //!
-//! Each init is PID 1 of its namespace, so its exit kills everything below it. Other exits are handled like this:
+//! The runner is the process that boots the sandbox. Each init process is PID 1 of its namespace, so its exit kills
+//! everything below it. Other exits are handled like this:
 //! - If the runner exits, sandbox-init sees end of file on their socket and exits too, so an interrupted boot leaves
 //!   nothing behind. The runner detaches once everything is up.
 //! - If sandbox-init exits, the guard removes the cgroups and files.
@@ -119,16 +120,17 @@ pub struct SandboxSpec {
     pub nodes: Vec<NodeSpec>,
     /// Directories to bind-mount read-only in every node, as (machine path, node path).
     pub binds: Vec<(PathBuf, PathBuf)>,
-    /// Programs to link into the first directory of `PATH`, as (name, target).
+    /// Programs to symlink into the first directory of each node's `PATH`, as (name, target).
     pub tools: Vec<(String, PathBuf)>,
     /// The mount point of a node's `data` directory, such as `/var/lib/swarmlab`.
     pub data_at: PathBuf,
-    /// Whether root in the nodes maps to the calling user even if that user is the machine's root. If this is `false`,
-    /// a lab that root starts gets its own user IDs, which are unprivileged outside the sandbox.
+    /// Whether the root user in the nodes maps to the calling user even when the caller is the machine's root user. If
+    /// this is `false` and swarmlab runs as root, the lab gets its own user IDs, which are unprivileged outside the
+    /// sandbox.
     pub trusted: bool,
     /// Whether to reuse the disks of a stopped sandbox with this name, if there is one.
     pub resume: bool,
-    /// The [disk directory](disks), unless the disks are in the state directory.
+    /// The [disk directory](disks), or `None` if the disks are in the state directory.
     #[serde(default)]
     pub disks: Option<PathBuf>,
     /// Resource limits. The boot fails if they can't be enforced. Without them the sandbox may use most of the
@@ -156,7 +158,7 @@ pub struct Supervisor {
 }
 
 impl Supervisor {
-    /// The [`guard`], which puts all nodes in one sandbox.
+    /// The default supervisor: the [`guard`] process, which runs all nodes in one sandbox.
     pub const GUARD: Self = Self { mode: &["sandbox-init", "guard"], env: Vec::new() };
 }
 
@@ -395,8 +397,8 @@ impl Sandbox {
                 let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
                 let pid = nix::unistd::Pid::from_raw(guard.id().cast_signed());
                 if !state::wait_for_exit(pid, deadline) {
-                    // The guard's child processes die with the namespaces, and the next start removes anything left
-                    // over.
+                    // The guard's child processes die with the namespaces, and any leftovers are removed when the next
+                    // sandbox starts.
                     let _ = guard.kill();
                 }
                 let _ = guard.wait();

@@ -9,10 +9,11 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use crate::{SandboxError, io_error};
 
-/// Makes the mount at `root` this process's `/` and detaches the old root.
+/// Makes the mount at `root` this process's root directory and unmounts the old root file system.
 pub fn pivot(root: &Path) -> Result<(), SandboxError> {
     nix::unistd::chdir(root).map_err(io_error("enter the new root file system"))?;
-    // This stacks the old root on the new one, so it can be unmounted without a temporary directory.
+    // This mounts the old root file system on top of the new one, so that the old one can be unmounted without a
+    // temporary directory.
     nix::unistd::pivot_root(".", ".").map_err(io_error("change the root file system"))?;
     umount2(".", MntFlags::MNT_DETACH).map_err(io_error("unmount the old root file system"))?;
     nix::unistd::chdir("/").map_err(io_error("enter the new root file system"))
@@ -35,7 +36,7 @@ pub fn mount_kernel(path: &Path, kind: &str) -> Result<(), SandboxError> {
 }
 
 /// Remounts `/sys` writable if a container runtime made it read-only. Otherwise a nested user namespace can't mount its
-/// own sysfs. This gives the container's root no new privileges.
+/// own sysfs. This gives the container's root user no new privileges.
 pub fn remount_sys_writable() {
     use nix::sys::statvfs::{FsFlags, statvfs};
     let sys = Path::new("/sys");
@@ -50,7 +51,8 @@ pub fn bind(source: &Path, target: &Path, extra_flags: MsFlags) -> Result<(), Sa
         Some(source),
         target,
         None::<&str>,
-        // A user namespace may only bind recursively, so that paths masked by the machine stay masked.
+        // In a user namespace, the kernel only allows recursive bind mounts, so that paths hidden by other mounts stay
+        // hidden.
         MsFlags::MS_BIND | MsFlags::MS_REC | extra_flags,
         None::<&str>,
     )

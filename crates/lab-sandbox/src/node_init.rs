@@ -1,8 +1,8 @@
-//! A node's init: PID 1 of the node's namespaces. It finishes setting up the node, runs programs for clients of the
-//! node's `init.sock`, and reaps orphans.
+//! A node's init process, which is PID 1 of the node's namespaces. It finishes setting up the node, runs programs for
+//! clients of the node's `init.sock`, and reaps orphans.
 //!
-//! Each connection runs one program: the client sends `Spawn` with its files and receives `Started`, then `Exited`.
-//! Closing the connection kills the program's session, unless `keep` was set.
+//! Each connection runs one program: the client sends `Spawn` with the program's file descriptors and receives
+//! `Started`, then `Exited`. Closing the connection kills the program's session, unless `keep` was set.
 
 use std::ffi::CString;
 use std::io::Write;
@@ -28,7 +28,7 @@ use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, process, protocol, ro
 
 const PATH: &str = "/swarmlab/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 
-/// Runs a node's init.
+/// Runs a node's init process.
 pub fn main(
     spec: &SandboxSpec,
     node: &NodeSpec,
@@ -250,7 +250,8 @@ impl Program<'_> {
         let (mut failure, failure_write) = process::pipe()?;
         let (mut number, number_write) = process::pipe()?;
         let Some(child) = process::clone_process(0).map_err(io_error("fork"))? else {
-            // Move the pipe above the descriptors that the program will get.
+            // Move the pipe to a descriptor number above those that the program will get.
+            //
             // SAFETY: This only duplicates a descriptor of this process.
             let report = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, 64) };
             let errno = match self.enter_namespaces(number_write) {
@@ -340,7 +341,8 @@ fn execute(
         if libc::setsid() < 0 {
             return Errno::last();
         }
-        // Move the descriptors out of the way of their target numbers.
+        // First move the descriptors to higher numbers, so that assigning their final numbers can't overwrite any of
+        // them.
         let mut moved_fds = Vec::with_capacity(stdio.len());
         for fd in stdio {
             let fd = libc::fcntl(*fd, libc::F_DUPFD_CLOEXEC, 64);

@@ -1,5 +1,5 @@
-//! Builds a node's root file system from a copy of the sandbox's, with a writable overlay on `/etc` and fresh `/run`,
-//! `/tmp`, `/var`, `/home` and `/root`.
+//! Builds a node's root file system from a copy of the sandbox's root file system, with a writable overlay on `/etc`
+//! and fresh `/run`, `/tmp`, `/var`, `/home` and `/root`.
 //!
 //! A node has two parts, each with its own root file system. Shells and containers run in the *host* part. The daemon
 //! and the lab's checks run in the *daemon* part, which processes in the host part can't reach.
@@ -18,10 +18,10 @@ use crate::mounts::{
 use crate::root::{CGROUP, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev, mount_cgroups, mount_devpts};
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, state};
 
-/// The directory in which Docker pins its network namespaces.
+/// The directory in which Docker bind-mounts (pins) its network namespaces.
 const NAMESPACES: &str = "/run/docker/netns";
-/// The daemon's writable view of the pinned namespaces, in [`SHARED`]. The node's shells get the read-only view
-/// [`NETNS_READ_ONLY`].
+/// The directory in [`SHARED`] through which the daemon can write Docker's network namespace files. The node's shells
+/// see the same files read-only through [`NETNS_READ_ONLY`].
 const NETNS_WRITABLE: &str = "netns";
 const NETNS_READ_ONLY: &str = "netns-seen";
 /// The name of the volumes directory in the daemon's data directory.
@@ -30,7 +30,8 @@ const VOLUMES: &str = "volumes";
 /// The part of a node that a root file system is built for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Part {
-    /// The whole node: shells, containers and the daemon run together, so root on the node has the daemon's privileges.
+    /// The whole node: shells, containers and the daemon run together, so the node's root user has the daemon's
+    /// privileges.
     Whole,
     /// The part that runs shells and containers.
     Host,
@@ -54,14 +55,14 @@ pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), San
         make_dir(&shared.join(name))?;
     }
     bind_read_only(&state.join(state::INSIDE), &shared.join(state::INSIDE))?;
-    // The daemon pins namespaces here while it runs, and the mounts propagate to the node's shells.
+    // The running daemon bind-mounts network namespaces here, and these mounts propagate to the node's shells.
     mount_tmpfs(&shared.join(NETNS_WRITABLE), "mode=755")?;
     change_mount(&shared.join(NETNS_WRITABLE), MsFlags::MS_SHARED)?;
     bind(&shared.join(NETNS_WRITABLE), &shared.join(NETNS_READ_ONLY), MsFlags::empty())?;
     make_read_only(&shared.join(NETNS_READ_ONLY), MsFlags::MS_SLAVE)
 }
 
-/// Builds the root of one part of the node and moves this process into it. [`prepare`] must have run.
+/// Builds the root file system for one part of the node and moves this process into it. Call [`prepare`] first.
 pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), SandboxError> {
     let (state, shared) = (state::node_dir(Path::new(STATE), &node.name), Path::new(SHARED));
     start_root(spec)?;
@@ -115,8 +116,8 @@ fn mount_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), Sandbox
     if part == Part::Host { Ok(()) } else { bind(data, &spec.data_at, MsFlags::empty()) }
 }
 
-/// Pivots to a new root file system and detaches the sandbox's root with all its mounts. After that, unmounting a
-/// directory reveals nothing underneath, and writes to `/` or `/dev` are private.
+/// Pivots to a new root file system and unmounts the sandbox's root file system with all its submounts. After that,
+/// unmounting a directory reveals nothing underneath, and writes to `/` or `/dev` are private.
 fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
     let root = Path::new("/mnt");
     mount_tmpfs(root, "mode=755")?;
@@ -168,8 +169,8 @@ fn copy_tools(from: &Path, to: &Path) -> Result<(), SandboxError> {
 
 /// The part of a node's `.bashrc` that records commands.
 ///
-/// Bash expands `PS0` just before it runs a command. The `docker` function copies what a student types into
-/// `docker secret create NAME -`, which a replay would otherwise lack.
+/// Bash expands `PS0` just before it runs a command. The `docker` function saves the input that a student types into
+/// `docker secret create NAME -`. That input is needed when the student's commands are run again for grading.
 const JOURNAL_HOOKS: &str = r#"_journal() {
   local code=$?
   [ -d /root/.swarmlab ] && /swarmlab/bin/swarmlab journal "$1" $$ $code "$(HISTTIMEFORMAT='' history 1)"
@@ -186,7 +187,8 @@ PROMPT_COMMAND="_journal end; $PROMPT_COMMAND"
 }
 "#;
 
-/// Returns a node's `.bashrc`, which sets up the prompt, persistent history, the journal hooks and `docker` completion.
+/// Returns a node's `.bashrc`, which sets up the prompt, persistent history, the hooks that record commands, and
+/// `docker` completion.
 fn bashrc(node: &str) -> String {
     format!(
         "PS1='{node}$ '\n\
@@ -222,8 +224,8 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
     let options = |extra: &str| format!("lowerdir=/etc,upperdir=/run/.etc/upper,workdir=/run/.etc/work{extra}");
     let overlay =
         |options: String| mount(Some("overlay"), "/etc", Some("overlay"), MsFlags::empty(), Some(options.as_str()));
-    // In a user namespace, overlayfs needs the `userxattr` option. If the kernel rejects the option and this process is
-    // the machine's root, retry without it.
+    // In a user namespace, overlayfs needs the `userxattr` option. If the kernel rejects the option and this process
+    // runs as the machine's root user, retry without the option.
     if overlay(options(",userxattr")).or_else(|_| overlay(options(""))).is_err() {
         // Without overlayfs, bind-mount each file over the machine's file of the same name, if there is one.
         for (name, _) in &files {

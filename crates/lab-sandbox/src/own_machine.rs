@@ -24,8 +24,8 @@ use crate::{SandboxError, cgroup, io_error, process};
 /// The variable that names the descriptor on which the daemon signals readiness.
 const READY_FD: &str = "SWARMLAB_READY_FD";
 
-/// The directory in which the daemon pins network namespaces. It gets a private tmpfs, because the pins must not
-/// outlive the daemon and Docker uses the same path.
+/// The directory in which the daemon bind-mounts network namespaces. It gets a private tmpfs, because these mounts must
+/// not outlive the daemon and because Docker uses the same path.
 const PINS: &str = "/var/run/docker/netns";
 
 const GROUPS: &str = "/sys/fs/cgroup";
@@ -103,10 +103,11 @@ fn run_init(daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> ! {
 /// Starts the daemon, forwards termination signals to it and reaps orphans.
 fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Result<i32, SandboxError> {
     nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(io_error("set the parent-death signal"))?;
-    // Leave the terminal's session, so that Ctrl-C reaches only the launcher, which forwards it.
+    // Leave the terminal's session, so that Ctrl-C reaches only the process that launched the node. That process
+    // forwards the signal.
     nix::unistd::setsid().map_err(io_error("create a session"))?;
     let none = None::<&str>;
-    // Receive the machine's later mounts, but don't propagate mounts back.
+    // Let mounts that are later made on the machine appear in this namespace, but not the other way around.
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).map_err(io_error("isolate the node's mounts"))?;
     let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
     mount(Some("proc"), "/proc", Some("proc"), plain, none).map_err(io_error("mount /proc"))?;

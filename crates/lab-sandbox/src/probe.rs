@@ -1,8 +1,8 @@
 //! Tests every kernel feature that the sandbox needs, in throwaway namespaces.
 //!
-//! [`run`] starts `swarmlab sandbox-init probe DIR`, because only a single-threaded process can create a user
-//! namespace. That prints one line per feature, with its name and `ok` or the error. `swarmlab doctor` explains the
-//! results.
+//! [`run`] starts `swarmlab sandbox-init probe DIR` as a separate process, because only a single-threaded process can
+//! create a user namespace. That process prints one line per feature, with the feature's name and either `ok` or the
+//! error. `swarmlab doctor` explains the results.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -26,11 +26,11 @@ pub struct Refusal(pub String);
 
 /// Tests all features in dependency order. Features that depend on a missing one may be omitted.
 pub fn run() -> Result<Vec<Ability>, SandboxError> {
-    /// Keeps the names unique when several failed boots probe concurrently.
+    /// This counter keeps the directory names unique when several boots fail and run the probe at the same time.
     static NUMBER: AtomicU32 = AtomicU32::new(0);
     let name = format!("probe{}-{}", std::process::id(), NUMBER.fetch_add(1, Ordering::Relaxed));
     let base = state::base_dir()?;
-    // Lock the directory like a sandbox's, so that a concurrent start doesn't reap it.
+    // Lock the directory, so that a sandbox that starts at the same time doesn't remove it as stale.
     let (dir, lock) = state::create_locked(&base, &name)?;
     let output = std::process::Command::new("/proc/self/exe")
         .args(["sandbox-init", "probe"])
@@ -110,7 +110,8 @@ fn report<E: std::fmt::Display>(name: &str, result: Result<(), E>) -> bool {
     result.is_ok()
 }
 
-/// Mounts an overlay on the file system that will hold container layers and deletes a file in it.
+/// Tests overlayfs: mounts an overlay on the file system that will hold container layers, and deletes a file in the
+/// overlay.
 fn overlay(dir: &Path) -> Result<(), std::io::Error> {
     let folder = |name: &str| -> Result<PathBuf, std::io::Error> {
         let path = dir.join(name);

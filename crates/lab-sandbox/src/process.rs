@@ -9,9 +9,10 @@ use nix::unistd::Pid;
 
 use crate::{SandboxError, io_error};
 
-/// Sent on the ready pipe once the network namespace exists. [`READY`] follows, and anything else is an error message.
+/// The byte that is sent on the status pipe once the network namespace exists. [`READY`] is sent next. Any other data
+/// is an error message.
 pub const NETWORK_READY: u8 = b'~';
-/// Sent on the ready pipe once the setup is complete.
+/// The byte that is sent on the status pipe once the setup is complete.
 pub const READY: u8 = b'+';
 
 /// Returns `true` if this process is root with `CAP_SYS_ADMIN`, and so can create namespaces without a user namespace.

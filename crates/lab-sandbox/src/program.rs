@@ -1,5 +1,5 @@
-//! The binary that runs in a sandbox: a copy of this one with the book and labs erased, so that solutions and checks
-//! can't be read.
+//! The binary that runs in a sandbox: a copy of the swarmlab binary with the book and labs erased, so that solutions
+//! and checks can't be read.
 //!
 //! The copy is made once per build, in the user's cache, and each sandbox has its own hard link to it. Every container
 //! bind-mounts the binary, and a deleted file can't be bind-mounted, so without the link a rebuild or update would

@@ -1,4 +1,4 @@
-//! The protocol between the init processes of the sandbox and its nodes, and their clients.
+//! The protocol that clients use to talk to the sandbox's init process and to each node's init process.
 //!
 //! Each JSON message is one packet on a `SOCK_SEQPACKET` Unix socket, with file descriptors attached. Packets keep a
 //! message and its descriptors together and need no framing.
@@ -37,7 +37,8 @@ pub enum Request {
         cwd: PathBuf,
         /// The program's role.
         who: Who,
-        /// The rows and columns of a new terminal. Its master side is attached to `Started`.
+        /// The size of a new terminal for the program, as (rows, columns). The terminal's master side is attached to
+        /// the `Started` reply.
         tty: Option<(u16, u16)>,
         /// Whether the program keeps running after this connection closes.
         keep: bool,
@@ -174,7 +175,8 @@ pub fn send<T: Serialize>(fd: BorrowedFd<'_>, message: &T, files: &[BorrowedFd<'
 
 /// Receives one message with its files; `None` at the end of the connection.
 pub fn recv<T: DeserializeOwned>(fd: BorrowedFd<'_>) -> Result<Option<(T, Vec<OwnedFd>)>, SandboxError> {
-    // Allocate only once a message has arrived, because a node's init can wait here for the node's lifetime.
+    // Allocate the buffer only after a message has arrived, because a node's init process can wait here for as long as
+    // the node runs.
     let size = await_message(fd)?.min(MAX_MESSAGE + 1);
     let mut bytes = vec![0u8; size];
     let mut control = nix::cmsg_space!([RawFd; MAX_FILES]);

@@ -1,7 +1,7 @@
 //! Builds the sandbox's root file system.
 //!
-//! The root is a tmpfs with the machine's programs and libraries mounted read-only. The machine's home directories,
-//! data and devices aren't visible. `node_root` derives each node's root from this one.
+//! It is a tmpfs with the machine's programs and libraries mounted read-only. The machine's home directories, data and
+//! devices aren't visible. `node_root` derives each node's root file system from this one.
 
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, symlink};
@@ -28,7 +28,7 @@ pub fn doors() -> std::path::PathBuf {
 pub const SHARED: &str = "/.handed";
 /// The first directory of `PATH`. It holds the swarmlab binary and the engine's tools.
 pub const TOOLS: &str = "/swarmlab/bin";
-/// The mount point, in a node, of the visible part of its state directory.
+/// The path at which a node sees the part of its state directory that it may access.
 pub const NODE_STATE: &str = "/run/swarmlab";
 /// The mount point of the cgroup hierarchies.
 pub const CGROUP: &str = "/sys/fs/cgroup";
@@ -41,7 +41,7 @@ pub fn is_visible(name: &str) -> bool {
 
 const DEVICES: [&str; 8] = ["null", "zero", "full", "random", "urandom", "tty", "fuse", "kmsg"];
 
-/// Builds the sandbox's root at `DIR/root` and moves this process into it.
+/// Builds the sandbox's root file system at `DIR/root` and moves this process into it.
 pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
     // No mount made here may propagate back to the machine.
     change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
@@ -194,8 +194,8 @@ pub fn mount_devpts(dev: &Path) -> Result<(), SandboxError> {
     .map_err(io_error("mount /dev/pts"))
 }
 
-/// Mounts the cgroup hierarchies. Without root, the sandbox has no cgroups, so container runtimes get an empty tmpfs in
-/// which their cgroups have no effect.
+/// Mounts the cgroup hierarchies. If swarmlab runs without root privileges, the sandbox has no cgroups. Container
+/// runtimes then get an empty tmpfs, in which the cgroups that they create have no effect.
 pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
     if !mount_point.is_dir() {
         return Ok(());

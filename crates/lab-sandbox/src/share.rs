@@ -1,11 +1,12 @@
 //! A sandbox that holds only one of a lab's nodes, such as in a Docker container that acts as the node's machine. The
-//! machines share a network, and the `switch` module, which runs outside, takes the place of a common sandbox-init.
+//! machines share a network, and the `switch` module, which runs outside them, does the job of the single init
+//! process that the nodes would otherwise share.
 //!
 //! ```text
 //! switch (outside) ── machine (first process of a container) ── guard ── sandbox-init ── node init
 //! ```
 //!
-//! Each line is a connection. When one closes, everything to its right exits.
+//! Each line in the diagram is a connection. When a connection closes, every process to its right exits.
 
 use std::fs;
 use std::os::fd::AsFd;
@@ -20,14 +21,15 @@ use serde::{Deserialize, Serialize};
 use crate::protocol::{self, Reply};
 use crate::{Sandbox, SandboxError, SandboxSpec, io_error};
 
-/// The socket on which the lab's coordinator (`switch`) waits for the node's machine to connect, in [`Share::doors`].
+/// The name of the socket on which the lab's coordinator (`switch`) waits for the node's machine to connect. It is in
+/// the socket directory, [`Share::doors`].
 pub const SWITCH_SOCKET: &str = "switch.sock";
-/// The socket of the sandbox's init process, in [`Share::doors`].
+/// The name of the socket of the sandbox's init process. It is in the socket directory, [`Share::doors`].
 pub const SANDBOX_SOCKET: &str = "sandbox.sock";
-/// The socket of the node's init, in [`Share::doors`].
+/// The name of the socket of the node's init process. It is in the socket directory, [`Share::doors`].
 pub const NODE_SOCKET: &str = "init.sock";
 
-/// The machine's error log, in [`Share::doors`].
+/// The name of the error log of the node's machine. It is in the socket directory, [`Share::doors`].
 pub const LOG: &str = "log";
 
 /// The part of a lab that one sandbox holds.

@@ -1,8 +1,8 @@
 //! The state directories of a user's sandboxes: their layout, ownership and cleanup.
 //!
-//! A state directory is live while its `lock` is held. The guard and sandbox-init share the open lock file, so the
-//! kernel releases it once both have exited, for whatever reason. A stale directory is removed, unless it holds a lab's
-//! [disks](super::disks) and the file `kept`.
+//! A state directory is in use while its `lock` file is locked. The guard process and the sandbox's init process share
+//! the open lock file, so the kernel releases the lock when both have exited, for whatever reason. A stale directory is
+//! removed, unless it holds a lab's [disks](super::disks) and the file `kept`.
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -282,8 +282,8 @@ pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     if remove_tree(dir).is_ok() {
         return Ok(());
     }
-    // Containers leave behind files that belong to other mapped users, and directories with no permissions. Only root
-    // in a user namespace with the same ID mapping can remove those.
+    // Containers leave behind files that belong to other mapped users, and directories with no permissions. Only the
+    // root user of a user namespace with the same ID mapping can remove those.
     remove_as_mapped_root(dir)
 }
 
@@ -297,8 +297,8 @@ fn remove_as_mapped_root(dir: &Path) -> Result<(), SandboxError> {
 
 /// Removes a directory tree that is no longer in use. Succeeds if it doesn't exist.
 ///
-/// Subdirectories are moved up instead of being visited recursively, because a lab can nest them deeply enough to
-/// exhaust the stack or the file descriptors.
+/// Nested directories are moved to the top of the tree instead of being visited recursively, because a lab can nest
+/// them deeply enough to exhaust the stack or the file descriptors.
 pub fn remove_tree(dir: &Path) -> io::Result<()> {
     let mut moved = 0u64;
     let mut again = true;
@@ -341,7 +341,8 @@ pub fn wait_for_exit(pid: Pid, deadline: Instant) -> bool {
 pub fn wait_for_unlock(lock: File, timeout: Duration) -> Result<(), SandboxError> {
     let late = || SandboxError::Remote(format!("the sandbox didn't exit within {} s", timeout.as_secs()));
     let lock = lock_within(lock, timeout)?.ok_or_else(late)?;
-    // Closing isn't enough: a process that another thread is just starting may have a copy of the file.
+    // Unlock explicitly. Closing the file isn't enough, because a child process that another thread is starting may
+    // have a copy of the descriptor.
     lock.unlock().map_err(io_error("unlock the state directory"))
 }
 

@@ -55,7 +55,7 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
             machines.remove();
         }
         Err(error) => {
-            // Clean up before replying, because the runner may retry immediately.
+            // Clean up before replying, because the process that is booting the lab may retry immediately.
             machines.remove();
             let _ = protocol::send(runner.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
         }
@@ -74,7 +74,7 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
 struct Machine {
     node: String,
     doors: PathBuf,
-    /// The connection that keeps the machine running.
+    /// The connection to the node's machine, which shuts down when this connection closes.
     connection: OwnedFd,
 }
 
@@ -107,7 +107,7 @@ impl Switch {
                 return Err(SandboxError::Remote(format!("the machine for {node} didn't start: {}", read_log(&doors))));
             }
             let connection = protocol::accept(listener.as_fd()).map_err(io_error("accept a machine's connection"))?;
-            // The path is the same in every machine.
+            // Every node's machine sees its socket directory at the same path.
             let inner_dir = PathBuf::from(DOORS);
             let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: inner_dir };
             let machine_spec = SandboxSpec { share: Some(share), resume: false, ..spec.clone() };
@@ -236,7 +236,7 @@ fn create_socket_dir(node: &Path) -> Result<PathBuf, SandboxError> {
     Ok(socket_dir)
 }
 
-/// Serves requests until shutdown, or until the runner exits without detaching.
+/// Serves requests until shutdown, or until the process that booted the lab exits without detaching.
 fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
     let Ok((end, shutdown_pipe)) = process::pipe() else { return };
     let shutdown_pipe = Arc::new(shutdown_pipe);

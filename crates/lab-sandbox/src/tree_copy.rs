@@ -1,7 +1,9 @@
-//! Copies a directory tree to another file system with everything that a node's disk depends on: owners, modes, times, hard
-//! links, holes, and the device files and extended attributes by which overlayfs records deletions.
+//! Copies a directory tree to another file system with everything that a node's disk depends on: owners, modes,
+//! timestamps, hard links, holes in sparse files, and the device files and extended attributes that overlayfs uses to
+//! record deletions.
 //!
-//! The caller must be allowed to read every file and to assign every owner, and nothing may change the source meanwhile.
+//! The caller must be allowed to read every file and to assign every owner, and the source directory must not change
+//! during the copy.
 
 use std::collections::HashMap;
 use std::ffi::{CStr, CString};
@@ -71,7 +73,7 @@ fn create(source: &Path, target: &Path, metadata: &Metadata) -> io::Result<()> {
     }
 }
 
-/// Skips holes, so that a sparse file can't fill the target's disk.
+/// Copies a file's contents. Holes are skipped, so that a sparse file can't fill the destination's disk.
 fn copy_contents(mut source: &File, mut target: &File, length: u64) -> io::Result<()> {
     let mut end = 0;
     loop {

@@ -1,8 +1,9 @@
 //! Maps a sandbox's users to users on the machine, never with more privileges than the caller has.
 //!
-//! An ordinary user becomes root of a user namespace, with more users if the machine grants a subordinate ID range. The
-//! machine's root reserves a range for each sandbox, so that root in a node is unprivileged outside, as with Docker's
-//! `userns-remap`. Paths that the remapped root can't reach are bind-mounted into the state directory during the boot.
+//! An ordinary user becomes the root user of a user namespace, which has additional users if the machine grants a
+//! subordinate ID range. When swarmlab runs as the machine's root user, it reserves an ID range for each sandbox, so
+//! that a node's root user is unprivileged outside the sandbox, as with Docker's `userns-remap`. Paths that this
+//! remapped user can't reach are bind-mounted into the state directory during the boot.
 
 use std::fs;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt, PermissionsExt, chown};
@@ -16,9 +17,9 @@ use nix::unistd::{Gid, Pid, Uid};
 use crate::id_map::{map_caller, write_map};
 use crate::{SandboxError, SandboxSpec, cgroup, io_error, program, state};
 
-/// The number of IDs per sandbox, which covers those that images use.
+/// The number of user and group IDs per sandbox. It is enough for the IDs that container images use.
 const IDS_PER_SANDBOX: u32 = 1 << 16;
-/// The first reserved ID. The `MAX_RANGES` ranges from here lie above those that systemd assigns
+/// The first reserved ID. The `MAX_RANGES` ranges that start here are above the IDs that systemd assigns
 /// (<https://systemd.io/UIDS-GIDS/>) and below the IDs that some programs treat as negative.
 const FIRST_RESERVED_ID: u32 = 0x7000_0000;
 const MAX_RANGES: u32 = 0x0fff;
@@ -29,14 +30,16 @@ const TAP: &str = "net/tun";
 /// The subdirectory of the state directory that holds the mounts of [`StagingMounts`].
 pub const STAGING: &str = "shown";
 
-/// How a sandbox's users map to the machine's.
+/// How a sandbox's users map to the users of the machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Users {
-    /// No mapping: the caller is the machine's root and trusts root in the sandbox.
+    /// No mapping: swarmlab runs as the machine's root user and trusts the sandbox with the same privileges.
     Machine,
-    /// A reserved range starting at `first`, for an untrusted sandbox that the machine's root starts.
+    /// A reserved ID range starting at `first`. It is used for an untrusted sandbox when swarmlab runs as the machine's
+    /// root user.
     Reserved { first: u32 },
-    /// An ordinary caller becomes root, and the caller's subordinate IDs become the other users.
+    /// The unprivileged user who runs swarmlab becomes the sandbox's root user, and that user's subordinate IDs become
+    /// the sandbox's other users.
     Caller,
 }
 
@@ -105,7 +108,8 @@ impl Users {
         }
     }
 
-    /// Switches the calling process to the namespace's root, because the machine's root isn't mapped there.
+    /// Switches the calling process to the root user of its user namespace. This is needed with a reserved ID range,
+    /// because the process starts as the machine's root user, who has no ID in that namespace.
     pub fn become_root(self) -> Result<(), SandboxError> {
         if !matches!(self, Self::Reserved { .. }) {
             return Ok(());
@@ -122,8 +126,9 @@ impl Users {
     }
 }
 
-/// Keeps the guard process in a temporary mount namespace, in which any user can reach the swarmlab binary and the
-/// sources of the bind mounts through the working directory. Dropping this value leaves the namespace.
+/// Keeps the guard process in a temporary mount namespace. In that namespace, the swarmlab binary and the directories
+/// to be bind-mounted appear under the working directory, where any user can reach them. Dropping this value leaves the
+/// namespace.
 pub struct StagingMounts {
     original_namespace: fs::File,
 }
@@ -190,7 +195,7 @@ impl Drop for StagingMounts {
     fn drop(&mut self) {
         if setns(&self.original_namespace, CloneFlags::CLONE_NEWNS).is_err() {
             // Abort, because the guard's cleanup would delete the files that are still bind-mounted in the state
-            // directory. The next start cleans up instead.
+            // directory. The directory is cleaned up when the next sandbox starts instead.
             std::process::abort();
         }
     }

@@ -1,5 +1,5 @@
-//! The `bare` engine: nodes without a daemon, for testing the sandbox and measuring how much of the boot time the
-//! sandbox takes.
+//! The `bare` engine, whose nodes run no daemon. It is used to test the sandbox and to measure the sandbox's share of
+//! the boot time.
 
 use std::path::{Path, PathBuf};
 

@@ -100,13 +100,13 @@ fn read_record(dir: &std::path::Path) -> Option<Record> {
     serde_json::from_slice(&fs::read(dir.join(RECORD)).ok()?).ok()
 }
 
-/// An engine's requirements for its sandbox.
+/// The settings that an engine needs for its sandbox.
 pub struct Layout {
     /// The mount point of the data directory in each node.
     pub data_at: PathBuf,
-    /// Programs to link into the first directory of `PATH`.
+    /// Programs to symlink into the first directory of each node's `PATH`.
     pub tools: Vec<(String, PathBuf)>,
-    /// Whether root in the nodes must be the machine's real root user, if the cluster is started as root.
+    /// Whether the root user in the nodes must be the machine's real root user when swarmlab runs as root.
     pub trusted: bool,
     /// The process that creates the nodes.
     pub supervisor: Supervisor,
@@ -179,8 +179,8 @@ pub fn boot(
     Ok(Box::new(cluster))
 }
 
-/// If the machine can't run labs at all, replaces a boot error with the findings of `swarmlab doctor` and with other
-/// ways to run the lab.
+/// Converts a boot error. If the machine can't run labs at all, the result lists the findings of `swarmlab doctor` and
+/// suggests other ways to run the lab.
 fn explain(error: SandboxError) -> EngineError {
     if matches!(error, SandboxError::Refused(_)) {
         return error.into();
@@ -286,7 +286,8 @@ impl SandboxCluster {
 
     fn stop_forwarder(&self) {
         if let Some(mut forwarder) = self.forwarder.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // The port forwarder exits when the sandbox does, so this mainly reaps its process.
+            // The port forwarder exits by itself when the sandbox exits, so the main purpose here is to reap its
+            // process.
             let _ = forwarder.kill();
             let _ = forwarder.wait();
         }
@@ -456,7 +457,7 @@ impl Cluster for SandboxCluster {
         let copied = up
             .try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, checkpoint.clone()))
             .and_then(|()| disks::snapshot(&dir, to));
-        // Remove the checkpoints, so that a node doesn't boot from one after a later power loss.
+        // Remove the checkpoints, so that a node doesn't boot from an outdated checkpoint after a later power loss.
         for node in &self.record.nodes {
             state::remove(&state::node_dir(&dir, &node.name).join(state::DISKS[0]).join(node_daemon::CHECKPOINT))?;
         }
@@ -471,7 +472,7 @@ impl Cluster for SandboxCluster {
         SavedState::at_stop(self).write(&self.sandbox.disk_dir()?)?;
         self.sandbox.shutdown()?;
         self.stop_forwarder();
-        // The disks are still in the runtime directory if release 0.1.0 booted this lab.
+        // If swarmlab 0.1.0 booted this lab, its disks are still in the runtime directory, so move them.
         stopped::move_to_persistent(&DiskStore::open()?);
         Ok(())
     }
@@ -483,7 +484,7 @@ impl Cluster for SandboxCluster {
     }
 }
 
-/// Feeds a command's input and collects its output.
+/// The streams used to write a command's input and collect its output.
 struct Streams {
     input: Option<OwnedFd>,
     pending: Vec<u8>,
@@ -512,7 +513,8 @@ impl Streams {
         }
     }
 
-    /// Runs until the command has exited and its output is read. Returns the exit code and whether it timed out.
+    /// Transfers data until the command has exited and all its output has been read. Returns the exit code and whether
+    /// the command timed out.
     fn pump(&mut self, running: &Running, deadline: Instant) -> Result<(i32, bool), EngineError> {
         let mut deadline = deadline;
         let mut timed_out = false;
@@ -602,7 +604,7 @@ impl Streams {
         match nix::unistd::write(input, &self.pending[self.written..]) {
             Ok(count) => self.written += count,
             Err(Errno::EINTR | Errno::EAGAIN) => {}
-            // The command closed its input, so discard the rest.
+            // The command closed its stdin, so discard the remaining input.
             Err(_) => self.written = self.pending.len(),
         }
     }

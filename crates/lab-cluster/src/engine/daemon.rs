@@ -29,9 +29,9 @@ pub trait Daemon: Send + Sync {
         true
     }
 
-    /// Returns the command that checkpoints a node, if the daemon has such a command. A copy of the node's disk can
-    /// then boot with its tasks running. The command writes the [`node_daemon::CHECKPOINT`] directory in the daemon's
-    /// data directory.
+    /// Returns the command that saves a checkpoint of a node, if the daemon has such a command. With a checkpoint, a
+    /// node that boots from a copy of the disk starts with its swarm tasks running. The command writes the
+    /// [`node_daemon::CHECKPOINT`] directory in the daemon's data directory.
     fn checkpoint(&self) -> Option<Vec<String>> {
         None
     }

@@ -59,9 +59,10 @@ struct Config {
     state_dir: PathBuf,
     /// The Docker API's socket, as seen in the node.
     socket: PathBuf,
-    /// The inherited descriptor of the socket that outside clients connect to.
+    /// The inherited file descriptor of the socket to which clients outside the sandbox connect.
     listener: i32,
-    /// The parent cgroup of containers in every hierarchy, or `None` if limits can't be enforced.
+    /// The parent cgroup for containers, which is the same in every cgroup hierarchy, or `None` if resource limits
+    /// can't be enforced.
     cgroup_parent: Option<String>,
     /// The Raft election timeout in milliseconds, or `None` for Docker's default.
     #[serde(skip_serializing_if = "Option::is_none")]

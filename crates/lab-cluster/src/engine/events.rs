@@ -1,5 +1,5 @@
 //! Detects changes on a cluster's nodes through `GET /events`. The events' contents are ignored, because the caller
-//! queries the state afterwards. Nothing here blocks, even on a paused node.
+//! queries the state afterwards. No function in this module blocks, even if a node is paused.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};

@@ -23,8 +23,8 @@ pub struct Joiner<'a> {
 }
 
 /// Initializes a swarm on the first node and joins the other nodes to it. Workers join in parallel. Managers join one
-/// at a time, because each new manager changes the Raft quorum. Returns once the first manager reports all nodes as
-/// ready.
+/// at a time, because each new manager changes the Raft quorum. Returns when the first manager reports that all nodes
+/// are ready.
 pub fn form_swarm(
     nodes: &[Joiner<'_>],
     heartbeat: Duration,

@@ -28,7 +28,7 @@ fn missing(what: String, remedy: &str) -> Finding {
     Finding { id: "docker", severity: Severity::Missing, what, remedy: format!("{remedy}; or use --engine embedded") }
 }
 
-/// Returns the finding that reports that swarmlab was built without the `docker` feature.
+/// Returns a [`Finding`] saying that swarmlab was built without the `docker` feature.
 pub fn not_built() -> Finding {
     missing("this swarmlab was built without the docker engine".into(), "cargo build --release --features docker")
 }

@@ -76,14 +76,15 @@ pub struct ClusterSpec {
     pub workers: usize,
     /// The number of standalone nodes, which aren't in any swarm.
     pub plain: usize,
-    /// Whether the managers and workers are joined into a swarm at boot. If not, the lab runs `docker swarm init`
-    /// itself.
+    /// Whether the managers and workers are joined into a swarm at boot. If not, the lab's own steps run `docker swarm
+    /// init`.
     pub form_swarm: bool,
     /// Whether the cluster outlives this process.
     pub lifetime: Lifetime,
-    /// An extra address on which to expose published ports besides loopback, or 0.0.0.0 for all addresses.
+    /// An address on which to expose published ports in addition to loopback. 0.0.0.0 means all addresses.
     pub listen: Option<IpAddr>,
-    /// Directories to bind-mount read-only in every node, as (machine path, node path). A lab's fixtures go to `/lab`.
+    /// Directories to bind-mount read-only in every node, as (path on this machine, path in the node). A lab's fixtures
+    /// are mounted at `/lab`.
     pub binds: Vec<(PathBuf, PathBuf)>,
     /// Daemon settings, by node name.
     pub settings: BTreeMap<String, DaemonSettings>,
@@ -91,8 +92,8 @@ pub struct ClusterSpec {
     pub election_timeout: Option<Duration>,
     /// The heartbeat period of the formed swarm, or `None` for Docker's five seconds.
     pub heartbeat: Option<Duration>,
-    /// Whether the cluster is a learner's lab, whose disks survive logout, reboot and power loss until
-    /// [`Cluster::shutdown`].
+    /// Whether the cluster is a learner's lab. Such a cluster's disks survive logout, reboot and power loss, and are
+    /// kept until [`Cluster::shutdown`] deletes them.
     pub persistent: bool,
     /// Whether a persistent cluster resumes from the disks that [`Cluster::halt`] kept. If not, those disks are
     /// deleted.
@@ -115,7 +116,7 @@ impl ClusterSpec {
         let mut nodes = Vec::new();
         for (role, stem, count) in roles {
             for number in 1..=count {
-                // This fits in a `u8`, because `validate` limits the total to `MAX_NODES`.
+                // The address's last byte fits in a `u8`, because `validate` limits the number of nodes to `MAX_NODES`.
                 let host = u8::try_from(11 + nodes.len()).unwrap_or(u8::MAX);
                 let name = format!("{stem}{number}");
                 let settings = self.settings.get(&name).cloned().unwrap_or_default();
@@ -224,7 +225,8 @@ pub enum Progress {
     },
 }
 
-/// An error from booting or using a cluster. It is never a learner's mistake, so the runner exits with code 2.
+/// An error from booting or using a cluster. Such an error is never the learner's mistake, so the lab runner exits with
+/// code 2.
 #[derive(Debug, thiserror::Error)]
 pub enum EngineError {
     /// The request is invalid or unsupported.
@@ -259,9 +261,9 @@ pub enum EngineError {
     /// No such node in this cluster.
     #[error("no node `{node}` in this cluster{}", suggestion(node, known))]
     NoSuchNode {
-        /// The name asked for.
+        /// The requested node name.
         node: String,
-        /// The names that exist.
+        /// The names of the cluster's nodes.
         known: Vec<String>,
     },
     /// Another process is still booting the cluster.
@@ -275,7 +277,7 @@ pub enum EngineError {
     /// No detached cluster with this name is running.
     #[error("no cluster named {name:?} is running{}", .known.as_deref().map(|k| format!(" (running: {k})")).unwrap_or_default())]
     NoSuchCluster {
-        /// The name asked for.
+        /// The requested cluster name.
         name: String,
         /// The names of the running clusters, if there are any.
         known: Option<String>,
@@ -365,8 +367,9 @@ pub trait Engine: Send + Sync {
     /// kernel).
     fn lacks(&self, feature: &str) -> Option<String>;
 
-    /// Checks for name conflicts before the cluster boots, given all the words in a lab's commands. An engine that uses
-    /// an existing swarm fails if any word is the name of an object in that swarm.
+    /// Checks for name conflicts before the cluster boots. The argument holds every word that appears in the lab's
+    /// commands. An engine that uses an existing swarm returns an error if one of these words is the name of an object
+    /// in that swarm.
     fn check_name_conflicts(&self, _words: &BTreeSet<&str>) -> Result<(), EngineError> {
         Ok(())
     }
@@ -390,8 +393,8 @@ pub trait Cluster: Send + Sync {
     /// Returns the nodes, managers first.
     fn nodes(&self) -> &[NodePlan];
 
-    /// Describes the swarm if it is external. In that case [`nodes`](Self::nodes) only lists the node where commands
-    /// run.
+    /// Returns information about the swarm if it is external, meaning that the lab didn't create it. In that case
+    /// [`nodes`](Self::nodes) lists only the node in which the lab's commands run.
     fn external_swarm(&self) -> Option<ExternalSwarm> {
         None
     }
@@ -433,8 +436,8 @@ pub trait Cluster: Send + Sync {
     /// Freezes every process of the node.
     fn pause_node(&self, node: &str) -> Result<(), EngineError>;
 
-    /// Resumes a paused node, or boots a killed one from its disk and waits until it responds. On a running node,
-    /// restarts the daemon if it was killed.
+    /// Resumes a paused node, or boots a killed node from its disk and waits until it responds. If the node is running
+    /// but its daemon was killed, restarts the daemon.
     fn start_node(&self, node: &str) -> Result<(), EngineError>;
 
     /// Backs up the swarm state of a manager that is powered off. The cluster keeps the latest backup where the nodes
@@ -484,9 +487,9 @@ pub trait Cluster: Send + Sync {
         EngineError::Spec(format!("the {} engine doesn't support network faults", self.engine()))
     }
 
-    /// Copies the cluster to a new directory. The cluster must be idle and not [strict](Self::is_strict). A cluster
-    /// that boots from the copy has the same tasks, containers and faults, but its processes start over. Returns
-    /// `false` if the engine doesn't support snapshots.
+    /// Copies the cluster's disks and state to a new directory. The cluster must be idle and must not be [running
+    /// untrusted commands](Self::is_strict). A cluster that boots from the copy has the same swarm tasks, containers
+    /// and faults, but its processes are restarted. Returns `false` if the engine doesn't support snapshots.
     fn snapshot(&self, _to: &Path) -> Result<bool, EngineError> {
         Ok(false)
     }

@@ -13,10 +13,12 @@ use super::EngineError;
 use super::stdio_relay::write_all;
 use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who, pipe};
 
-/// How often to poll the window size. SIGWINCH would need a signal handler in a process that may have threads.
+/// How often to poll the terminal's window size. Polling avoids installing a SIGWINCH handler in a process that may
+/// have threads.
 const SIZE_POLL_MS: u8 = 200;
 
-/// A shell in a node whose terminal the caller displays. Dropping it kills the shell's session.
+/// A shell that runs in a node. The caller displays the shell's terminal. Dropping this value kills the shell's
+/// session.
 #[derive(Debug)]
 pub struct NodeShell {
     /// The master side of the terminal. Read the output from it and write keystrokes to it.
@@ -71,7 +73,7 @@ fn shell_in<'a>(node: &str, env: &[(String, String)]) -> SpawnSpec<'a> {
     }
 }
 
-/// Runs a shell in a node and returns its exit code. Without a terminal, it reads commands from stdin.
+/// Runs a shell in a node and returns its exit code. If there is no terminal, the shell reads commands from stdin.
 pub fn shell(sandbox: &Sandbox, node: &str) -> Result<i32, EngineError> {
     attached(sandbox, node, shell_in(node, &[]))
 }
@@ -89,8 +91,8 @@ pub fn piped(sandbox: &Sandbox, node: &str, argv: &[String]) -> Result<(Running,
     Ok((sandbox.spawn(node, &spec)?, output.into()))
 }
 
-/// Runs a program with this process's standard streams. If those streams are terminals, the program gets a new terminal
-/// that is relayed to them.
+/// Runs a program with this process's standard streams. If those streams are a terminal, the program gets a new
+/// pseudoterminal, and data is relayed between the two terminals.
 fn attached(sandbox: &Sandbox, node: &str, mut spec: SpawnSpec<'_>) -> Result<i32, EngineError> {
     let (stdin, stdout) = (std::io::stdin(), std::io::stdout());
     if !stdin.is_terminal() || !stdout.is_terminal() {

@@ -1,5 +1,6 @@
-//! State that is needed to resume a lab and isn't on its nodes' disks: its faults, and the standalone containers that were
-//! running. It is written at boot and after every fault, not only by `stop`, because a lab can lose power at any time.
+//! State that is needed to resume a lab but isn't stored on its nodes' disks: the injected faults, and the standalone
+//! containers that were running. The state is written not only by `swarmlab stop` but also at boot and after every
+//! fault, because the machine can lose power at any time.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,7 +25,7 @@ const FORMAT: FileFormat = FileFormat { name: "the lab's saved state", version: 
 pub struct SavedState {
     #[serde(default = "versioned_file::first_version")]
     format_version: u32,
-    /// The engine that wrote the disks. Release 0.1.0 didn't record it.
+    /// The engine that wrote the disks, or `None` for a lab saved by swarmlab 0.1.0, which didn't record the engine.
     #[serde(default)]
     pub engine: Option<String>,
     /// Whether the lab was running when this state was saved. If this is set and the lab isn't running now, the lab
@@ -39,7 +40,7 @@ pub struct SavedState {
 }
 
 impl SavedState {
-    /// The state of a cluster that keeps running.
+    /// Returns the state to save for a cluster that keeps running.
     pub fn while_running(cluster: &dyn Cluster) -> Self {
         Self {
             format_version: FORMAT.version,
@@ -50,7 +51,7 @@ impl SavedState {
         }
     }
 
-    /// The state of a cluster that is about to be stopped.
+    /// Returns the state to save for a cluster that is about to be stopped.
     pub fn at_stop(cluster: &dyn Cluster) -> Self {
         let saved = Self::while_running(cluster);
         Self { running: false, containers: saved.standalone(cluster, "/containers/json"), ..saved }
@@ -77,8 +78,8 @@ impl SavedState {
         off.iter().try_for_each(|node| sandbox.kill_node(node)).map(|()| off)
     }
 
-    /// Restarts the containers and reapplies the faults in a cluster that began to boot at `booted`. A failure is reported and
-    /// doesn't stop the rest.
+    /// Restarts the saved containers and reapplies the saved faults. `booted` is the time at which the cluster began to
+    /// boot. If one of these steps fails, the error is printed and the remaining steps still run.
     pub fn restore(&self, cluster: &dyn Cluster, booted: Timestamp) {
         let containers = if self.running { self.interrupted(cluster, booted) } else { self.containers.clone() };
         for (node, ids) in &containers {
@@ -98,8 +99,9 @@ impl SavedState {
         }
     }
 
-    /// Returns the standalone containers that were running when the lab lost power. They can be recognized because a
-    /// daemon that finds such a container at startup records its own startup as the container's exit time.
+    /// Returns the standalone containers that were running when the lab lost power. They are recognized by an exit time
+    /// at or after `booted`: when a daemon starts and finds such a container, it records its own startup time as the
+    /// container's exit time.
     fn interrupted(&self, cluster: &dyn Cluster, booted: Timestamp) -> BTreeMap<String, Vec<String>> {
         let mut containers = self.standalone(cluster, "/containers/json?all=1");
         for (node, ids) in &mut containers {

@@ -1,7 +1,8 @@
 //! Runs a program in a node and relays this process's standard streams through pipes.
 //!
-//! Passing files directly would let the node reopen and erase them. Input that isn't a regular file is passed through,
-//! so the program consumes only what it needs and leaves the rest for the next reader.
+//! If redirected files were passed directly, a process in the node could reopen them and erase their contents. Stdin is
+//! passed directly when it isn't a regular file, so that the program consumes only the input that it needs and leaves
+//! the rest for the next reader.
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 

@@ -1,4 +1,4 @@
-//! Labs that have disks and aren't running: finds them, decides whether they can be resumed, and deletes them.
+//! Handles stopped labs whose disks still exist: finds them, decides whether they can be resumed, and deletes them.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub fn halted(name: &str) -> Result<bool, EngineError> {
     Ok(DiskStore::open()?.is_stopped(name))
 }
 
-/// Whether a cluster of this name has disks and ended without being halted.
+/// Returns whether the cluster with this name still has disks but ended without a clean stop, as after a power loss.
 pub fn was_interrupted(name: &str) -> bool {
     let store = DiskStore::open().ok().filter(|store| store.is_stopped(name));
     store.is_some_and(|store| matches!(SavedState::read(&store.dir_of(name)), Ok(Some(saved)) if saved.running))

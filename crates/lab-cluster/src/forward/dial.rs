@@ -39,7 +39,8 @@ impl Dialer {
         Self(Arc::new(Mutex::new(connection)))
     }
 
-    /// Sends a request to the sandbox's init process from a blocking thread. A request normally takes milliseconds.
+    /// Sends a request to the sandbox's init process, using a thread that is allowed to block. A request normally takes
+    /// milliseconds.
     pub async fn ask<T: Send + 'static>(
         &self,
         request: impl FnOnce(&InitConnection) -> Result<T, SandboxError> + Send + 'static,

@@ -1,9 +1,9 @@
 //! The port forwarder, which makes a lab's published ports reachable on the learner's machine, as in
 //! `http://localhost:8080`.
 //!
-//! It runs outside the sandbox as `swarmlab forwarder DIR [ADDR]`, and exits when its connection to sandbox-init
-//! closes. sandbox-init opens the sockets to the nodes (`dial`) and stores the list of forwarded ports for `swarmlab
-//! start` and `swarmlab status`.
+//! It runs outside the sandbox as `swarmlab forwarder DIR [ADDR]`, and exits when its connection to the sandbox's init
+//! process closes. That init process opens the sockets to the nodes (see `dial`) and stores the list of forwarded ports
+//! for `swarmlab start` and `swarmlab status`.
 //!
 //! `watch` queries the nodes' Docker APIs, `published` derives the ports from the responses, and `relay` forwards the
 //! traffic. SCTP isn't forwarded, because few learners' machines support it.
@@ -123,7 +123,7 @@ fn addresses(listen: Option<IpAddr>) -> Vec<IpAddr> {
     if let Some(address) = listen {
         let all = if address.is_ipv4() { &mut v4 } else { &mut v6 };
         if address.is_unspecified() {
-            // The wildcard address covers all others of its family.
+            // A wildcard address already includes every other address of the same IP version.
             all.clear();
         }
         if !all.contains(&address) {
@@ -198,8 +198,8 @@ impl Listeners {
     }
 }
 
-/// Returns the local ports to try: the same number, the usual alternative to a privileged port, a recognizable variant,
-/// and finally any free port.
+/// Returns the local ports to try, in order: `port` itself, `port` + 8000 if it is privileged (80 becomes 8080), `port`
+/// + 10000, which is still easy to recognize, and finally any free port.
 fn candidates(port: u16) -> impl Iterator<Item = u16> {
     let alike = (port < 1024).then(|| port + 8000);
     let recognized = port.checked_add(10_000);

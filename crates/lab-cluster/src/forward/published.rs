@@ -103,7 +103,7 @@ pub fn containers(node: &str, containers: &Value) -> Ports {
 pub struct NodeView {
     /// Whether the node's socket is responding.
     pub connected: bool,
-    /// The sequence number of the report in `swarm`.
+    /// The sequence number of the report that the `swarm` field came from.
     pub sequence: u64,
     /// The node's view of its swarm, if it is a manager.
     pub swarm: Option<SwarmView>,

@@ -17,14 +17,14 @@ use lab_sandbox::Protocol;
 pub const MAX_CONNECTIONS: usize = 512;
 /// The maximum number of clients per UDP port. The least recently active one is evicted.
 const MAX_CLIENTS: usize = 64;
-/// How long to wait for a UDP reply, similar to the kernel's connection tracking.
+/// How long to wait for a UDP reply. It is similar to the timeout of the kernel's connection tracking.
 const UDP_IDLE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The length of the TCP listen queue.
 const BACKLOG: u32 = 128;
 /// The maximum size of a datagram.
 const MAX_DATAGRAM: usize = 65_535;
 
-/// The addresses of the nodes that serve a port, and the one that last accepted a connection.
+/// The addresses of the nodes that serve a port, and the address that most recently accepted a connection.
 #[derive(Debug, Default)]
 pub struct Targets {
     addresses: Vec<IpAddr>,
@@ -148,7 +148,8 @@ async fn tcp(listener: TcpListener, published: u16, targets: SharedTargets, cont
                     drop(permit);
                 });
             }
-            // The process may be out of descriptors, and there is no event to wait for.
+            // The process may have run out of file descriptors. Nothing signals when one becomes free, so sleep and
+            // retry.
             Err(_) => tokio::time::sleep(Duration::from_millis(100)).await,
         }
     }
@@ -188,7 +189,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
                 continue;
             }
         };
-        // An error only means that an earlier client is gone.
+        // A receive error only means that an earlier client has closed its socket, so continue.
         let Ok((length, from)) = received else { continue };
         if !clients.contains_key(&from) {
             if clients.len() >= MAX_CLIENTS
@@ -211,7 +212,7 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
         }
         if let Some(client) = clients.get_mut(&from) {
             client.last_active = Instant::now();
-            // UDP is allowed to lose datagrams.
+            // Ignore send errors, because UDP doesn't guarantee delivery.
             let _ = client.node.send(&bytes[..length]).await;
         }
     }

@@ -15,11 +15,12 @@ use crate::engine::api::{self, ApiError};
 
 /// The timeout for one API request.
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The reconnect interval. There is no event for a daemon that starts or resumes.
+/// The interval between attempts to reconnect. Polling is needed because no event reports that a daemon has started or
+/// resumed.
 const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 /// How long to wait for more events, so that a burst causes only one query.
 const DEBOUNCE: Duration = Duration::from_millis(30);
-/// The polling interval while a port is being allocated, which not every daemon reports with an event.
+/// The polling interval while a port is being allocated. Some daemons send no event when the allocation is complete.
 const PENDING_INTERVAL: Duration = Duration::from_millis(200);
 /// The minimum interval between periodic queries. These queries are needed in addition to events, because a slow reader
 /// loses events.
@@ -60,7 +61,7 @@ pub async fn node(name: String, socket: std::path::PathBuf, reports: mpsc::Sende
                 let Ok((report, pending)) = query(&name, &socket).await else { break };
                 let (wait, nodes_matter) = match &report {
                     _ if pending => (PENDING_INTERVAL, true),
-                    // There is no event for the election of a new leader.
+                    // Poll frequently, because no event reports that a new leader has been elected.
                     Report::Ports { swarm: Swarm::Unknown, .. } => (MIN_POLL_INTERVAL, true),
                     Report::Ports { swarm: Swarm::Known(view), .. } => (poll_interval(started), !view.ports.is_empty()),
                     _ => (poll_interval(started), true),

@@ -12,12 +12,13 @@ use super::TargetArgs;
 use crate::engine::api::{self, ApiError};
 use lab::suggestion;
 
-/// The directory in which Docker pins network namespaces, as used with `nsenter --net=FILE`.
+/// The directory in which Docker bind-mounts (pins) network namespaces. Its files can be passed to `nsenter
+/// --net=FILE`.
 const NAMESPACES: &str = "/var/run/docker/netns";
 /// The node's own Docker socket.
 const SOCKET: &str = "/run/docker.sock";
 const TIMEOUT: Duration = Duration::from_secs(5);
-/// The length of the network ID's prefix in a namespace name such as `1-x2mdqjzxy6`.
+/// The number of characters of the network ID that appear in a namespace name such as `1-x2mdqjzxy6`.
 const ID_IN_FILE: usize = 10;
 
 /// An error from finding or reading a target.
@@ -50,7 +51,8 @@ pub struct Target {
     pub file: Option<PathBuf>,
     /// Limits the view to this bridge and its ports.
     pub(super) bridge: Option<String>,
-    /// The pinned namespaces and their networks' names. Only set for the node's own namespace.
+    /// The namespace files in Docker's `netns` directory, each with its network's name. Only set when the target is the
+    /// node's own namespace.
     pub namespaces: Vec<(String, Option<String>)>,
 }
 
@@ -92,7 +94,7 @@ fn restrict_to_bridge(mut view: View, bridge: &str) -> View {
     view.routes.retain(|route| link_names.contains(&route.dev));
     view.neighbors.retain(|entry| link_names.contains(&entry.dev));
     view.forwarding.retain(|entry| link_names.contains(&entry.dev));
-    // The node's firewall rules cover all bridges, so only plain `netview` shows them.
+    // The node's firewall rules cover all bridges, so `netview` shows them only when no network is specified.
     view.tables.clear();
     view
 }

@@ -1,4 +1,5 @@
-//! Sends HTTP requests, each on a new connection because a load balancer distributes connections.
+//! Sends HTTP requests. Each request uses a new connection, because a load balancer picks a backend per connection
+//! rather than per request.
 
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -49,7 +50,7 @@ enum RequestError {
     Body(Box<dyn std::error::Error + Send + Sync>),
 }
 
-/// Resolves a URL's host and port, using the container's hosts file and DNS server if one is given.
+/// Resolves a URL's host and port. If a container is given, its hosts file and DNS server are used.
 pub async fn address(url: &str, inside: Option<&Container>) -> Result<SocketAddr, ResolveError> {
     let uri: hyper::Uri = url.parse().map_err(|error| ResolveError::InvalidUrl(url.into(), error))?;
     let host = uri.host().ok_or_else(|| ResolveError::NoHost(url.into()))?.trim_matches(['[', ']']);

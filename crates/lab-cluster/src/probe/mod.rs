@@ -50,7 +50,8 @@ fn usage() -> ExitCode {
     ExitCode::from(2)
 }
 
-/// Enters the container's network namespace, if one is given, and only then starts the runtime for the requests.
+/// Enters the container's network namespace, if a container is given, and only then starts the async runtime that sends
+/// the requests.
 fn with_container(id: Option<&str>, ask: impl AsyncFnOnce(Option<&Container>) -> Option<()>) -> ExitCode {
     let runtime = || tokio::runtime::Builder::new_current_thread().enable_all().build();
     let found = id.map(|id| runtime().map(|runtime| runtime.block_on(Container::find(id))));

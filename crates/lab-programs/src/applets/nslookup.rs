@@ -71,7 +71,7 @@ fn look_up(
     for name in names {
         let mut sections = String::new();
         for kind in kinds {
-            // If no server responds, querying the other type is pointless.
+            // If no server responds, querying the other record type is pointless.
             let Some((server, reply)) = ask(name, *kind) else { break };
             answered.get_or_insert(server);
             sections.push_str(&section(&reply));

@@ -211,7 +211,8 @@ impl Pinger {
         }
     }
 
-    /// Returns the next ICMP message from the host and its TTL, if known. Returns `None` on timeout.
+    /// Returns the next ICMP message from the address being pinged, with the message's TTL if known. Returns `None` on
+    /// timeout.
     fn receive(&self, until: Instant) -> Option<(Vec<u8>, Option<u8>)> {
         let mut buffer = [0; 2048];
         loop {

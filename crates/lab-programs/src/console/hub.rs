@@ -1,7 +1,8 @@
 //! Tracks a swarm's state for the browser pages that are connected to the web console.
 //!
-//! Services, nodes and networks are refetched when the engine reports an event for them. There are no events for tasks,
-//! so tasks are polled. Polling slows down when responses are slow, and stops while no page is connected.
+//! Services, nodes and networks are refetched when the engine reports an event for them. There are no events for swarm
+//! tasks, so tasks are polled. Polling slows down when responses are slow, and stops while no browser page is
+//! connected.
 
 use std::collections::BTreeSet;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
@@ -17,7 +18,7 @@ use crate::http;
 
 /// The timeout for requests to the engine.
 const TIMEOUT: Duration = Duration::from_secs(10);
-/// The minimum interval for polling tasks while some are changing state.
+/// The minimum interval between polls of the swarm's tasks while any task is changing state.
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
@@ -47,7 +48,7 @@ pub struct Hub {
 struct State {
     board: Board,
     pages: usize,
-    /// Whether the stored state is up to date, rather than left over from when a browser page was last connected.
+    /// Whether the stored state is up to date. It goes out of date while no browser page is connected.
     fresh: bool,
     /// The entries of [`LISTS`] that need to be refetched.
     stale: BTreeSet<&'static str>,
@@ -69,7 +70,7 @@ impl Drop for Page<'_> {
 }
 
 impl Page<'_> {
-    /// Waits for changes that this page hasn't seen. Returns `None` on timeout.
+    /// Waits for changes that this browser page hasn't received yet. Returns `None` on timeout.
     pub fn next(&mut self, timeout: Duration) -> Option<Value> {
         let (end, mut state) = (Instant::now() + timeout, self.hub.state());
         loop {
@@ -90,7 +91,7 @@ impl Page<'_> {
 }
 
 impl Hub {
-    /// Creates a hub. `about` is static information for the pages, and `engines` must not be empty.
+    /// Creates a hub. `about` is static information that is sent to the browser pages. `engines` must not be empty.
     pub fn new(engines: Vec<Docker>, about: Value) -> Self {
         let mut state = State::default();
         state.board.set("console", about);
@@ -98,7 +99,7 @@ impl Hub {
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        // Poisoning can be ignored because every update is a single step.
+        // A poisoned lock can be ignored, because every update is a single step and can't leave the state inconsistent.
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -108,7 +109,7 @@ impl Hub {
         self.engines[at % self.engines.len()].clone()
     }
 
-    /// Subscribes a page to the swarm's state.
+    /// Subscribes a browser page to the swarm's state.
     pub fn page(&self) -> Page<'_> {
         {
             let mut state = self.state();

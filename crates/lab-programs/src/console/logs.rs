@@ -1,5 +1,5 @@
-//! Prepares container logs for display in the browser: splits them into lines, tags each line with its task, and strips
-//! control sequences.
+//! Prepares container logs for display in the browser: splits them into lines, tags each line with the swarm task that
+//! wrote it, and strips control sequences.
 
 use std::io;
 
@@ -72,7 +72,7 @@ pub fn clean(text: &str) -> String {
             },
             '\t' => clean.push_str("    "),
             c if c.is_control() => clean.push(char::REPLACEMENT_CHARACTER),
-            // Bidirectional controls could reverse the text that follows.
+            // Unicode bidirectional control characters could make the following text display in reverse.
             '\u{202a}'..='\u{202e}' | '\u{2066}'..='\u{2069}' => clean.push(char::REPLACEMENT_CHARACTER),
             c => clean.push(c),
         }

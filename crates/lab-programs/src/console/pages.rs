@@ -1,5 +1,5 @@
-//! The console's HTTP server: static files, live updates as server-sent events, and change requests if they are
-//! allowed.
+//! The console's HTTP server. It serves static files, sends live updates as server-sent events and, if changes are
+//! allowed, handles requests to change the swarm.
 //!
 //! Every path starts with a secret key, so other websites and other users can't reach the console.
 
@@ -21,7 +21,7 @@ use crate::server::{self, Connections, Request};
 
 /// The maximum number of concurrent connections.
 const MAX_CLIENTS: usize = 64;
-/// The interval between keepalives, which bounds the time to detect a closed page.
+/// The interval between keepalive messages. It limits how long it takes to detect that a browser page was closed.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The timeout for requests to the engine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -104,14 +104,14 @@ fn answer(state: &AppState, stream: &TcpStream) -> io::Result<()> {
     }
 }
 
-/// Starts an event stream, which lasts until the page disconnects.
+/// Starts an event stream, which lasts until the browser disconnects.
 fn begin(mut stream: &TcpStream) -> io::Result<()> {
     let head = "HTTP/1.1 200 OK\r\nContent-Type: text/event-stream\r\nConnection: close\r\n";
     stream.write_all(format!("{head}{HEADERS}\r\n").as_bytes())
 }
 
 fn send_event(mut stream: &TcpStream, what: Option<&Value>) -> io::Result<()> {
-    // Compact JSON contains no newlines, which would end the event.
+    // A newline would end the event early, but compact JSON contains no newlines.
     let text = what.map_or_else(|| ":\n\n".to_owned(), |what| format!("data: {what}\n\n"));
     stream.write_all(text.as_bytes())
 }
@@ -147,7 +147,8 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
     // Disable the timeout, because there may be no log output for days.
     reply.reader.get_ref().limit(None)?;
     let end = reply.reader.get_ref().end()?;
-    // The channel is bounded, so a slow page applies backpressure to the engine instead of filling memory.
+    // The channel is bounded, so a slow browser applies backpressure to the engine instead of filling this process's
+    // memory.
     let (send, receive) = mpsc::sync_channel(100);
     let reading = std::thread::Builder::new().stack_size(1 << 20).spawn(move || {
         let mut lines = Lines::default();
@@ -181,7 +182,7 @@ fn pin(engine: &Docker, image: &mut String) {
     let name = image.trim().to_owned();
     let known = |c: char| c.is_ascii_alphanumeric() || "._-/:".contains(c);
     if name.is_empty() || !name.chars().all(known) {
-        // Pass invalid references, and those that already have a digest, to the managers unchanged.
+        // If the image reference is invalid or already has a digest, pass it to the managers unchanged.
         return;
     }
     let found = engine.get(&format!("/distribution/{name}/json"), TIMEOUT).unwrap_or_default();

@@ -1,4 +1,5 @@
-//! Reduces nodes, services, tasks, networks and events to the fields that pages display, without I/O.
+//! Reduces nodes, services, tasks, networks and events to the fields that the web console displays. This module does no
+//! I/O.
 
 use serde::Deserialize;
 use serde_json::{Map, Value, json};
@@ -152,7 +153,7 @@ pub fn network(network: &Value) -> Value {
 /// Returns the JSON that is sent to the browser for one event from `/events`.
 pub fn event(event: &Value) -> Value {
     let attributes = &event["Actor"]["Attributes"];
-    // Keep only the changed attributes. A container's labels are the same in every event.
+    // Keep only the attributes that changed. The others, such as a container's labels, are the same in every event.
     let changes = attributes.as_object().into_iter().flatten().filter_map(|(name, value)| {
         let what = name.strip_suffix(".new")?;
         let old = text(&attributes[&format!("{what}.old")]);

@@ -178,7 +178,7 @@ impl TryFrom<String> for AnchoredRegex {
 
 impl Default for AnchoredRegex {
     fn default() -> Self {
-        // The pattern is a constant that a test covers, so this can't fail.
+        // This can't fail, because the pattern is a constant and a test checks that it is valid.
         Self::try_from("(.*)".to_owned()).unwrap_or_else(|error| unreachable!("{error}"))
     }
 }

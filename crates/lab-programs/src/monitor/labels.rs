@@ -36,7 +36,7 @@ impl Labels {
         self
     }
 
-    /// Keeps only `names` if `by` is set. Otherwise, removes `names` and the metric name.
+    /// If `by` is `true`, keeps only the labels in `names`. Otherwise, removes those labels and the metric name.
     pub fn grouped(&self, by: bool, names: &[String]) -> Self {
         let wanted = |name: &str| names.iter().any(|one| one == name) == by && (by || name != NAME);
         Self(

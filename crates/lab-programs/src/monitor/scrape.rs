@@ -14,7 +14,7 @@ const MAX_SAMPLES: usize = 2000;
 /// The maximum number of targets scraped per job.
 const MAX_TARGETS: usize = 200;
 
-/// Discovers and scrapes a job's targets forever.
+/// Repeatedly discovers and scrapes a job's targets. Never returns.
 pub fn scrape_forever(monitor: &Monitor, job: usize) {
     let interval = monitor.config.interval(job);
     loop {
@@ -27,7 +27,7 @@ pub fn scrape_forever(monitor: &Monitor, job: usize) {
                 scope.spawn(|| scrape(monitor, target, interval));
             }
         });
-        // Mark the series of targets that have disappeared as stale.
+        // When a target has disappeared, mark its series as stale.
         let at = now();
         let mut store = monitor.store.write().unwrap_or_else(PoisonError::into_inner);
         for stale in monitor.targets.replace(job, found) {

@@ -1,4 +1,5 @@
-//! Decides what to do with a service, given its state and its tag's current digest. This module does no I/O.
+//! Decides whether to update a service, given the service's state and the digest that its image tag currently points
+//! to. This module does no I/O.
 
 use std::collections::BTreeSet;
 
@@ -9,7 +10,7 @@ use serde_json::Value;
 pub struct Followed {
     pub id: String,
     pub name: String,
-    /// The service's version. An update is rejected if the service has changed since.
+    /// The service's version when it was read. The engine rejects an update if the service has changed since then.
     pub version: u64,
     /// Repository and tag.
     pub image: String,
@@ -97,7 +98,7 @@ impl Followed {
     /// Returns the next action, given that the tag currently resolves to the digest `now`.
     ///
     /// `back` allows returning to an image that the service ran before, which is useful because rebuilding the same
-    /// source gives the same digest. `back` never allows an image that the service was rolled back from.
+    /// source code gives the same digest. `back` never allows an image that the service was rolled back from.
     ///
     /// `moved` means that this program saw the tag change to `now`. Someone moved the tag deliberately, so the service
     /// is updated regardless of which images it ran before.

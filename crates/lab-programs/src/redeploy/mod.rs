@@ -21,7 +21,8 @@ use follow::{Followed, Step, Tasks};
 use crate::docker::{ApiError, Docker, SOCKET, printable, query};
 use crate::server;
 
-/// A filter for the label with which services opt in to automatic updates. The label is the one that Swarmpit uses.
+/// A filter that matches the services that opt in to automatic updates. They opt in with the same label as for
+/// Swarmpit, a third-party Swarm UI.
 const LABEL: &str = "swarmpit.service.deployment.autoredeploy=true";
 /// The timeout for requests to the engine, which may itself be waiting for a registry.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -211,7 +212,7 @@ impl Redeploy {
         let mut all = Vec::new();
         for service in found.as_array().into_iter().flatten() {
             let name = service["Spec"]["Name"].as_str().unwrap_or_default();
-            // The engine's name filter also matches prefixes.
+            // Compare the names exactly, because the engine's name filter also matches prefixes.
             if !self.services.is_empty() && !self.services.iter().any(|wanted| wanted == name) {
                 continue;
             }
@@ -304,8 +305,8 @@ impl Redeploy {
     }
 }
 
-/// The result of checking one service. The overall result is the greatest variant among all services, so that the
-/// program waits for updates in progress even if another service's update has failed.
+/// The result of checking one service. The overall result is the maximum of all services' results, in the order of
+/// these variants. That way the program waits for updates in progress even if another service's update has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
     Done,

@@ -75,7 +75,8 @@ impl Store {
         write_link(&self.layer(name, digest), digest)
     }
 
-    /// Mounts a blob from another repository into this one. Returns whether the blob exists.
+    /// Makes a blob from another repository available in this repository (a cross-repository mount). Returns whether
+    /// the blob exists.
     pub fn mount(&self, name: &Name, digest: &Digest, from: &Name) -> io::Result<bool> {
         if self.blob(from, digest)?.is_none() {
             return Ok(false);

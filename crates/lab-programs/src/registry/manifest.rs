@@ -1,4 +1,5 @@
-//! Parses just enough of a manifest to get its media type and its references. This module does no I/O.
+//! Parses just enough of a manifest to get its media type and the blobs and manifests that it refers to. This module
+//! does no I/O.
 
 use serde::Deserialize;
 

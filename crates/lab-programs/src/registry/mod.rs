@@ -42,8 +42,8 @@ use crate::server::{self, Connections, Head};
 const MAX_CLIENTS: usize = 256;
 /// The interval between purges of abandoned uploads.
 const PURGE_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// The limits on time and bytes for reading and discarding the rest of a rejected request. Doing so lets the client
-/// receive the error response.
+/// The maximum time and number of bytes to spend on reading and discarding the rest of a rejected request. Reading the
+/// rest allows the client to receive the error response.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_DRAIN_BYTES: u64 = 64 << 20;
 

@@ -149,7 +149,7 @@ fn parameter(head: &Head, name: &str) -> Option<String> {
     pairs.find(|(key, _)| key == name).map(|(_, value)| value.into_owned())
 }
 
-/// Returns one page of names and the `Link` header for the next page, if any.
+/// Paginates a listing. Returns the names on the requested page and the `Link` header for the next page, if any.
 fn page(head: &Head, all: Vec<String>, follows: impl Fn(&str, &str) -> bool) -> Result<(Vec<String>, Option<String>)> {
     let size = match parameter(head, "n") {
         Some(text) => {

@@ -33,7 +33,8 @@ pub struct Settings {
 }
 
 impl Settings {
-    /// Parses the settings. Rejects any that would leave the registry less protected than requested.
+    /// Parses the settings. Fails if ignoring a setting would leave the registry less protected than the user
+    /// requested.
     pub fn read(variables: impl IntoIterator<Item = (String, String)>) -> Result<Self, String> {
         let all: Vec<(String, String)> =
             variables.into_iter().filter(|(name, value)| name.starts_with("REGISTRY_") && !value.is_empty()).collect();
@@ -47,7 +48,7 @@ impl Settings {
         let users = both("REGISTRY_AUTH_HTPASSWD_REALM", "REGISTRY_AUTH_HTPASSWD_PATH")?;
         let users = match (of("REGISTRY_AUTH").as_deref(), users) {
             (Some("htpasswd") | None, Some((realm, path))) => {
-                // The realm is sent as a quoted string in a header.
+                // Remove characters that would break the quoted string in which the realm is sent in an HTTP header.
                 let realm = realm.chars().filter(|c| !c.is_control() && !matches!(c, '"' | '\\')).collect();
                 Some((realm, path.into()))
             }

@@ -60,7 +60,7 @@ fn folder(store: &Store, name: &Name, id: &UploadId) -> PathBuf {
 
 impl Uploads {
     fn known(&self) -> MutexGuard<'_, HashMap<UploadId, Option<Progress>>> {
-        // Poisoning can be ignored because every update is a single step.
+        // A poisoned lock can be ignored, because every update is a single step and can't leave the map inconsistent.
         self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -91,7 +91,8 @@ impl Uploads {
         let (ended, progress) = (known.is_none(), known.unwrap_or_else(|| (Context::new(&SHA256), 0)));
         let mut upload = Upload { uploads: self, id: id.clone(), folder, file, progress, ended };
         if upload.ended {
-            // `ended` stays set until hashing succeeds, so that a failure doesn't cache wrong progress.
+            // `ended` stays `true` until hashing succeeds, so that an incorrect hash state isn't cached after a
+            // failure.
             upload.progress = hashed(&mut upload.file)?;
             upload.ended = false;
         }

@@ -25,8 +25,8 @@ const COST: u32 = 5;
 pub struct Users {
     pub realm: String,
     path: PathBuf,
-    /// Digests of the credentials that have been verified, each hashed with its htpasswd entry. They are cached because
-    /// bcrypt is slow and a client sends hundreds of requests.
+    /// A cache of verified credentials, because bcrypt is slow and a client sends hundreds of requests. Each item is a
+    /// digest of the username, the password and the password hash from the htpasswd file.
     known: Mutex<HashSet<Digest>>,
 }
 

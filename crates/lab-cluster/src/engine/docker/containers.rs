@@ -1,8 +1,8 @@
-//! `swarmlab docker-containers DIR`, which supervises a lab that runs on the `docker` engine. It uses `testcontainers`
-//! to create a skeleton image, an internal network and one container per node.
+//! Implements `swarmlab docker-containers DIR`, which supervises a lab that runs on the `docker` engine. It uses
+//! `testcontainers` to create a nearly empty image, an internal network and one container per node.
 //!
-//! If this process dies, the containers exit and remove themselves. Only the network remains, until the next lab
-//! starts.
+//! If this process dies, the containers exit and remove themselves. Only the network is left behind, and it is removed
+//! when the next lab starts.
 
 use std::collections::HashMap;
 use std::ffi::OsString;
@@ -37,7 +37,7 @@ const STATE_OPTIONS: &str = "exec,mode=755";
 const BIND_ROOT: &str = "/shown";
 /// The capabilities that mounts, namespaces and networking need, beyond Docker's defaults.
 const CAPABILITIES: [&str; 2] = ["SYS_ADMIN", "NET_ADMIN"];
-/// Docker's default profiles forbid creating namespaces and mounting `/proc`.
+/// The security options that disable Docker's default profiles, which forbid creating namespaces and mounting `/proc`.
 const UNCONFINED: [&str; 3] = ["seccomp=unconfined", "apparmor=unconfined", "label=disable"];
 /// The device that is used to delay packets if the kernel has no netem.
 const TAP: &str = "/dev/net/tun";
@@ -147,7 +147,8 @@ async fn forget_networks(docker: &Docker) {
     }
 }
 
-/// Builds a tar archive of empty directories and symlinks. Everything else is bind-mounted.
+/// Builds the node image as a tar archive of empty directories and symlinks. All other files are bind-mounted into the
+/// containers.
 fn image(parts: &Parts) -> std::io::Result<Vec<u8>> {
     let mut archive = tar::Builder::new(Vec::new());
     let header = |kind, mode| {

@@ -1,12 +1,12 @@
-//! The `docker` engine: each node is a container on the learner's Docker Engine and runs swarmlab's node daemon. It is
-//! for machines where Docker may create namespaces but ordinary users may not.
+//! The `docker` engine: each node is a container on the learner's Docker Engine and runs swarmlab's node daemon. This
+//! engine is for machines on which Docker can create namespaces but ordinary users can't.
 //!
-//! A container is a node's whole machine. Inside it, `swarmlab sandbox-init machine` creates a [sandbox](lab_sandbox)
-//! for that node, so users are as isolated as with other engines, and `lab_sandbox::switch` connects the sandboxes.
-//! Docker must run locally, because the containers bind-mount this machine's programs.
+//! Each container acts as one node's machine. Inside it, `swarmlab sandbox-init machine` creates a
+//! [sandbox](lab_sandbox) for that node, so users are as isolated as with other engines. `lab_sandbox::switch`
+//! coordinates these sandboxes. Docker must run locally, because the containers bind-mount this machine's programs.
 //!
-//! The `containers` module uses `testcontainers`, which adds about eighty crates to the build, so it is behind the
-//! `docker` feature.
+//! The `containers` module uses `testcontainers`, which adds about eighty crates to the build, so the module is behind
+//! the `docker` feature.
 
 #[cfg(feature = "docker")]
 pub mod containers;

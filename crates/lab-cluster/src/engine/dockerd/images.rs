@@ -101,8 +101,8 @@ const PROGRAMS: &[&str] = &[
 pub fn archive_path() -> Result<PathBuf, SandboxError> {
     let failed = |source: io::Error| SandboxError::Io { what: "read the swarmlab binary's metadata".into(), source };
     let binary = fs::metadata("/proc/self/exe").map_err(failed)?;
-    // The binary's size and modification time identify the build. The key ignores the machine's programs, because
-    // changes to them are rare and harmless.
+    // The binary's size and modification time identify the build. The cache key ignores the programs that are copied
+    // from this machine, because changes to them are rare and harmless.
     let key = format!("{:x}-{:x}-{:x}", binary.size(), binary.mtime(), binary.mtime_nsec());
     Ok(cache_dir().join(format!("lab-images-{key}.tar")))
 }

@@ -1,8 +1,8 @@
 //! The `dockerd` engine: one Docker Engine daemon per node. It is the reference that swarmlab's own engine and the labs
 //! are tested against.
 //!
-//! It needs root and an installed `dockerd` and `docker`. The lab images aren't in any registry, so they are built from
-//! the machine's programs and loaded into every node.
+//! It needs root privileges, and `dockerd` and `docker` must be installed. The lab images aren't in any registry, so
+//! they are built from the machine's programs and loaded into every node.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -7,10 +7,11 @@ use std::io;
 use std::path::{Path, PathBuf};
 
 const FOLDERS: [&str; 6] = ["/usr/local/bin", "/usr/bin", "/bin", "/usr/sbin", "/sbin", "/usr/local/sbin"];
-/// Libraries that older versions of glibc load with `dlopen` to look up hosts and users.
+/// Libraries that older versions of glibc load with `dlopen` to look up hostnames and usernames.
 const UNLISTED: [&str; 2] = ["libnss_files.so.2", "libnss_dns.so.2"];
 
-/// Maps image paths to local files, for the installed `programs` and everything that they and `binary` need.
+/// Returns a map from paths in the image to files on this machine. It covers those `programs` that are installed, and
+/// every file that these programs or `binary` need to run.
 pub fn collect(programs: &[&str], binary: &Path) -> io::Result<BTreeMap<PathBuf, PathBuf>> {
     let folders = library_folders();
     let mut files = BTreeMap::new();
@@ -70,7 +71,8 @@ struct Needs {
     libraries: Vec<String>,
 }
 
-/// Reads the loader and libraries of a 64-bit little-endian ELF file. Returns `None` for any other file.
+/// Returns the dynamic loader and the libraries that a 64-bit little-endian ELF file needs. Returns `None` for any
+/// other kind of file.
 fn elf_needs(bytes: &[u8]) -> Option<Needs> {
     const PT_LOAD: u64 = 1;
     const PT_DYNAMIC: u64 = 2;

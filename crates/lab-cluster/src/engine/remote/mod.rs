@@ -1,8 +1,9 @@
 //! The `remote` engine, which uses an existing swarm and finds it the same way as the `docker` CLI. With this engine, a
-//! class isn't limited to the capacity of one machine.
+//! class of students isn't limited to the capacity of one machine.
 //!
 //! The lab's commands run locally in a sandbox with a single node, `manager1`, whose only outside connection is a
-//! [`proxy`] to the swarm's API. Steps that need faults or shells on the swarm's machines are skipped.
+//! [`proxy`] to the swarm's API. Steps are skipped if they need to inject faults or open shells on the swarm's
+//! machines.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -49,7 +50,7 @@ impl Engine for Remote {
             for kind in CREATABLE {
                 for object in proxy::list(&swarm, kind).await? {
                     let name = kind.name(&object);
-                    // A stack's objects are named `STACK_NAME`.
+                    // The name of an object in a stack has the form `<stack>_<name>`.
                     let stack = name.split_once('_').map_or(name, |(stack, _)| stack);
                     if kind.is_predefined(&object) || !(words.contains(name) || words.contains(stack)) {
                         continue;
@@ -92,7 +93,7 @@ impl Engine for Remote {
     }
 }
 
-/// Returns a random number that distinguishes runs with the same PID on different machines.
+/// Returns a random number that distinguishes lab runs on different machines, even if they have the same PID.
 fn tag() -> u32 {
     use std::hash::{BuildHasher, Hasher};
     let seed = std::collections::hash_map::RandomState::new().build_hasher().finish();
@@ -104,8 +105,8 @@ fn find() -> Result<Upstream, EngineError> {
     found.map(Upstream).map_err(EngineError::Spec)
 }
 
-/// Blocks until `work`, which sends requests to the swarm, is done. An error gets a prefix that says that it concerns
-/// the swarm.
+/// Blocks until `work`, which sends requests to the swarm, is done. Errors are prefixed with a note that the swarm
+/// couldn't be used.
 fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, EngineError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| EngineError::Spec(format!("couldn't start the async runtime: {error}")))?;
@@ -114,8 +115,8 @@ fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, Engi
         .map_err(|why| EngineError::Spec(format!("couldn't use the swarm that `docker` connects to: {why}")))
 }
 
-/// Compares the swarm's nodes with the lab's, and loads the lab images into a single-node swarm that lacks them. The
-/// returned `bool` is `true` if the images were loaded.
+/// Compares the swarm's nodes with those that the lab expects. If the swarm has a single node and lacks the lab images,
+/// loads them. The returned `bool` is `true` if the images were loaded.
 async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(ExternalSwarm, bool), RemoteError> {
     let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
     let Value::Array(nodes) = nodes else {
@@ -140,7 +141,7 @@ async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(External
 
 /// An external swarm that a lab is using.
 struct RemoteCluster {
-    /// Declared first, so that it is closed before the sandbox is dropped.
+    /// The proxy to the swarm. This field is declared first, so that the proxy is closed before the sandbox is dropped.
     proxy: Proxy,
     /// The local sandbox that runs the lab's commands.
     sandbox: Box<dyn Cluster>,

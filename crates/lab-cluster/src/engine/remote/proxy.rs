@@ -1,5 +1,5 @@
-//! A filtering proxy between a lab's commands and an external swarm. It shows only the objects that this run created
-//! and protects everything else. [`rules`] decides what is allowed.
+//! A filtering proxy between a lab's commands and an external swarm. It shows only the objects that this lab run
+//! created, and protects all other objects from changes. [`rules`] decides what is allowed.
 
 use std::io;
 use std::os::unix::fs::PermissionsExt;
@@ -38,14 +38,14 @@ type Refusal = (StatusCode, String);
 
 /// The proxy. It runs until it is closed or dropped.
 pub struct Proxy {
-    /// The label on the objects that this run creates.
+    /// The label on the objects that this lab run creates.
     label: String,
     /// The running proxy, or `None` once it is closed.
     open: Mutex<Option<Open>>,
 }
 
 struct Open {
-    /// Dropping this stops the proxy.
+    /// Dropping this sender stops the proxy.
     stop: oneshot::Sender<()>,
     /// The proxy's thread, which exits after the cleanup.
     thread: JoinHandle<Result<(), RemoteError>>,
@@ -54,7 +54,7 @@ struct Open {
 struct State {
     swarm: Upstream,
     run: String,
-    /// Whether this run loaded the lab images into the swarm.
+    /// Whether this lab run loaded the lab images into the swarm.
     loaded_images: bool,
     /// A lock that is held while an object is being created, so that the cleanup doesn't miss the new object.
     creating: tokio::sync::Mutex<()>,
@@ -67,8 +67,8 @@ impl Proxy {
         for path in sockets {
             let listener = std::os::unix::net::UnixListener::bind(path)?;
             listener.set_nonblocking(true)?;
-            // The lab's processes run as other users, so they need this permission. The parent directory's permissions
-            // keep everyone else out.
+            // The lab's processes run as other users, so the socket must be accessible to them. The parent directory's
+            // permissions keep everyone else out.
             std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o666))?;
             listeners.push(listener);
         }
@@ -197,14 +197,15 @@ impl State {
                 }
                 let spec = if rest == "update" { self.with_run_label(kind, body).await? } else { Bytes::new() };
                 let rest = if rest.is_empty() { String::new() } else { format!("/{rest}") };
-                // Use the ID, because the name may refer to another object by now.
+                // Use the object's ID, because its name may refer to a different object by now.
                 let path = format!("{version}/{}/{}{rest}{query}", kind.path(), kind.id(&object));
                 Ok(self.swarm.send(&method, &path, spec).await.map_err(bad_gateway)?.map(BodyExt::boxed))
             }
         }
     }
 
-    /// Lists this run's objects of one kind, and the predefined networks.
+    /// Lists the objects of one kind that this lab run created. A list of networks also includes the predefined
+    /// networks.
     async fn list(&self, kind: Kind, path: &str) -> Result<Response<Body>, Refusal> {
         let response = self.swarm.send(&Method::GET, path, Bytes::new()).await.map_err(bad_gateway)?;
         let status = response.status();
@@ -246,7 +247,8 @@ impl State {
         kind.run(object) == Some(&self.run)
     }
 
-    /// Validates a spec and adds the run's label. The spec may only refer to networks that this run created.
+    /// Validates a spec and adds the label that identifies this lab run. The spec may only refer to networks that this
+    /// run created.
     async fn with_run_label(&self, kind: Kind, body: Incoming) -> Result<Bytes, Refusal> {
         let bad_request = |why: String| (StatusCode::BAD_REQUEST, why);
         let body =

@@ -1,12 +1,13 @@
-//! Decides which requests a lab may send to an external swarm, and which objects belong to a run. This module does no
-//! I/O.
+//! Decides which requests a lab may send to an external swarm, and which objects belong to one run of a lab. This
+//! module does no I/O.
 //!
-//! An object belongs to a run if it has the run's label. Labs may be untrusted, so they can't see or change other
-//! objects, or create containers that could harm a node. JSON keys are compared case-insensitively, as Go does.
+//! An object belongs to a run if it has the run's label. Labs may be untrusted, so they aren't allowed to see or change
+//! other objects, or to create containers that could harm a node. JSON keys are compared case-insensitively, as in Go's
+//! JSON decoder.
 
 use serde_json::{Map, Value, json};
 
-/// The label that says which run an object belongs to.
+/// The label that identifies the lab run that created an object.
 pub const LABEL: &str = "swarmlab.run";
 
 /// The maximum number of replicas per service: more than any chapter needs, and few enough for a shared swarm.
@@ -81,8 +82,8 @@ impl Kind {
         named["Name"].as_str().unwrap_or_default()
     }
 
-    /// Returns the ID of the lab run that owns an object, if any. Tasks have no run label, because they belong to their
-    /// service.
+    /// Returns the ID of the lab run that owns an object, if any. Swarm tasks don't carry this ID, because they belong
+    /// to their service.
     pub fn run(self, object: &Value) -> Option<&str> {
         let labelled = if self == Self::Network { object } else { &object["Spec"] };
         labelled["Labels"][LABEL].as_str()
@@ -153,7 +154,7 @@ pub enum Forbidden {
     Feature(&'static str),
 }
 
-/// Returns the reason to reject a spec if it asks for access to a node's files, for privileges or for too many
+/// Returns the reason for rejecting a spec that requests access to a node's files, extra privileges or too many
 /// replicas. Also collects the networks that the spec refers to.
 fn find_violation(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
     let entries = match value {
@@ -185,7 +186,7 @@ fn find_violation(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden
         if let Some(what) = refused {
             return Some(Forbidden::Feature(what));
         }
-        // These maps have arbitrary keys and values.
+        // Don't check inside these maps, because their keys and values are arbitrary user data.
         if matches!(key.as_str(), "labels" | "options" | "sysctls") {
             continue;
         }
@@ -235,7 +236,7 @@ pub fn with_run_label(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<
     Ok((spec, networks))
 }
 
-/// Strips the run's label from a response, so that the output matches the book's.
+/// Removes the label that identifies the lab run from a response, so that the output matches the output in the book.
 pub fn strip_run_label(value: &mut Value) {
     match value {
         Value::Array(all) => all.iter_mut().for_each(strip_run_label),

@@ -1,5 +1,6 @@
 //! `tcpdump [-n] [-A] [-c COUNT] [-i INTERFACE] [FILTER]`, with tcpdump's output format for the protocols that the labs
-//! use: IP, UDP, TCP, ICMP, VXLAN and ESP. For anything else, use the host's `/usr/bin/tcpdump` if it is installed.
+//! use: IP, UDP, TCP, ICMP, VXLAN and ESP. For other protocols, use the real `/usr/bin/tcpdump` if it is installed on
+//! the learner's machine.
 //!
 //! [`filter`] selects packets and [`show`] formats them, both without I/O. Not supported: name resolution (`-n` is
 //! always on), capture files, and relative TCP sequence numbers (`-S` is always on).

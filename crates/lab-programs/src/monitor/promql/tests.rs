@@ -7,8 +7,8 @@ use proptest::prelude::*;
 use super::*;
 use crate::monitor::labels::NAME;
 
-/// Returns a store with a sample every 10 s up to 60 s. `requests` rises by 10 on node `a`, and by 20 on node `b`,
-/// where it resets once.
+/// Returns a store with one sample every 10 s for 60 s. The `requests` counter rises by 10 per sample on node `a`. On
+/// node `b` it rises by 20 per sample and is reset once.
 fn store() -> Store {
     let mut store = Store::new(Duration::from_secs(3600));
     let mut add = |labels: &[(&str, &str)], at: i64, value: f64| {
