@@ -108,7 +108,9 @@ pub fn check_replaceable(path: &Path) -> Result<(), SandboxError> {
 }
 
 fn refuse(error: &FormatError) -> SandboxError {
-    SandboxError::Refused(error.with_remedy("move the file somewhere else and run `swarmlab backup take MANAGER`"))
+    SandboxError::Refused(
+        error.with_remedy("move the backup file somewhere else and run `swarmlab backup take MANAGER`"),
+    )
 }
 
 fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {

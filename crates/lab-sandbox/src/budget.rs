@@ -73,7 +73,7 @@ impl Budget {
                     if groups.is_empty() {
                         "setting limits requires root privileges, so run this command as root"
                     } else {
-                        "the cgroup controller isn't available"
+                        "the cgroup controller for this resource isn't available"
                     }
                 )));
             };

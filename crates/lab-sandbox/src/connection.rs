@@ -25,10 +25,9 @@ impl InitConnection {
     /// Returns an unconnected, non-blocking socket in the lab's network.
     pub fn socket(&self, protocol: Protocol) -> Result<OwnedFd, SandboxError> {
         let (_, files) = self.request(&Request::Socket { protocol })?;
-        files
-            .into_iter()
-            .next()
-            .ok_or_else(|| SandboxError::Remote("the sandbox's init process didn't return a socket".into()))
+        files.into_iter().next().ok_or_else(|| {
+            SandboxError::Remote("the sandbox's init process replied without the requested socket".into())
+        })
     }
 
     /// Reports where the published ports are reachable. The sandbox's init process discards the report when the

@@ -121,7 +121,9 @@ impl DiskStore {
             Err(error) if error.kind() == io::ErrorKind::CrossesDevices => self.copy(&source, &target)?,
             renamed => renamed.map_err(io_error(format!("rename {}", source.display())))?,
         }
-        File::open(&self.persistent).and_then(|dir| dir.sync_all()).map_err(io_error("flush the moved lab to disk"))?;
+        File::open(&self.persistent)
+            .and_then(|dir| dir.sync_all())
+            .map_err(io_error("sync the lab's files to disk after moving them"))?;
         state::remove(&source).map(|()| displaced)
     }
 
@@ -130,7 +132,7 @@ impl DiskStore {
         state::remove(&partial)?;
         let sync = || -> io::Result<()> { Ok(nix::unistd::syncfs(File::open(&partial)?)?) };
         let copied = mapped_root::copy_as_mapped_root(source, &partial)
-            .and_then(|()| sync().map_err(io_error("flush the copied lab to disk")))
+            .and_then(|()| sync().map_err(io_error("sync the lab's files to disk after copying them")))
             .and_then(|()| fs::rename(&partial, target).map_err(io_error(format!("create {}", target.display()))));
         copied.and(state::remove(&partial))
     }
@@ -211,8 +213,8 @@ fn lock(dir: &Path) -> Result<File, SandboxError> {
     let file = open.map_err(io_error(format!("open {}/lock", dir.display())))?;
     state::lock_within(file, LOCK_TIMEOUT)?.ok_or_else(|| {
         SandboxError::Refused(format!(
-            "the disks in {} are in use: this lab is running in a login session with a different XDG_RUNTIME_DIR. \
-             Run `swarmlab stop` in that session first",
+            "the lab's disks in {} are in use, because the lab is already running in another login session (with a \
+             different XDG_RUNTIME_DIR). Run `swarmlab stop` in that session first",
             dir.display()
         ))
     })
@@ -240,9 +242,8 @@ pub fn fill(dir: &Path, spec: &SandboxSpec, snapshot: &Path) -> Result<(), Sandb
         let [from, to] = [snapshot, target].map(|top| state::node_dir(top, node).join(disk));
         fs::remove_dir(&to).map_err(io_error(format!("replace {}", to.display())))?;
         match users {
-            Users::Reserved { .. } => {
-                copy_tree_as(&from, &to, &|id| users.adopt(id)).map_err(io_error("copy the files"))?
-            }
+            Users::Reserved { .. } => copy_tree_as(&from, &to, &|id| users.adopt(id))
+                .map_err(io_error("copy the snapshot to a node's disk"))?,
             Users::Machine | Users::Caller => mapped_root::copy_as_mapped_root(&from, &to)?,
         }
     }

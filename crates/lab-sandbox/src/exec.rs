@@ -43,7 +43,7 @@ impl Running {
         let down = |why: String| SandboxError::NodeDown { node: node.to_owned(), why };
         let socket = protocol::connect(path).map_err(|error| match error.raw_os_error() {
             Some(nix::libc::ECONNREFUSED | nix::libc::ENOENT) => {
-                down(format!("it is switched off; start it with `swarmlab fault start {node}`"))
+                down(format!("the node is switched off; start it with `swarmlab fault start {node}`"))
             }
             _ => down(error.to_string()),
         })?;
@@ -66,7 +66,7 @@ impl Running {
             Some((Reply::Started { .. }, files)) => Ok(Self { socket, terminal: files.into_iter().next() }),
             Some((Reply::Failed { message }, _)) => Err(SandboxError::Remote(message)),
             Some(_) => Err(SandboxError::Remote("unexpected reply".into())),
-            None => Err(down("it was switched off while the program was starting".into())),
+            None => Err(down("the node was switched off before the program could start".into())),
         }
     }
 

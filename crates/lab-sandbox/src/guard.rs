@@ -180,7 +180,9 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         .and_then(|()| cgroup::enter(&groups, child.as_raw()))
         .and_then(|()| spec.share.as_ref().map_or(Ok(()), |share| share::move_uplink(share, child)))
         .and_then(|()| {
-            fs::File::from(go_write).write_all(b"g").map_err(io_error("tell the sandbox's init process to continue"))
+            fs::File::from(go_write)
+                .write_all(b"g")
+                .map_err(io_error("send the start signal to the sandbox's init process"))
         });
     if let Err(error) = prepared {
         let _ = nix::sys::signal::kill(child, Signal::SIGKILL);

@@ -49,10 +49,12 @@ impl Host {
         };
         drop((go_read, ready_write));
         id_map::map_identity(pid)?;
-        File::from(go).write_all(b"g").map_err(io_error("tell the node's shell environment to continue starting"))?;
+        File::from(go)
+            .write_all(b"g")
+            .map_err(io_error("send the start signal to the process that sets up the node's shells"))?;
         // The child hasn't been reaped, so its PID can't have been reused.
         let handle = container_runtime::open_process(pid.as_raw())
-            .map_err(io_error("open a pidfd for the node's shell environment"))?;
+            .map_err(io_error("open a pidfd for the process that sets up the node's shells"))?;
         let both = CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWUTS;
         setns(&handle, both).map_err(io_error("enter the node's network namespace"))?;
         Ok(Self { pid, handle, ready })
@@ -61,12 +63,12 @@ impl Host {
     /// Waits until the root file system for the node's shells and containers is ready.
     pub fn await_ready(&mut self) -> Result<(), SandboxError> {
         let mut message = Vec::new();
-        self.ready.read_to_end(&mut message).map_err(io_error("wait for the node's shell environment to start"))?;
+        self.ready
+            .read_to_end(&mut message)
+            .map_err(io_error("read the status of the process that sets up the node's shells"))?;
         match message.as_slice() {
             [READY] => Ok(()),
-            [] => Err(SandboxError::Remote(
-                "the process that sets up the node's shell environment exited during startup".into(),
-            )),
+            [] => Err(SandboxError::Remote("the process that sets up the node's shells exited during startup".into())),
             why => Err(SandboxError::Remote(String::from_utf8_lossy(why).into_owned())),
         }
     }

@@ -428,9 +428,9 @@ impl<'a> Init<'a> {
                     );
                     return Err(SandboxError::Refused(why));
                 }
-                let archive = files
-                    .pop()
-                    .ok_or_else(|| SandboxError::Remote("the request didn't include a backup file".into()))?;
+                let archive = files.pop().ok_or_else(|| {
+                    SandboxError::Remote("the backup or restore request arrived without the backup file".into())
+                })?;
                 let data = super::state::node_dir(Path::new(root::STATE), node).join("data");
                 let copy = if matches!(request, Request::BackUp { .. }) { backup::pack } else { backup::unpack };
                 copy(node, &data, archive.into()).map(|()| Reply::Done)
@@ -462,10 +462,12 @@ impl<'a> Init<'a> {
             }
             Request::Forwards => Ok(Reply::Forwards(self.forwards.as_ref().map(|(_, forwards)| forwards.clone()))),
             Request::Shutdown => Ok(Reply::Done),
-            Request::Detach => Err(SandboxError::Remote("only the process that booted a sandbox can detach it".into())),
+            Request::Detach => Err(SandboxError::Remote(
+                "only the process that started the sandbox can move it to the background".into(),
+            )),
             Request::Spawn { .. } | Request::Signal { .. } | Request::Socket { .. } | Request::SetForwards { .. } => {
                 Err(SandboxError::Remote(
-                    "a request to run a program must go to a node, not to the sandbox's init process".into(),
+                    "the sandbox's init process can't run programs; send the request to a node instead".into(),
                 ))
             }
         }
@@ -529,8 +531,9 @@ impl<'a> Init<'a> {
             let name = &self.nodes[index].spec.name;
             let tap = tap_remedy(&error.to_string());
             SandboxError::Refused(format!(
-                "{name}: {error}; this kernel doesn't have netem either, so packets can't be delayed. To fix \
-                 this, either: {tap}; or {NETEM_REMEDY}"
+                "{name}: can't delay packets, because this kernel doesn't have netem and the fallback, a TAP device, \
+                 couldn't be set up: {error}. Enable one of the two. For netem, run: {NETEM_REMEDY}. For TAP devices, \
+                 run: {tap}"
             ))
         })?;
         let program = match process::clone_process(0) {
@@ -642,14 +645,16 @@ fn open_socket(protocol: Protocol) -> Result<OwnedFd, SandboxError> {
 }
 
 fn release(starting: &Starting) -> Result<(), SandboxError> {
-    nix::unistd::write(&starting.go, b"g").map(drop).map_err(io_error("tell the node's init process to continue"))
+    nix::unistd::write(&starting.go, b"g")
+        .map(drop)
+        .map_err(io_error("send the start signal to the node's init process"))
 }
 
 /// Waits for a node's init process to send the byte `expected`. Anything else on the pipe is an error message.
 fn await_status(node: &NodeSpec, starting: &Starting, expected: u8) -> Result<(), SandboxError> {
     let failed = |why: String| SandboxError::Remote(format!("node {}: {why}", node.name));
     if !protocol::wait_readable(starting.ready.as_fd(), Instant::now() + NODE_TIMEOUT) {
-        return Err(failed("its init process didn't become ready in time".into()));
+        return Err(failed("the node's init process didn't become ready in time".into()));
     }
     let mut message = String::new();
     let mut first = [0u8; 1];
@@ -660,7 +665,7 @@ fn await_status(node: &NodeSpec, starting: &Starting, expected: u8) -> Result<()
             let _ = (&starting.ready).read_to_string(&mut message);
             Err(failed(message))
         }
-        _ => Err(failed("its init process exited during startup".into())),
+        _ => Err(failed("the node's init process exited during startup".into())),
     }
 }
 

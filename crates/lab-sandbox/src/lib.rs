@@ -383,7 +383,9 @@ impl Sandbox {
         // A sandbox that has already been removed has no spec to read.
         let Ok(dir) = self.disk_dir() else { return self.shutdown() };
         match std::fs::remove_file(dir.join(state::KEPT)) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(io_error("discard the disks")(error)),
+            Err(error) if error.kind() != io::ErrorKind::NotFound => {
+                Err(io_error("mark the lab's disks for deletion")(error))
+            }
             _ => self.shutdown(),
         }
     }

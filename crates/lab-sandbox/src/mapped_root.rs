@@ -13,7 +13,7 @@ use crate::{SandboxError, id_map, io_error, tree_copy};
 /// Copies a directory whose files may belong to any user in a sandbox, and preserves the files' owners.
 pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
     if process::privileged() {
-        return tree_copy::copy_tree(from, to).map_err(io_error("copy the files"));
+        return tree_copy::copy_tree(from, to).map_err(io_error("copy the lab's files"));
     }
     run_as_mapped_root("copy", &[from, to])
 }
@@ -57,6 +57,6 @@ pub fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxErro
         Ok(Ok(output)) if output.status.success() => Ok(()),
         Ok(Ok(output)) => Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
         Ok(Err(error)) => Err(failed(error.to_string())),
-        Err(_) => Err(failed("the thread that runs the file operation panicked".into())),
+        Err(_) => Err(failed("a thread panicked while working on the lab's files".into())),
     }
 }

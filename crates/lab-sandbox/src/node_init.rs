@@ -79,7 +79,7 @@ fn prepare(
     } else {
         host = Some(Host::start(spec, node)?);
     }
-    ready.write_all(&[NETWORK_READY]).map_err(io_error("ask the sandbox to set up the node's network"))?;
+    ready.write_all(&[NETWORK_READY]).map_err(io_error("send the request to set up the node's network"))?;
     await_go(&go)?;
     drop(go);
     node_root::enter(spec, node, if spec.trusted { Part::Whole } else { Part::Daemon })?;
@@ -186,7 +186,7 @@ impl Server {
             }
             _ => {
                 let message =
-                    "a node's init process only accepts requests to run a program, one per connection".to_owned();
+                    "unexpected request: each connection to a node's init process can only run one program".to_owned();
                 protocol::send(socket, &Reply::Failed { message }, &[]).is_ok()
             }
         }

@@ -236,6 +236,6 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
         }
         return Ok(());
     }
-    umount2(layer, MntFlags::MNT_DETACH).map_err(io_error("hide /run/.etc"))?;
-    fs::remove_dir(layer).map_err(io_error("hide /run/.etc"))
+    umount2(layer, MntFlags::MNT_DETACH).map_err(io_error("unmount the temporary directory /run/.etc"))?;
+    fs::remove_dir(layer).map_err(io_error("remove the temporary directory /run/.etc"))
 }

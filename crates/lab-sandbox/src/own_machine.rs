@@ -102,7 +102,8 @@ fn run_init(daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> ! {
 
 /// Starts the daemon, forwards termination signals to it and reaps orphans.
 fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Result<i32, SandboxError> {
-    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL).map_err(io_error("set the parent-death signal"))?;
+    nix::sys::prctl::set_pdeathsig(Signal::SIGKILL)
+        .map_err(io_error("configure the node to exit when its parent process exits"))?;
     // Leave the terminal's session, so that Ctrl-C reaches only the process that launched the node. That process
     // forwards the signal.
     nix::unistd::setsid().map_err(io_error("create a session"))?;

@@ -31,7 +31,7 @@ pub fn put(dir: &Path) -> PathBuf {
     match install(cache().as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
-            tracing::warn!(%error, "couldn't erase the embedded workbook from the nodes' copy of swarmlab, so the exercise solutions can be read on the nodes");
+            tracing::warn!(%error, "the exercise solutions are readable on the nodes, because the embedded workbook couldn't be erased from the swarmlab binary that the nodes run");
             let _ = fs::remove_file(&here);
             PathBuf::from("/proc/self/exe")
         }
@@ -113,7 +113,8 @@ fn range_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
         let inside = (start..end).contains(&from) && from + bytes.len() as u64 <= end;
         inside.then(|| offset + (from - start))
     });
-    let start = found.ok_or_else(|| io::Error::other("couldn't locate the embedded book in the binary"))?;
+    let start =
+        found.ok_or_else(|| io::Error::other("couldn't locate the embedded workbook in the swarmlab binary"))?;
     Ok(start..start + bytes.len() as u64)
 }
 

@@ -225,7 +225,7 @@ pub fn enter_leaf_cgroups(hierarchies: &[Hierarchy]) -> Result<(), SandboxError>
     for hierarchy in hierarchies.iter().filter(|h| h.options.is_empty()) {
         let top = Path::new(CGROUP).join(&hierarchy.folder);
         let leaf = top.join("init");
-        cgroup::make_group(&leaf).map_err(io_error("create a leaf cgroup"))?;
+        cgroup::make_group(&leaf).map_err(io_error("create a cgroup for the init process"))?;
         // PID 0 means the writing process, in any PID namespace.
         cgroup::enter(&[leaf], 0)?;
         cgroup::enable_controllers(&top);

@@ -101,8 +101,8 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     let socket = dir.as_os_str().len() + "/nodes//docker.sock".len() + longest.unwrap_or(0);
     if socket > MAX_SOCKET_PATH {
         return Err(SandboxError::Refused(format!(
-            "the path of a node's socket in {} would be {socket} bytes long, but the kernel allows {MAX_SOCKET_PATH}: \
-             use a shorter name, or set SWARMLAB_STATE_DIR to a shorter path",
+            "the path of a node's socket in {} would be {socket} bytes long, but the kernel allows at most \
+             {MAX_SOCKET_PATH}: use a shorter cluster name, or set SWARMLAB_STATE_DIR to a shorter path",
             dir.display()
         )));
     }
@@ -194,7 +194,7 @@ pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
 pub fn serialize(base: &Path) -> Result<Flock<File>, SandboxError> {
     let file = File::create(base.join(".lock")).map_err(io_error("open the lock file that all sandboxes share"))?;
     Flock::lock(file, FlockArg::LockExclusive)
-        .map_err(|(_, errno)| io_error("lock the directory that holds all sandboxes")(errno))
+        .map_err(|(_, errno)| io_error("lock the parent directory of the sandboxes")(errno))
 }
 
 /// Opens a sandbox's lock file, if it exists.

@@ -106,7 +106,8 @@ impl Switch {
             if !protocol::wait_readable(listener.as_fd(), Instant::now() + MACHINE_TIMEOUT) {
                 return Err(SandboxError::Remote(format!("the machine for {node} didn't start: {}", read_log(&doors))));
             }
-            let connection = protocol::accept(listener.as_fd()).map_err(io_error("accept a machine's connection"))?;
+            let connection =
+                protocol::accept(listener.as_fd()).map_err(io_error("accept the connection from a node's machine"))?;
             // Every node's machine sees its socket directory at the same path.
             let inner_dir = PathBuf::from(DOORS);
             let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: inner_dir };
@@ -179,9 +180,12 @@ impl Switch {
                 Ok((Reply::Forwards(forwards.as_ref().map(|(_, report)| report.clone())), Vec::new()))
             }
             Request::Shutdown => Ok(done),
-            Request::Detach => Err(SandboxError::Remote("only the process that booted a sandbox can detach it".into())),
+            Request::Detach => Err(SandboxError::Remote(
+                "only the process that started the sandbox can move it to the background".into(),
+            )),
             Request::Spawn { .. } | Request::Signal { .. } => Err(SandboxError::Remote(
-                "a request to run a program must go to a node, not to the lab's coordinator".into(),
+                "the process that coordinates the lab's nodes can't run programs; send the request to a node instead"
+                    .into(),
             )),
         }
     }
@@ -232,7 +236,7 @@ fn create_socket_dir(node: &Path) -> Result<PathBuf, SandboxError> {
     make_world_accessible(&socket_dir)?;
     // Link the node's socket to the path where clients expect it.
     symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock"))
-        .map_err(io_error("link the node's socket"))?;
+        .map_err(io_error("create a symlink to the node's socket"))?;
     Ok(socket_dir)
 }
 
