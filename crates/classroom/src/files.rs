@@ -62,7 +62,10 @@ impl Files {
         let before = self.all.get(&path).map_or(0, Vec::len);
         if self.all.len() == limits::FILES || self.bytes - before + content.len() > limits::FILES_BYTES {
             let limit = format!("at most {} files and {} MiB in total", limits::FILES, limits::FILES_BYTES >> 20);
-            return reject(format!("`{shown}` exceeds the limit on file count or total size"), &limit);
+            return reject(
+                format!("with `{shown}` included, the number of files or their total size exceeds the limit"),
+                &limit,
+            );
         }
         self.bytes = self.bytes - before + content.len();
         self.all.insert(path, content);

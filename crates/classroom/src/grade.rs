@@ -298,7 +298,7 @@ fn advice_for(name: &str, ran: &Ran) -> Option<Diagnostic> {
                     "a command that prints once and exits, without `--follow`, `watch` or `top`"
                 }
                 () if has(&["service"]) && !has(&["--detach", "-d"]) => {
-                    "`--detach`, which does not wait for the service's tasks"
+                    "the `--detach` flag, so that the command exits without waiting for the service's tasks"
                 }
                 () => "a command that exits on its own",
             },

@@ -102,7 +102,7 @@ pub fn collect(
             if *claimed {
                 // Students see this note too, so it doesn't name the other submissions.
                 let what = format!(
-                    "this submission is attributed to `{id}` only by the id in its sheet, \
+                    "this submission might not be from `{id}`: only its sheet names that student, \
                      and {others} other submission(s) use the same id"
                 );
                 submission.notes.push(Diagnostic::new(&submission.name, 1, what, "a unique id for each student"));
@@ -131,7 +131,7 @@ fn number_attempts<'a>(assignment: &Assignment, attempts: impl Iterator<Item = &
             &submission.name,
             1,
             what,
-            "a submission within the deadline and the attempt limit; this one is not graded",
+            "a submission within the deadline and the attempt limit; this submission is not graded",
         ));
     }
     if assignment.keep == Keep::Last {
@@ -158,7 +158,10 @@ fn parse_submission(
     let mut attachments = Files::new();
     match find_sheet(&files) {
         None => {
-            let expected = format!("`{}` with the answers, either on its own or in a folder or .zip", sheet::FILE);
+            let expected = format!(
+                "a `{}` file that contains the answers (it can be inside a folder or a .zip archive)",
+                sheet::FILE
+            );
             notes.push(Diagnostic::new(&name, 1, "no answer sheet found", expected));
         }
         Some(path) => {
@@ -186,14 +189,14 @@ fn parse_submission(
     let by_claim = claimed.as_ref().and_then(|id| roster.find(id).or_else(|| roster.named_in(id)));
     if let (Some(named), Some(claimed)) = (named, by_claim.filter(|student| Some(*student) != named)) {
         let what = format!(
-            "the file or folder name identifies the student `{}`, but the sheet says `{}`",
+            "the submission is named after the student `{}`, but its sheet has the student id `{}`",
             named.id, claimed.id
         );
         notes.push(Diagnostic::new(
             &name,
             1,
             what,
-            "the same student in both places; the grade goes to the student in the file or folder name",
+            "the sheet's student id to match the file or folder name; the grade goes to the student that the file or folder is named after",
         ));
     }
     let student = named.or(by_claim).cloned().unwrap_or_else(|| {
@@ -213,7 +216,7 @@ fn parse_submission(
     if notes.len() > limits::NOTES {
         let what = format!("{} more problems", notes.len() - limits::NOTES);
         notes.truncate(limits::NOTES);
-        notes.push(Diagnostic::new(&name, 1, what, "fix the problems above first"));
+        notes.push(Diagnostic::new(&name, 1, what, "the problems above to be fixed first; the rest are then shown"));
     }
     // Ignore a sheet that was written for another assignment, because it answers different questions.
     let other = |sheet: &Sheet| sheet.assignment.as_ref().is_some_and(|id| *id != assignment.id);

@@ -210,11 +210,11 @@ fn sheet_problems_are_reported_with_their_line() {
     assert_eq!(read("# Hello\n\n```\ndocker ps\n```\n").1, ["3: this code block has no exercise id"]);
     assert_eq!(
         read("- assignment: week-2\n```console {step=open}\nmanager1$ a\n```\n").1,
-        ["1: this sheet is for the assignment `week-2`"]
+        ["1: this sheet is for a different assignment, `week-2`"]
     );
     assert_eq!(
         read("- Edition: old\n```console {step=open}\nmanager1$ a\n```\n").1,
-        ["1: this sheet is for another version of the assignment, edition `old`, so its exercises may differ"]
+        ["1: this sheet is for a different edition of the assignment (`old`), so the exercises may not match"]
     );
     let (sheet, message) = read(
         "```console {step=opne}\nmanager1$ a\n```\n```console {step=open}\nmanager1$ b “x”\n```\n```console {step=open}\n$ c\n```\n",
@@ -223,7 +223,7 @@ fn sheet_problems_are_reported_with_their_line() {
         message,
         [
             "1: no exercise `opne` in this assignment",
-            "5: the command contains `“`, probably from a word processor, which the shell doesn't understand",
+            "5: the command contains `“`, a character that the shell doesn't understand (a word processor probably inserted it)",
             "7: duplicate answer to `open`"
         ]
     );

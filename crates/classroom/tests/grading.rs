@@ -144,12 +144,12 @@ fn bad_input_is_reported_and_does_not_block_other_grades() {
         (file("bob", b""), "bob:1: the file is empty"),
         (
             file("bob.md", b"- Assignment: `week-2`\n```console {step=open}\nmanager1$ a\n```"),
-            "bob.md:1: this sheet is for the assignment `week-2`",
+            "bob.md:1: this sheet is for a different assignment, `week-2`",
         ),
         (file("zed.md", b"```console {step=open}\nmanager1$ a\n```"), "zed.md:1: `zed` is not in the roster"),
         (
             file("bob.md", b"- Student: ada\n```console {step=open}\nmanager1$ a\n```"),
-            "bob.md:1: the file or folder name identifies the student `bob`, but the sheet says `ada`",
+            "bob.md:1: the submission is named after the student `bob`, but its sheet has the student id `ada`",
         ),
         (RawSubmission { name: "bob".into(), submitted: None, content: link }, "bob:1: `sheet.md` is a link"),
     ];

@@ -13,8 +13,12 @@ pub fn copy(source: &Source, step: &str, name: &str) -> Result<Files, Vec<Diagno
     let lab = lab::parse(&source.chapter_path, &source.chapter, &source.lab_path, &source.lab)?;
     if lab.step(step).is_none() {
         let ids = lab.steps.iter().map(|step| step.id.as_str());
-        let found =
-            Diagnostic::new(&source.lab_path, 1, format!("unknown step `{step}`"), "an exercise of this chapter");
+        let found = Diagnostic::new(
+            &source.lab_path,
+            1,
+            format!("unknown step `{step}`"),
+            "the id of an exercise in the chapter that you are copying from",
+        );
         return Err(vec![found.did_you_mean(step, ids)]);
     }
     let mut wanted: Vec<&str> = lab.prerequisites(step).iter().map(|step| step.id.as_str()).collect();

@@ -158,7 +158,7 @@ impl Assignment {
                         path,
                         line,
                         format!("{what} is visible to students here"),
-                        "no solutions, hidden checks or secrets in the handout; change this text or what it reveals",
+                        "a handout that gives nothing away; change either this text or the solution, check or secret that it matches",
                     ));
                 }
             }

@@ -133,7 +133,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         let line = top.line_of("variant", &sink);
         sink.report(
             line,
-            "[variant] needs a secret, but it's missing or too short",
+            "[variant] needs a secret, but `secret.txt` is missing or too short",
             "a `secret.txt` file with at least 16 random characters",
         );
     }
@@ -155,7 +155,11 @@ fn version(top: &Table<'_, '_>, sink: &mut Sink<'_>) {
     } else if top.integer("format_version", 0..=i64::MAX, sink).is_some_and(|version| version != FORMAT_VERSION) {
         let line = top.line_of("format_version", sink);
         let text = "unsupported `format_version`";
-        sink.report(line, text, "`format_version = 1`, or a newer swarmlab");
+        sink.report(
+            line,
+            text,
+            "`format_version = 1`; if this file was written for a newer swarmlab, upgrade swarmlab",
+        );
     }
 }
 

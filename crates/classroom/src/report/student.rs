@@ -19,7 +19,9 @@ pub fn markdown(assignment: &Assignment, edition: &Edition, grade: &Grade) -> St
         match late.percent {
             _ if late.closed => out.push_str(", after submissions had closed."),
             0 => out.push('.'),
-            percent => out.push_str(&format!(", so {percent}% of the {} points earned was deducted.", grade.earned)),
+            percent => {
+                out.push_str(&format!(", so you lose {percent}% of the {} points that you earned.", grade.earned));
+            }
         }
     }
     out.push_str(match grade.standing {
@@ -102,7 +104,7 @@ fn exercise_section(assignment: &Assignment, definition: &Exercise, exercise: &E
     out.push('\n');
     if exercise.points.is_none() {
         out.push_str(
-            "A technical problem prevented grading this exercise. It will be graded again, at no cost to you.\n",
+            "This exercise couldn't be graded because of a technical problem. Your answer will be graded again, with no penalty.\n",
         );
         return out;
     }
@@ -159,7 +161,7 @@ fn check_item(check: &CheckGrade) -> String {
                 out.push_str(&format!("  - why: {}\n", code(why.trim())));
             }
             if let Some(command) = hint.command {
-                out.push_str(&format!("  - look at it yourself: {}\n", code(command)));
+                out.push_str(&format!("  - to see for yourself, run: {}\n", code(command)));
             }
             out
         }
@@ -172,7 +174,8 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
         return "This exercise was not answered.".to_owned();
     }
     if exercise.points.is_none() {
-        return "A technical problem prevented grading this exercise. It will be graded again.".to_owned();
+        return "This exercise couldn't be graded because of a technical problem. Your answer will be graded again."
+            .to_owned();
     }
     let failed = exercise.checks.iter().filter(|check| check.report.status == Status::Fail);
     let (hidden, open): (Vec<_>, Vec<_>) = failed.partition(|check| check.hidden);
@@ -200,7 +203,7 @@ fn book_reference(assignment: &Assignment, definition: &Exercise) -> String {
     let section = if step.section.is_empty() { String::new() } else { format!(", “{}”", plain(&step.section)) };
     let location = format!("{}{section}", plain(&lab.title));
     if assignment.book.is_empty() {
-        return format!("{location} ({} of the book)", code(&lab.id));
+        return format!("{location} (see {} in the book)", code(&lab.id));
     }
     // Derive the anchor from the heading as mdBook does.
     let anchor: String = step

@@ -89,14 +89,15 @@ fn needs_attention(class: &ClassGrades) -> Markup {
     });
     let other_variant = per_student(&|grade| {
         let owners = grade.fits.iter().take(5).map(|id| link(id));
-        (!grade.fits.is_empty())
-            .then(|| html! { "the answers use the names and numbers assigned to " (commas(owners)) })
+        (!grade.fits.is_empty()).then(
+            || html! { "the answers use values from the version of the exercises that was given to " (commas(owners)) },
+        )
     });
     let similar = class.alike.iter().map(|alike| {
         let [first, second] = &alike.students;
         html! {
-            (link(first)) " and " (link(second)) ": " (alike.percent) "% overlap in text that few other students wrote"
-            details { summary { "rarest shared lines" } pre { @for line in &alike.lines { (line) "\n" } } }
+            (link(first)) " and " (link(second)) ": " (alike.percent) "% overlap between their sheets (unusual text counts more than common text)"
+            details { summary { "the most unusual lines that both students wrote" } pre { @for line in &alike.lines { (line) "\n" } } }
         }
     });
     let stuck = class.stuck.iter().map(|stuck| {
@@ -114,8 +115,8 @@ fn needs_attention(class: &ClassGrades) -> Markup {
     });
     let mut lists = vec![
         ("Technical problem: grade these again", failed),
-        ("Not readable: ask for a resubmission", unreadable),
-        ("Written for another student's version of the exercises", other_variant),
+        ("Unreadable submissions: ask these students to resubmit", unreadable),
+        ("Answers that match another student's version of the exercises", other_variant),
         ("Suspiciously similar", similar.collect()),
         ("Stuck: several failed attempts", stuck.collect()),
         ("Late", late),

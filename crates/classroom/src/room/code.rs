@@ -74,7 +74,8 @@ impl FromStr for Code {
                 other => other,
             };
             let value = DIGITS.iter().position(|known| char::from(*known) == digit);
-            let value = value.ok_or_else(|| format!("`{}` is not valid in a class code", typed.escape_default()))?;
+            let value = value
+                .ok_or_else(|| format!("the character `{}` is not valid in a class code", typed.escape_default()))?;
             count += 1;
             if count > LENGTH {
                 break;
@@ -185,7 +186,7 @@ mod tests {
             ("a b/Y00G-40R4-0M37-ZW01-2209", "before the `/`"),
             ("h/Y00G-40R4", "this one has 8"),
             ("h/Y00G-40R4-0M37-ZW01-2209-2209", "this one has more"),
-            ("h/Y00G-40R4-0M37-ZW01-220!", "`!` is not valid in a class code"),
+            ("h/Y00G-40R4-0M37-ZW01-220!", "the character `!` is not valid in a class code"),
         ] {
             let message = typed.parse::<Invitation>().unwrap_err();
             assert!(message.contains(why) && message.contains("looks like `192.168.1.5:7788/"), "{typed}: {message}");

@@ -113,14 +113,14 @@ pub struct Reply {
 /// Returns the privacy notice that students see before anything is sent, with one line per item or paragraph.
 pub fn notice(title: &str, address: &str) -> String {
     format!(
-        "This is the class `{title}`. While you are in it, your teacher sees:\n\n\
-         - your name, as you type it now\n\
+        "You are about to join the class `{title}`. While you are in the class, your teacher sees:\n\n\
+         - your name, as you enter it when joining\n\
          - the chapter and step that you are on\n\
-         - for each step, whether it is unfinished, solved by you, solved by `swarmlab solve` or skipped, \
+         - for each step: its status (unfinished, solved by you, solved with `swarmlab solve`, or skipped), \
          how often its check failed, and how often you asked for a hint\n\
          - whether your hand is up (`swarmlab hand`)\n\n\
-         A random id is included so that you are recognised when you come back. Nothing else is sent: none of your commands, \
+         A random id is also sent, so that you are recognised when you reconnect. Nothing else is sent: none of your commands, \
          none of their output, and nothing about this machine. The data is encrypted and sent only to {address}. \
-         Run `swarmlab class leave` to leave the class and delete your data from it."
+         Run `swarmlab class leave` to leave the class and delete the data that you sent."
     )
 }

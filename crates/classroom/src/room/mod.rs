@@ -149,7 +149,7 @@ impl Room {
 
     fn update_student(&mut self, state: &State, now: i64) -> Result<Reply, String> {
         if !is_id(&state.student) || !is_id(&state.chapter) || state.steps.len() > limits::STEPS {
-            return Err("the progress update has an invalid student or chapter id, or too many steps".to_owned());
+            return Err("the student's progress update was rejected: it has an invalid student id, an invalid chapter id or too many steps".to_owned());
         }
         if self.left.contains(&state.student) {
             return Err("this student has left the class".to_owned());

@@ -43,7 +43,7 @@ impl Room {
             main data-version=(self.version()) {
                 section.named { h2 { "Who needs help" } div id="help" { (help(self, now)) } }
                 section {
-                    h2 { "Where the class is" }
+                    h2 { "Class progress" }
                     div id="most" { (busiest_steps(self)) }
                     p.find.named hidden {
                         label for="find" { "Find" }
@@ -51,7 +51,7 @@ impl Room {
                         label for="order" { "Order" }
                         select id="order" {
                             option value="name" { "by name" }
-                            option value="place" { "furthest behind first" }
+                            option value="place" { "by progress, lowest first" }
                         }
                     }
                     div.map.room role="region" aria-label="Students and steps" tabindex="0" {

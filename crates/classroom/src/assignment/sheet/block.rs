@@ -121,7 +121,7 @@ impl Block<'_> {
                     self.note(
                         notes,
                         line_index,
-                        "this line starts with `#`, so it is a comment and its command is not run",
+                        "the command on this line is not run, because the leading `#` makes the line a comment",
                         &self.expected_prompt(),
                     );
                 }
@@ -192,7 +192,8 @@ impl Block<'_> {
             }
         }
         if script.in_here_document() || lines.iter().skip(confirmed_len).any(|line| !line.trim().is_empty()) {
-            let expected = "a closing quote, `done` or `fi`, or the here-document's delimiter on a line of its own";
+            let expected =
+                "the rest of the command, such as a closing quote, `done`, `fi`, or the line that ends a here-document";
             self.note(notes, *next - 1, "this command is incomplete", expected);
         }
         lines.truncate(confirmed_len);
@@ -224,7 +225,7 @@ impl Block<'_> {
                 _ => {
                     if !noted && syntax && TYPOGRAPHIC.contains(c) {
                         let what = format!(
-                            "the command contains `{c}`, probably from a word processor, which the shell doesn't understand"
+                            "the command contains `{c}`, a character that the shell doesn't understand (a word processor probably inserted it)"
                         );
                         self.note(notes, line, &what, "plain quotes, hyphens and spaces");
                         noted = true;

@@ -85,19 +85,19 @@ impl Sheet {
         sheet.read_head(text);
         let mut report = |line, what: String, expected: &str| found.push(Diagnostic::new(path, line, what, expected));
         if let Some(other) = sheet.assignment.as_ref().filter(|id| **id != assignment.id) {
-            let what = format!("this sheet is for the assignment `{}`", cut(other, 60));
-            report(line_of(text, "assignment"), what, &format!("a sheet for `{}`", assignment.id));
+            let what = format!("this sheet is for a different assignment, `{}`", cut(other, 60));
+            report(line_of(text, "assignment"), what, &format!("a sheet for the assignment `{}`", assignment.id));
         }
         let other = sheet.edition.as_ref().filter(|edition| **edition != assignment.edition);
         if let Some(other) = other.filter(|_| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id)) {
             let what = format!(
-                "this sheet is for another version of the assignment, edition `{}`, so its exercises may differ",
+                "this sheet is for a different edition of the assignment (`{}`), so the exercises may not match",
                 cut(other, 60)
             );
             report(
                 line_of(text, "edition"),
                 what,
-                &format!("a sheet for edition `{}`, the version that is being graded", assignment.edition),
+                &format!("a sheet for the edition that is being graded (`{}`)", assignment.edition),
             );
         }
         if answers.is_empty() {
@@ -115,7 +115,7 @@ impl Sheet {
         } else {
             for line in stray_commands(text, assignment, edition) {
                 let what = "this command is outside the exercise blocks, so it is not run".to_owned();
-                report(line, what, "commands inside a block that starts with `{step=...}`, as in the handout");
+                report(line, what, "every command to be in a code block that has `{step=...}` on its opening line");
             }
         }
         let known: Vec<&str> = assignment.exercises().collect();
@@ -130,7 +130,8 @@ impl Sheet {
             if let Some(before) = sheet.answers.get_mut(&answer.step) {
                 if !before.is_empty() && !answer.commands.is_empty() {
                     let what = format!("duplicate answer to `{}`", answer.step);
-                    let expected = "one block for each exercise; the commands of both blocks are run in order";
+                    let expected =
+                        "only one code block per exercise; the duplicate's commands are run after the earlier answer's";
                     found.push(Diagnostic::new(path, answer.line, what, expected));
                 }
                 before.extend(answer.commands);
@@ -149,7 +150,7 @@ impl Sheet {
         visit_blocks(path, text, edition, |_, block| {
             let fence = lines.get(block.first_line - 2).and_then(|fence| fence.split_once('}'));
             if fence.is_some_and(|(_, after)| !after.trim().is_empty()) {
-                let what = "there is text on the code block's opening line, and it is not run";
+                let what = "the extra text on this code block's opening line is not run as a command";
                 found.push(Diagnostic::new(
                     path,
                     block.first_line - 1,
