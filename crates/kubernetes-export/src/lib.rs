@@ -48,7 +48,8 @@ pub fn manifests(file: &File, open: &dyn Fn(&str) -> Result<Vec<u8>, ExportError
         let object_name = kubernetes_name(name);
         let from = definition["file"].as_str().map_or("...", |path| path);
         export.notes.insert(format!(
-            "secret {name}: create it with kubectl create secret generic {object_name} --from-file={object_name}={from}"
+            "secret {name}: create it with `kubectl create secret generic {object_name} \
+             --from-file={object_name}={from}`"
         ));
     }
     if file.networks.len() > 1 || file.networks.values().any(|network| network["internal"] == true) {
@@ -263,7 +264,7 @@ impl Export {
             let (user, group) = user.split_once(':').map_or((user, None), |(user, group)| (user, Some(group)));
             match user.parse::<u32>() {
                 Ok(number) => security["runAsUser"] = number.into(),
-                Err(_) => self.note(name, "the user name was not converted, because runAsUser needs a numeric ID"),
+                Err(_) => self.note(name, "`user` was not converted; runAsUser needs a numeric ID, not a name"),
             }
             if let Some(group) = group.and_then(|group| group.parse::<u32>().ok()) {
                 security["runAsGroup"] = group.into();

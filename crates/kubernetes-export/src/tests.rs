@@ -55,7 +55,7 @@ fn secrets_are_named_and_never_shown() {
     );
     assert_eq!(
         notes,
-        ["secret db_key: create it with kubectl create secret generic db-key --from-file=db-key=/lab/key"]
+        ["secret db_key: create it with `kubectl create secret generic db-key --from-file=db-key=/lab/key`"]
     );
     assert_eq!(all["ConfigMap/menu"]["data"]["menu"], "content of /lab/menu");
     assert!(!all.contains_key("Secret/db-key"));

@@ -28,7 +28,7 @@ impl Consent {
         let more = objects.len().saturating_sub(MAX_LISTED);
         let more = if more > 0 { format!("\n  and {more} more") } else { String::new() };
         let message = format!(
-            "The cluster has to be rebuilt. You would lose what you created outside the lab's steps:{shown}{more}"
+            "The cluster has to be rebuilt. You would lose these things that you added to the lab:{shown}{more}"
         );
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
             return Err(CliError::NeedsConsent(message));

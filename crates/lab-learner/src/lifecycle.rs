@@ -62,7 +62,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     let points: u32 = lab.steps.iter().filter(is_done).map(|step| step.points).sum();
     if request.fresh && points > 0 {
         let points = count(points as usize, "point");
-        request.consent.confirm(&format!("`--fresh` discards your progress in {}, including {points}.", lab.id))?;
+        request.consent.confirm(&format!("`--fresh` resets your progress in {}. You lose {points}.", lab.id))?;
     }
     let mut leaves_other_lab = false;
     if let Ok(open) = previous.open() {
@@ -96,7 +96,7 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     if wants_old_disks && previous.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab.id))? {
         eprintln!(
             "The disks of {} are gone, so the files, volumes and services that you created are lost. \
-             Your progress is kept, and the lab is rebuilt on new nodes.",
+             Your progress is kept, and swarmlab will now rebuild the lab on new nodes.",
             lab.id
         );
     }
@@ -168,7 +168,7 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
     if let Some(welcome) = class_welcome.filter(|welcome| welcome.chapter.is_none()) {
         let title = &welcome.title;
         return Err(CliError::usage(format!(
-            "this class is working on the assignment `{title}`; run this command in your handout folder"
+            "this class is working on the assignment `{title}`; run this command in the assignment's handout folder"
         )));
     }
     let chapter = request.chapter.or(class_welcome.and_then(|welcome| welcome.chapter.as_deref()));

@@ -48,7 +48,7 @@ pub enum ProgressError {
         why: io::Error,
     },
     /// The file can't be parsed.
-    #[error("the progress file {} is damaged ({why}); fix it, or move it away to start over", path.display())]
+    #[error("the progress file {} is damaged ({why}); fix it, or rename it to start over", path.display())]
     Damaged {
         /// The file.
         path: PathBuf,

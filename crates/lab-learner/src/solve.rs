@@ -25,12 +25,12 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
     }
     restore::start_down_nodes(active, step)?;
     if let Some(missing) = missing_after_convergence(active, step)? {
-        say!("{} isn't set up. It requires:\n  {}", heading(step), missing.words);
-        say!("The lab has to be reset to the state in which this step begins.");
+        say!("{} isn't set up. It needs this starting state:\n  {}", heading(step), missing.words);
+        say!("The lab has to be reset to this step's starting state.");
         restore::rebuild_before(active, step, consent)?;
     } else if let Some(before) = active.open_prerequisite(step) {
         say!("{} depends on {}, which isn't done yet.", heading(step), heading(before));
-        say!("The lab has to be rebuilt by running the earlier steps.");
+        say!("swarmlab has to rebuild the lab and run the earlier steps first.");
         restore::rebuild_before(active, step, consent)?;
     }
     say!("{}", heading(step));

@@ -67,7 +67,7 @@ fn boot_cluster(active: &ActiveLab, spec: &ClusterSpec) -> Result<(), CliError> 
 pub fn start_daemon(cluster: &str) -> Result<(), CliError> {
     let dir = state::base_dir().map_err(engine::EngineError::from)?.join(cluster);
     let start = || background::command("attendant", &dir)?.current_dir("/").spawn();
-    start().map(drop).map_err(CliError::io("start the lab daemon"))
+    start().map(drop).map_err(CliError::io("cannot start the lab daemon"))
 }
 
 /// Returns the steps to run on a fresh cluster to get back to where the learner left off: the completed steps and their
@@ -168,7 +168,8 @@ fn replay(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     let (completed, rest) = steps.split_at(started.saturating_sub(1));
     finish(active, completed)?;
     Err(CliError::usage(format!(
-        "{} failed while swarmlab was running it to prepare the lab: {reason}\nThe lab stopped at that step. Run `swarmlab start {} --fresh` to start over.",
+        "cannot prepare the lab, because {} failed: {reason}\nThe remaining steps weren't run. Run `swarmlab start {} \
+         --fresh` to start over.",
         rest.first().map(super::heading).unwrap_or_default(),
         active.lab.id,
     )))

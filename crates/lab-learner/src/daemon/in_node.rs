@@ -26,8 +26,9 @@ pub fn main(args: &[OsString]) -> Option<ExitCode> {
     let node = nix::unistd::gethostname().unwrap_or_default().to_string_lossy().into_owned();
     if !control_socket::allowed(&words) {
         eprintln!(
-            "swarmlab: this is {node}, a node of the lab. Here you can run `swarmlab check [STEP]`, `hint [STEP]`, \
-             `status` and `hand`.\nRun `swarmlab {}` on your own machine; type `exit` to leave this node.",
+            "swarmlab: this is {node}, a node of the lab. The only swarmlab commands that work here are \
+             `check [STEP]`, `hint [STEP]`, `status` and `hand`.\n\
+             Run `swarmlab {}` on your own machine; type `exit` to leave this node.",
             words.join(" ")
         );
         return Some(ExitCode::from(2));

@@ -62,7 +62,7 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     let (existing, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
     let student = options.student.clone().or_else(|| assignment.student.clone()).or(existing.student.clone());
     let student = student
-        .or_else(|| ask("Your student id in your course system: "))
+        .or_else(|| ask("Enter the student id that you use in this course: "))
         .ok_or_else(|| CliError::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
     Notes::read(&handout_dir)?;
     record_or_warn(|recorder| recorder.collect());
@@ -113,7 +113,7 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     }
     let empty = choices.iter().filter(|choice| choice.candidates[0].commands.is_empty()).count();
     if empty > 0 {
-        say!("\n{} without an answer.", count(empty, "exercise"));
+        say!("\nYou have {} without an answer.", count(empty, "exercise"));
     }
     if options.confirm && std::io::stdin().is_terminal() {
         let answer = ask(&format!("\nPack the current version of {} into the .zip to hand in? [Y/n] ", path.display()))
@@ -219,8 +219,8 @@ fn write_sheet(handout_dir: &Path, old: &str, new: &str) -> Result<(), CliError>
     // before writing it.
     classroom::decode(sheet::FILE, new.as_bytes()).map_err(|diagnostic| {
         CliError::usage(format!(
-            "the recorded commands exceed the limits of the answer sheet ({}), so nothing was changed. Write the \
-             longest answer into sheet.md by hand, and put large files in the same folder",
+            "your recorded commands don't fit in sheet.md ({}), so the file wasn't changed. Write a shorter version \
+             of your longest answer in sheet.md by hand, and save any large files next to sheet.md",
             diagnostic.found
         ))
     })?;

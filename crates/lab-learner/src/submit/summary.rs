@@ -19,7 +19,7 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     if answer.commands.is_empty() {
         say!("  (no answer; run `swarmlab start {id}` to start this exercise)");
         if solved {
-            say!("  The lab counts this exercise as solved, but no commands were recorded for it in this folder.");
+            say!("  This exercise is marked as solved, but this folder has no recorded commands for it.");
         }
         return;
     }
@@ -36,15 +36,15 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
         }
         Origin::SheetAndNewer => {
             say!(
-                "  Your edits in sheet.md were kept, and the commands that you typed after the last `submit` were \
-                 added."
+                "  Your edits in sheet.md were kept, and the commands that you have typed since the last `swarmlab \
+                 submit` were added to the answer."
             )
         }
         Origin::Sheet if work.has_unused_work() => {
             say!("  This is the answer that you wrote in sheet.md. It leaves out commands that you typed in the lab.");
             say!(
-                "  To hand in the commands from the lab instead, clear this answer in sheet.md, or run `swarmlab \
-                 submit --anew`."
+                "  To hand in the commands that you typed in the lab instead, clear this answer in sheet.md, or run \
+                 `swarmlab submit --anew`."
             );
         }
         _ => {}
@@ -58,13 +58,14 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     if print_replay(choice, replay) {
         if !solved {
             say!(
-                "  You don't need to pass `swarmlab check` in your lab: your answer just passed on a fresh cluster, \
-                 which is how it will be graded."
+                "  `swarmlab check` hasn't passed for this exercise in your lab, but that doesn't matter. Grading \
+                 uses a fresh cluster, and your answer just passed on a fresh cluster."
             );
         }
     } else if solved && replay.checks.iter().any(|check| check.status == Status::Fail) {
         say!(
-            "  Your lab counted this exercise as solved, but your answer fails on a fresh cluster, where it is graded."
+            "  Your lab counted this exercise as solved, but your answer fails on a fresh cluster like the one used \
+             for grading."
         );
         say!("  {}", difference(answer.origin, work, replay, !gaps.is_empty()));
         say!("  Fix the answer in sheet.md, or run `swarmlab start {id} --fresh` and solve the exercise again.");
@@ -116,8 +117,9 @@ fn difference(origin: Origin, work: &Work<'_>, replay: &Replay, has_gaps: bool) 
         Origin::Sheet | Origin::SheetAndNewer => "The answer in sheet.md differs from what you typed in the lab.",
         Origin::Attempt(_) if has_gaps => "Part of your work wasn't recorded; see the warning above.",
         Origin::Attempt(_) => {
-            "Either a later command undid your solution, or the solution depends on something that differs on fresh machines, \
-             such as the node that a task runs on or a change made outside the lab's shells."
+            "One of your later commands may have undone your solution. Your solution may also depend on something \
+             that is different on a fresh cluster, such as which node runs a task, or a change that you made outside \
+             the lab's shells."
         }
     }
     .to_owned()

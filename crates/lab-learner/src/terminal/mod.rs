@@ -37,12 +37,12 @@ pub enum OpenError {
     #[error(transparent)]
     Io(#[from] std::io::Error),
     /// The terminal's file descriptor can't be duplicated.
-    #[error("can't duplicate the shell's terminal: {0}")]
+    #[error("can't duplicate the file descriptor of the shell's terminal: {0}")]
     Duplicate(std::io::Error),
     /// A browser page asked for a shell on the learner's machine. This is refused, because the book was loaded with
     /// `--labs` and may contain untrusted scripts.
     #[error(
-        "This book was loaded with `--labs`, so for safety it gets no shell on your machine.\n\
+        "For safety, a workbook loaded with `--labs` can't open a shell on your machine.\n\
          Use your own terminal instead."
     )]
     UntrustedBook,

@@ -32,5 +32,5 @@ pub fn is_unseen(step: &Step, state: StepState) -> bool {
 
 /// Returns the message for [`WatchEvent::NotSetUp`].
 pub fn not_set_up_message(missing: &str) -> String {
-    format!("This check passes only because the exercise isn't set up yet. It needs this starting state: {missing}")
+    format!("This check doesn't count yet, because the exercise isn't set up. Its starting state must be: {missing}")
 }

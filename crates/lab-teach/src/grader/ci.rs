@@ -62,6 +62,6 @@ pub fn generate(system: System, assignment_dir: &Path, out: &Path) -> Result<Str
     let to = out.join("swarmlab");
     replace(&to, &program).map_err(CliError::io("cannot copy the swarmlab binary"))?;
     fs::set_permissions(&to, fs::Permissions::from_mode(0o755))
-        .map_err(CliError::io("cannot make the copy of swarmlab executable"))?;
+        .map_err(CliError::io("cannot set execute permission on the copied swarmlab binary"))?;
     Ok(format!("{}: {instructions}", out.display()))
 }

@@ -47,8 +47,7 @@ impl ReplayCache {
     pub fn put(&self, key: &str, replay: &Replay) -> io::Result<()> {
         if let Err(error) = FORMAT.read::<File<Replay>>(&self.path(key)) {
             return Err(io::Error::other(
-                error
-                    .with_remedy("delete the file; until you do, this answer's commands run again each time you grade"),
+                error.with_remedy("delete the file. Until then, the result for this answer can't be cached"),
             ));
         }
         let file = File { format_version: FORMAT.version, replay };

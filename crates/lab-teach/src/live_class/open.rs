@@ -100,7 +100,7 @@ async fn run_server(
     };
     let mut reached = if ip.is_unspecified() { addresses::local_addresses() } else { vec![ip] };
     if reached.is_empty() {
-        eprintln!("This machine isn't connected to a network, so only labs on this machine can join.");
+        eprintln!("This machine isn't connected to a network, so students on other machines can't join.");
         reached.push(Ipv4Addr::LOCALHOST.into());
     }
     let code = saved.code()?;

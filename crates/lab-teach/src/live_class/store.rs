@@ -78,7 +78,7 @@ impl ClassStore {
     /// an error, because opening a new class would overwrite it.
     pub fn last(&self) -> Result<Option<SavedClass>, CliError> {
         let remedy =
-            "rename or move the file; `swarmlab class open` then opens a new class, which students have to join again";
+            "rename the file and run `swarmlab class open` again. This opens a new class, so students have to rejoin";
         let read = || {
             let Some(saved) = FORMAT.read::<SavedClass>(&self.path)? else { return Ok(None) };
             saved.identity.server().map_err(|error| FORMAT.damaged(&self.path, error))?;

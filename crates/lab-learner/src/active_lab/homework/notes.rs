@@ -85,11 +85,11 @@ impl Notes {
         }
         let path = folder.join(FILE);
         let refuse =
-            |reason: String| CliError::usage(format!("{}, the record of your commands, {reason}", path.display()));
+            |reason: String| CliError::usage(format!("the log of your commands ({}) {reason}", path.display()));
         let damaged = |reason: &dyn std::fmt::Display| {
             refuse(format!(
-                "is damaged ({reason}). Fix the file, or move it away to start a new record. The answers in sheet.md \
-                 aren't affected"
+                "is damaged ({reason}). Fix the file, or rename it to start a new log. The answers in sheet.md aren't \
+                 affected"
             ))
         };
         let mut bytes = Vec::new();
@@ -127,7 +127,7 @@ impl Notes {
             let bytes = serde_json::to_vec(&notes).map_err(|error| failed(&error))?;
             if bytes.len() > MAX_BYTES {
                 return Err(failed(
-                    &"the file has reached its size limit. Run `swarmlab submit`, then move the file away",
+                    &"the file has reached its size limit. Run `swarmlab submit`, then rename the file",
                 ));
             }
             replace(&path, &bytes).map_err(|error| failed(&error))?;

@@ -35,7 +35,7 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
         return Ok(());
     }
     eprintln!(
-        "Replaying {}: running your commands again on a fresh cluster, as your teacher will for grading ...",
+        "Replaying {}: running your commands on a fresh cluster, the same way they will be graded ...",
         lab_runner::report::count(todo.len(), "answer")
     );
     let engine = engine::by_name(engine)?;
