@@ -354,7 +354,8 @@ impl FaultAction {
                 }
                 if from.is_empty() {
                     return Err(EngineError::Spec(
-                        "a partition needs at least one node on each side, but the other side is empty".to_owned(),
+                        "a partition needs nodes on both sides; one side has all the nodes but the other side is empty"
+                            .to_owned(),
                     ));
                 }
                 Fault::Partition { nodes, from }
@@ -409,7 +410,8 @@ pub fn describe_down_node(down: &crate::engine::DownNode) -> String {
 }
 
 /// The text that is shown instead of a powered-off node's name when the learner has to find out which node it is.
-pub const HIDDEN_NODE: &str = "a node is switched off; its name is hidden because finding it is part of the exercise";
+pub const HIDDEN_NODE: &str =
+    "a node is switched off; the exercise asks you to find that node, so its name isn't shown";
 
 /// Formats the output of `swarmlab fault ls`. If `hides_nodes` is set, the names of nodes that are down are left out.
 pub fn list(broken: &FaultState, format: Format, hides_nodes: bool) -> String {

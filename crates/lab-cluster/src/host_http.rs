@@ -112,7 +112,7 @@ fn warn_port_in_use(published: u16, port: u16) {
     static WARNED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     if WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(published) {
         eprintln!(
-            "note: port {published} on this machine is in use by another program; you can reach the lab's port at http://localhost:{port}/"
+            "note: port {published} on this machine is in use by another program; to reach the lab's port {published}, use http://localhost:{port}/"
         );
     }
 }

@@ -186,10 +186,11 @@ fn lock_machine(socket: &Path) -> Result<UnixListener, NodeError> {
     if is_serving(socket) {
         return Err(NodeError::SocketInUse(socket.to_owned()));
     }
-    let name = SocketAddr::from_abstract_name(LOCK_NAME).map_err(io_error("invalid name for the lock socket"))?;
+    let name = SocketAddr::from_abstract_name(LOCK_NAME)
+        .map_err(io_error("invalid name for the socket that limits this machine to one node"))?;
     UnixListener::bind_addr(&name).map_err(|error| match error.kind() {
         ErrorKind::AddrInUse => NodeError::AlreadyANode,
-        _ => io_error("cannot bind the lock socket")(error),
+        _ => io_error("cannot bind the socket that limits this machine to one node")(error),
     })
 }
 

@@ -99,7 +99,7 @@ fn system() -> Finding {
     if name != "Linux" {
         return Finding::missing(
             "system",
-            format!("{name} {release}: nodes and containers need a Linux kernel"),
+            format!("this machine runs {name} {release}, but nodes and containers need a Linux kernel"),
             "run swarmlab in a Linux virtual machine, such as WSL 2 on Windows or Lima on macOS",
         );
     }
@@ -135,8 +135,8 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         ),
         "proc" | "sysfs" | "devpts" => Finding::missing(
             static_id(name),
-            format!("couldn't mount a new instance of this file system: {why}"),
-            "this happens inside containers that hide parts of /proc or /sys: run swarmlab outside the container, or start the \
+            format!("couldn't mount a new {name} file system: {why}"),
+            "the mount fails inside containers that hide parts of /proc or /sys: run swarmlab outside the container, or start the \
              container with --privileged (Docker: also --security-opt systempaths=unconfined)",
         ),
         "bridge" => Finding::missing("bridge", seen, load("bridge", "CONFIG_BRIDGE")),
@@ -154,13 +154,13 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         "nft-conntrack" => Finding::note("nft-conntrack", networks(&seen), load("nft_ct", "CONFIG_NFT_CT")),
         "netem" => Finding::note(
             "netem",
-            format!("{seen}; `swarmlab fault delay` delays packets in user space instead"),
+            format!("{seen}; without netem, `swarmlab fault delay` delays packets in user space"),
             NETEM_REMEDY,
         ),
         _ => Finding::note(
             "tap",
             format!(
-                "{seen}; encrypted networks need a TAP device, and so does `swarmlab fault delay` if netem is missing"
+                "{seen}; encrypted networks need a TAP device. `swarmlab fault delay` also needs TAP if the kernel lacks netem"
             ),
             tap_remedy(why),
         ),
@@ -225,15 +225,15 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
             format!(
                 "to allow user namespaces for swarmlab only: echo 'abi <abi/4.0>, include <tunables/global> profile swarmlab {binary} \
                  flags=(unconfined) {{ userns, }}' | sudo tee /etc/apparmor.d/swarmlab && sudo apparmor_parser -r \
-                 /etc/apparmor.d/swarmlab; or for all programs: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
+                 /etc/apparmor.d/swarmlab; to allow them for all programs instead: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
             ),
         );
     }
     Finding::missing(
         id,
         seen.to_owned(),
-        "the known sysctl settings allow namespaces, so a container or a security policy must be blocking them: run swarmlab outside \
-         of the container, start the container with --privileged, or run swarmlab as root",
+        "a container or a security policy is probably blocking namespaces, because the usual sysctl settings allow them: run \
+         swarmlab outside the container, start the container with --privileged, or run swarmlab as root",
     )
 }
 
@@ -278,7 +278,8 @@ fn limits() -> Finding {
     Finding::note(
         "cgroups",
         "without root privileges, memory and CPU limits are accepted but not enforced: a lab can use all of this machine's memory",
-        "no action is needed for your own labs; run as root to enforce limits or to run untrusted commands",
+        "you can ignore this note when you work through the labs yourself; run swarmlab as root to enforce limits or to run \
+         untrusted commands",
     )
 }
 
@@ -299,7 +300,7 @@ fn users() -> Finding {
     Finding::note(
         "user-ids",
         format!("{missing}: every user in a container is mapped to the container's root user"),
-        "the labs don't need this; to enable other users anyway: sudo apt-get install uidmap && sudo usermod --add-subuids \
+        "the labs work without non-root users in containers; to enable such users: sudo apt-get install uidmap && sudo usermod --add-subuids \
          100000-165535 --add-subgids 100000-165535 $USER",
     )
 }

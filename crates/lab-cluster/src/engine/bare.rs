@@ -17,7 +17,7 @@ impl Engine for Bare {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
-        Some(format!("the bare engine runs no daemon on its nodes, so it doesn't support `{feature}`"))
+        Some(format!("`--engine bare` doesn't support `{feature}`, because its nodes run no Docker daemon"))
     }
 
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {

@@ -193,9 +193,10 @@ fn explain(error: SandboxError) -> EngineError {
     missing.push(machine::Finding {
         id: "page",
         severity: machine::Severity::Missing,
-        what: "alternative: the book's web edition runs its labs in the browser, with nothing to install".into(),
-        remedy: "ask your teacher for the web edition's URL; \"On the web\" in README.md explains how to publish it"
-            .into(),
+        what: "you can use the book's web edition instead, which runs the labs in your browser".into(),
+        remedy:
+            "ask your teacher for the web edition's URL, or publish your own copy (see \"On the web\" in README.md)"
+                .into(),
     });
     missing.extend(local_docker::instead());
     EngineError::Machine(missing)
@@ -337,15 +338,12 @@ impl Cluster for SandboxCluster {
         let (running, mut streams) = if options.tty {
             spec.env.push(("TERM".into(), "xterm".into()));
             let mut running = self.sandbox.spawn(node, &spec)?;
-            let terminal = running
-                .take_terminal()
-                .ok_or_else(|| SandboxError::Remote("the node didn't return a terminal for the command".into()))?;
-            let input = options
-                .stdin
-                .is_some()
-                .then(|| terminal.try_clone())
-                .transpose()
-                .map_err(|source| SandboxError::Io { what: "use the command's terminal".into(), source })?;
+            let terminal = running.take_terminal().ok_or_else(|| {
+                SandboxError::Remote("the node didn't allocate a terminal (TTY) for the command".into())
+            })?;
+            let input = options.stdin.is_some().then(|| terminal.try_clone()).transpose().map_err(|source| {
+                SandboxError::Io { what: "duplicate the file descriptor of the command's terminal".into(), source }
+            })?;
             (running, Streams::new(input, terminal, None, options))
         } else {
             let (stdin_read, stdin) = pipe()?;

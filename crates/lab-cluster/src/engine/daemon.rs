@@ -72,14 +72,14 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
         EngineError::Sandbox(SandboxError::Io { what: format!("{what} of node {}", node.name), source })
     };
     let log = dir.join("daemon.log");
-    let out = File::options().create(true).append(true).open(&log).map_err(|error| io("open the log", error))?;
+    let out = File::options().create(true).append(true).open(&log).map_err(|error| io("open the daemon log", error))?;
     let input = dir.join("daemon.json");
     let input = fs::write(&input, config).and_then(|()| File::open(&input));
-    let input = input.map_err(|error| io("write the configuration", error))?;
+    let input = input.map_err(|error| io("write the daemon configuration", error))?;
     let socket = dir.join("docker.sock");
     // Remove the socket of a previous run.
     let _ = fs::remove_file(&socket);
-    let listener = UnixListener::bind(&socket).map_err(|error| io("open the socket", error))?;
+    let listener = UnixListener::bind(&socket).map_err(|error| io("create the Docker socket", error))?;
     let running = sandbox.spawn(
         &node.name,
         &SpawnSpec {
@@ -101,7 +101,7 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
 /// Runs a command in the same namespaces as the node's daemon, and waits for it. Fails if the command fails.
 pub fn run_beside(sandbox: &Sandbox, node: &str, argv: Vec<String>) -> Result<(), SandboxError> {
     let log = File::options().append(true).open(sandbox.node_dir(node).join("daemon.log"));
-    let log = log.map_err(|source| SandboxError::Io { what: format!("open the log of node {node}"), source })?;
+    let log = log.map_err(|source| SandboxError::Io { what: format!("open the daemon log of node {node}"), source })?;
     let (files, cwd, line) = (vec![log.as_fd(); 3], PathBuf::from("/"), argv.join(" "));
     let spec = SpawnSpec { argv, env: Vec::new(), cwd, who: Who::Daemon, tty: None, keep: false, files };
     match sandbox.spawn(node, &spec)?.finish()? {
@@ -127,15 +127,15 @@ impl Starting {
                 if fds[0].any().unwrap_or(false) {
                     return Err(self.died());
                 }
-                Err(self.failed(format!("its Docker socket isn't responding: {error}")))
+                Err(self.failed(format!("the daemon's Docker socket isn't responding: {error}")))
             }
         }
     }
 
     fn died(&self) -> EngineError {
         match self.running.finish() {
-            Ok(code) => self.failed(format!("its daemon exited with code {code}")),
-            Err(error) => self.failed(format!("its daemon exited: {error}")),
+            Ok(code) => self.failed(format!("the daemon exited with code {code}")),
+            Err(error) => self.failed(format!("the daemon exited, and its exit code couldn't be read: {error}")),
         }
     }
 

@@ -53,7 +53,7 @@ pub fn form_swarm(
         swarm["JoinTokens"][role].as_str().map(str::to_owned).ok_or_else(|| EngineError::Api {
             node: first.node.name.clone(),
             what: "GET /swarm".into(),
-            why: format!("the response has no join token for a {role}"),
+            why: format!("Docker's response has no {role} join token"),
         })
     };
     let (manager, worker) = (token("Manager")?, token("Worker")?);

@@ -15,11 +15,15 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 /// Suggests the `docker` engine to a user who can't create namespaces, if a usable Docker Engine is running.
 pub fn instead() -> Option<Finding> {
     usable().ok()?;
-    let remedy = if cfg!(feature = "docker") { "" } else { "cargo build --release --features docker, then " };
+    let remedy = if cfg!(feature = "docker") {
+        ""
+    } else {
+        "rebuild swarmlab with `cargo build --release --features docker`, then "
+    };
     Some(Finding {
         id: "docker",
         severity: Severity::Missing,
-        what: "alternative: Docker is running here, so the nodes can run as Docker containers".into(),
+        what: "Docker is running on this machine, so you can run the nodes as Docker containers instead".into(),
         remedy: format!("{remedy}run the same command with --engine docker"),
     })
 }
@@ -30,7 +34,10 @@ fn missing(what: String, remedy: &str) -> Finding {
 
 /// Returns a [`Finding`] saying that swarmlab was built without the `docker` feature.
 pub fn not_built() -> Finding {
-    missing("this swarmlab was built without the docker engine".into(), "cargo build --release --features docker")
+    missing(
+        "swarmlab was built without support for `--engine docker`".into(),
+        "cargo build --release --features docker",
+    )
 }
 
 /// Returns the address of the learner's Docker Engine, if it can run nodes.
@@ -43,12 +50,15 @@ pub fn usable() -> Result<String, Finding> {
 /// Checks that the Docker Engine at `host` can run nodes.
 fn check(host: &str) -> Result<(), Finding> {
     let Some(socket) = host.strip_prefix("unix://").map(Path::new) else {
-        let what =
-            format!("Docker is at {host}, but it must be local so that its containers can use this machine's programs");
+        let what = format!(
+            "`docker` connects to {host}, but the lab needs a local Docker Engine because the nodes use this machine's programs"
+        );
         return Err(missing(what, "unset DOCKER_HOST, or run `docker context use default`"));
     };
     if state::base_dir().is_ok_and(|base| socket.starts_with(base)) {
-        let what = format!("{host} is a lab node, not your own Docker Engine");
+        let what = format!(
+            "`docker` connects to {host}, which is the socket of a lab node rather than your own Docker Engine"
+        );
         return Err(missing(what, "unset DOCKER_HOST"));
     }
     if let Err(error) = UnixStream::connect(socket) {

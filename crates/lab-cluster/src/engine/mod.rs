@@ -151,7 +151,7 @@ impl ClusterSpec {
         }
         if self.managers == 0 && self.workers > 0 && self.form_swarm {
             return Err(EngineError::Spec(
-                "workers need a manager to join: add at least one manager, or use --plain for standalone engines"
+                "workers need a manager to join: add at least one manager, or use --plain to start nodes without a swarm"
                     .into(),
             ));
         }
@@ -289,7 +289,7 @@ fn suggestion(node: &str, known: &[String]) -> String {
 }
 
 fn tail(log: &str) -> String {
-    if log.trim().is_empty() { String::new() } else { format!("; its log ends with:\n{}", log.trim_end()) }
+    if log.trim().is_empty() { String::new() } else { format!("; the daemon's log ends with:\n{}", log.trim_end()) }
 }
 
 /// A command for a node.
@@ -418,7 +418,7 @@ pub trait Cluster: Send + Sync {
 
     /// Starts a command in a node with no input, and returns a pipe with its combined stdout and stderr.
     fn start(&self, _node: &str, _argv: &[String]) -> Result<(Running, PipeReader), EngineError> {
-        Err(EngineError::Spec(format!("the {} engine can't stream a command's output", self.engine())))
+        Err(EngineError::Spec(format!("`--engine {}` can't stream a command's output", self.engine())))
     }
 
     /// Runs an interactive shell on this process's terminal and returns its exit code.
@@ -427,7 +427,10 @@ pub trait Cluster: Send + Sync {
     /// Opens an interactive shell with extra environment variables, on a new terminal whose size is given as (rows,
     /// columns). The caller displays the terminal.
     fn open_shell(&self, _node: &str, _size: (u16, u16), _env: &[(String, String)]) -> Result<NodeShell, EngineError> {
-        Err(EngineError::Spec(format!("the {} engine can't open a shell in a built-in terminal", self.engine())))
+        Err(EngineError::Spec(format!(
+            "`--engine {}` can't open a shell in swarmlab's built-in terminal",
+            self.engine()
+        )))
     }
 
     /// Simulates a power loss: kills all of the node's processes and keeps its disk.
@@ -453,7 +456,7 @@ pub trait Cluster: Send + Sync {
 
     /// Returns the error for an engine that can't access its nodes' disks.
     fn without_disks(&self) -> EngineError {
-        EngineError::Spec(format!("the {} engine can't access its nodes' disks", self.engine()))
+        EngineError::Spec(format!("`--engine {}` can't access the nodes' disks", self.engine()))
     }
 
     /// Injects a network fault. On failure, nothing changes.
@@ -484,7 +487,7 @@ pub trait Cluster: Send + Sync {
 
     /// Returns the error for an engine that doesn't control its nodes' network.
     fn without_faults(&self) -> EngineError {
-        EngineError::Spec(format!("the {} engine doesn't support network faults", self.engine()))
+        EngineError::Spec(format!("`--engine {}` doesn't support network faults", self.engine()))
     }
 
     /// Copies the cluster's disks and state to a new directory. The cluster must be idle and must not be [running

@@ -47,7 +47,7 @@ fn start(sandbox: &Sandbox, node: &str, size: (u16, u16), spec: SpawnSpec<'_>) -
     let mut running = sandbox.spawn(node, &SpawnSpec { tty: Some(size), ..spec })?;
     let terminal = running
         .take_terminal()
-        .ok_or_else(|| SandboxError::Remote("the node didn't return a terminal for the shell".into()))?;
+        .ok_or_else(|| SandboxError::Remote("the node didn't allocate a terminal (TTY) for the shell".into()))?;
     Ok(NodeShell { terminal, running })
 }
 

@@ -95,7 +95,7 @@ impl SavedState {
             false => cluster.kill_node(&down.name),
         });
         for error in faults.chain(nodes).filter_map(Result::err) {
-            eprintln!("couldn't reapply a fault: {error}");
+            eprintln!("couldn't restore a simulated fault that was active when the lab stopped: {error}");
         }
     }
 

@@ -65,8 +65,8 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
     if !daemon.keeps_disks() || saved.engine.as_ref().is_some_and(|engine| engine != daemon.engine()) {
         let engine = saved.engine.as_deref().unwrap_or("embedded");
         return Err(SandboxError::Refused(format!(
-            "this lab's disks were written by the {engine} engine, and the {} engine can't use them. \
-             Run `swarmlab start --engine {engine}` to resume it, or `swarmlab stop --discard` to delete its disks",
+            "this lab's disks were created with `--engine {engine}` and can't be used with `--engine {}`. \
+             Run `swarmlab start --engine {engine}` to resume the lab, or `swarmlab stop --discard` to delete its disks",
             daemon.engine()
         )));
     }
@@ -102,7 +102,7 @@ pub fn move_to_persistent(store: &DiskStore) {
                 eprintln!("Moved the disks of {name} to {to}, where they survive logout and reboot.");
                 if let Some(path) = displaced {
                     eprintln!(
-                        "Another lab with the same name was already in that directory, so it was moved to {}.",
+                        "The destination already held the disks of another lab with the same name. Those disks are now in {}.",
                         path.display()
                     );
                 }

@@ -28,9 +28,9 @@ pub enum TargetError {
     Net(#[from] overlay_network::NetError),
     #[error("couldn't inspect the network: {0}")]
     InspectNetwork(ApiError),
-    #[error("{0} has no namespace on this node, because no task on this node uses that network")]
+    #[error("the {0} isn't set up on this node, because none of the node's tasks use it")]
     NoNamespace(String),
-    #[error("{0} has no network namespace or bridge of its own, so there is nothing to show")]
+    #[error("the {0} has no namespace or bridge of its own, so there is nothing to show")]
     UnsupportedDriver(String),
     #[error("no network `{name}` on this node{suggestion}")]
     NoSuchNetwork { name: String, suggestion: String },

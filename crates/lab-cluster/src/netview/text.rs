@@ -31,7 +31,7 @@ pub fn page(target: &Target, view: &View) -> String {
         };
         vec![entry.mac.clone(), entry.dev.clone(), to, entry.state.to_owned()]
     });
-    section(&mut page, "forwarding (MAC -> port, node)", aligned(forwarding));
+    section(&mut page, "forwarding (MAC -> bridge port or node)", aligned(forwarding));
     let namespaces = target.namespaces.iter().map(|(file, network)| {
         vec![file.clone(), network.as_ref().map(|name| format!("network {name}")).unwrap_or_default()]
     });
@@ -218,7 +218,7 @@ routes
 neighbours (address -> MAC)
   10.0.1.4  02:42:0a:00:01:04  vxlan0  permanent
 
-forwarding (MAC -> port, node)
+forwarding (MAC -> bridge port or node)
   02:42:0a:00:01:04  vxlan0  to node 10.77.0.12  static
 
 table inet swarmlab {

@@ -71,7 +71,7 @@ fn with_container(id: Option<&str>, ask: impl AsyncFnOnce(Option<&Container>) ->
     match runtime() {
         Ok(runtime) => match runtime.block_on(ask(container.as_ref())) {
             Some(()) => ExitCode::SUCCESS,
-            None => fail("couldn't serialize the result"),
+            None => fail("couldn't serialize the probe's result"),
         },
         Err(why) => fail(&why),
     }

@@ -38,7 +38,7 @@ impl Engine for Docker {
         let host = usable.map_err(|finding| EngineError::Machine(vec![finding]))?;
         if spec.strict {
             return Err(EngineError::Spec(
-                "the docker engine can't run untrusted commands: use --engine embedded".into(),
+                "`--engine docker` can't run untrusted commands: use `--engine embedded`".into(),
             ));
         }
         let supervisor = Supervisor { mode: &[MODE], env: vec![("DOCKER_HOST", host)] };

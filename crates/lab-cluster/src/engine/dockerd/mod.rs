@@ -42,8 +42,8 @@ impl Engine for Dockerd {
     fn lacks(&self, feature: &str) -> Option<String> {
         match feature {
             "vip" => (!has_module("ip_vs") && !Path::new("/proc/net/ip_vs").exists()).then(|| {
-                "Docker Engine needs IPVS for virtual IPs and published ports, and this kernel has \
-                 none"
+                "Docker Engine needs IPVS for virtual IPs and published ports, and this kernel doesn't \
+                 support IPVS"
                     .to_owned()
             }),
             "encryption" => (!has_module("esp4")).then(|| {
@@ -173,7 +173,7 @@ impl Daemon for Daemons {
         let archive = self.archive()?;
         api::upload(socket, "/images/load?quiet=1", archive, LOAD_TIMEOUT).map(drop).map_err(|error| EngineError::Api {
             node: node.name.clone(),
-            what: "load the lab images".into(),
+            what: "couldn't load the lab images".into(),
             why: error.to_string(),
         })
     }

@@ -1,4 +1,4 @@
-//! The error type for requests to an external swarm.
+//! The error type for requests to a remote swarm.
 
 use std::path::PathBuf;
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use lab_sandbox::SandboxError;
 
-/// An error from using an external swarm.
+/// An error from using a remote swarm.
 #[derive(Debug, thiserror::Error)]
 pub enum RemoteError {
     #[error("{0}")]
@@ -27,7 +27,7 @@ pub enum RemoteError {
     #[error("{message} (HTTP {status})")]
     ListNodes { status: StatusCode, message: String },
     #[error(
-        "the swarm already has a {kind} named `{name}`, and the chapter uses that name. {owner}: remove it \
+        "the swarm already has a {kind} named `{name}`, and the chapter needs that name. {owner}. Remove the {kind} \
              (`docker {kind} rm {name}`), or use another swarm"
     )]
     NameTaken { kind: &'static str, name: String, owner: String },
@@ -43,6 +43,8 @@ pub enum RemoteError {
     InUse { path: String, message: String },
     #[error("the cleanup thread panicked")]
     CleanupPanicked,
-    #[error("{error}. To list the leftover objects: docker ({kinds}) ls --filter label={label}")]
+    #[error(
+        "{error}. To list the leftover objects, run `docker TYPE ls --filter label={label}`, where TYPE is one of {kinds}"
+    )]
     Leftovers { error: Box<Self>, kinds: String, label: String },
 }

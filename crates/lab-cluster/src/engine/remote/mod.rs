@@ -41,7 +41,7 @@ impl Engine for Remote {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
-        Some(format!("`{feature}` can't be checked on an external swarm"))
+        Some(format!("`{feature}` can't be checked on a remote swarm"))
     }
 
     fn check_name_conflicts(&self, words: &BTreeSet<&str>) -> Result<(), EngineError> {
@@ -57,9 +57,11 @@ impl Engine for Remote {
                     }
                     let owner = match kind.run(&object) {
                         Some(run) => {
-                            format!("It belongs to another lab, which was killed or is still running ({LABEL}={run})")
+                            format!(
+                                "The name is used by another lab ({LABEL}={run}), which is still running or was killed before it could clean up"
+                            )
                         }
-                        None => "It doesn't belong to the lab, so it wasn't changed".to_owned(),
+                        None => "No lab created that object, so swarmlab left it unchanged".to_owned(),
                     };
                     return Err(RemoteError::NameTaken { kind: kind.word(), name: name.to_owned(), owner });
                 }
@@ -71,13 +73,13 @@ impl Engine for Remote {
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
         if spec.lifetime == Lifetime::Detached {
             return Err(EngineError::Spec(
-                "a lab on an external swarm can't keep running after swarmlab exits: use `swarmlab run` without --keep"
+                "a lab on a remote swarm can't keep running after swarmlab exits: use `swarmlab run` without --keep"
                     .into(),
             ));
         }
         if !spec.form_swarm {
             return Err(EngineError::Spec(
-                "this chapter creates its own swarm, so it can't use an existing one".into(),
+                "this chapter can't run on a remote swarm, because its steps create a new swarm".into(),
             ));
         }
         let swarm = find()?;
@@ -139,7 +141,7 @@ async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(External
     Ok((ExternalSwarm { same_machines: names == wanted && nodes.len() == wanted.len() }, loaded_images))
 }
 
-/// An external swarm that a lab is using.
+/// A remote swarm that a lab is using.
 struct RemoteCluster {
     /// The proxy to the swarm. This field is declared first, so that the proxy is closed before the sandbox is dropped.
     proxy: Proxy,
@@ -150,7 +152,7 @@ struct RemoteCluster {
 
 impl RemoteCluster {
     fn power_unsupported(&self) -> EngineError {
-        EngineError::Spec("can't kill, pause or start the nodes of an external swarm".into())
+        EngineError::Spec("can't kill, pause or start the nodes of a remote swarm".into())
     }
 }
 

@@ -1,4 +1,4 @@
-//! A filtering proxy between a lab's commands and an external swarm. It shows only the objects that this lab run
+//! A filtering proxy between a lab's commands and a remote swarm. It shows only the objects that this lab run
 //! created, and protects all other objects from changes. [`rules`] decides what is allowed.
 
 use std::io;
@@ -163,7 +163,7 @@ impl State {
         let query = head.uri.query().map(|query| format!("?{query}")).unwrap_or_default();
         let Some(call) = rules::classify(method.as_str(), &path) else {
             let message = format!(
-                "{method} {path}: on an external swarm, a lab can only use services, networks, secrets and configs"
+                "{method} {path}: on a remote swarm, a lab can only use services, networks, secrets and configs"
             );
             return Err((StatusCode::FORBIDDEN, message));
         };
@@ -262,8 +262,7 @@ impl State {
             }
             let (_, owned) = self.find(Kind::Network, &format!("/networks/{network}"), &network).await?;
             if !owned {
-                let message =
-                    format!("on an external swarm, a lab can only use networks that it created, not {network}");
+                let message = format!("on a remote swarm, a lab can only use networks that it created, not {network}");
                 return Err((StatusCode::FORBIDDEN, message));
             }
         }

@@ -1,4 +1,4 @@
-//! Decides which requests a lab may send to an external swarm, and which objects belong to one run of a lab. This
+//! Decides which requests a lab may send to a remote swarm, and which objects belong to one run of a lab. This
 //! module does no I/O.
 //!
 //! An object belongs to a run if it has the run's label. Labs may be untrusted, so they aren't allowed to see or change
@@ -148,9 +148,9 @@ fn is_empty(value: &Value) -> bool {
 pub enum Forbidden {
     #[error("the request body isn't a JSON object")]
     NotAnObject,
-    #[error("on an external swarm, a lab can only create overlay networks: use `--driver overlay`")]
+    #[error("on a remote swarm, a lab can only create overlay networks: use `--driver overlay`")]
     NetworkDriver,
-    #[error("on an external swarm, a lab can't use {0}")]
+    #[error("on a remote swarm, a lab can't use {0}")]
     Feature(&'static str),
 }
 
@@ -177,7 +177,7 @@ fn find_violation(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden
             "capabilityadd" | "seccomp" | "apparmor" | "pluginspec" | "networkattachmentspec" => {
                 (!is_empty(value)).then_some("extra privileges")
             }
-            "runtime" => (!is_empty(value) && value != "container").then_some("runtimes other than containers"),
+            "runtime" => (!is_empty(value) && value != "container").then_some("a task runtime other than `container`"),
             "replicas" | "totalcompletions" | "maxconcurrent" => {
                 value.as_u64().is_some_and(|count| count > MAX_REPLICAS).then_some("more than 100 replicas")
             }

@@ -1,4 +1,4 @@
-//! An HTTP client for a manager of an external swarm.
+//! An HTTP client for a manager of a remote swarm.
 
 use std::time::Duration;
 
