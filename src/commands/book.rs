@@ -47,15 +47,15 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     match &args.action {
         Action::Build { dest, online } => {
             if let Some(machine) = online.as_ref().filter(|machine| !online::is_machine(machine)) {
-                let why = "no machine image found; run `book/online/make` in a swarmlab checkout, and pass the \
-                     path that it prints to --online";
+                let why = "no virtual machine image found; build one with `book/online/make` in a swarmlab \
+                     checkout, then set --online to the path that the script prints";
                 return Err(CliError::usage(format!("{}: {why}", machine.display())));
             }
             let dest = dest.clone().or_else(|| content.folder().is_none().then(|| PathBuf::from("swarmlab-book")));
             let built = build(&content, dest.as_deref(), true)?;
             if let Some(machine) = online {
                 online::add_machine(&built, machine)
-                    .map_err(CliError::io("cannot copy the machine image into the book"))?;
+                    .map_err(CliError::io("cannot copy the virtual machine image into the book"))?;
                 say!("Built the book in {}. Upload that directory to any static web host.", built.display());
                 return Ok(ExitCode::SUCCESS);
             }
@@ -72,7 +72,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             for broken in &found.broken {
                 say!("{broken}");
             }
-            say!("{} pages, {} links and images, {} broken", found.pages, found.links, found.broken.len());
+            say!("Checked {} pages with {} links and images: {} broken", found.pages, found.links, found.broken.len());
             Ok(if found.broken.is_empty() { ExitCode::SUCCESS } else { ExitCode::from(1) })
         }
     }

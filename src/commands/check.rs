@@ -39,7 +39,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let homework = active.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.show_checks) {
         return Err(CliError::usage(
-            "this assignment doesn't show whether an exercise is solved; run `swarmlab submit` when you're done",
+            "your teacher has turned off `swarmlab check` for this assignment; run `swarmlab submit` when you're done",
         ));
     }
     let cluster = active.cluster()?;
@@ -88,7 +88,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         }
         (Status::Fail, None) => {
             if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
-                say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
+                say!("\nThis exercise isn't set up yet. It needs this starting state:\n  {}", missing.words);
                 say!(
                     "This exercise depends on earlier steps. Run `swarmlab reset {}` to have them done for you.",
                     step.number
@@ -123,7 +123,10 @@ fn print_next_exercise(active: &ActiveLab, homework: &Homework, step: &Step) {
     match homework.exercises().get(position.map_or(0, |at| at + 1)) {
         Some(next) => say!("\nAll visible checks pass. Run `swarmlab start {}` for the next exercise.", next.id),
         None => {
-            say!("\nAll visible checks pass. That was the last exercise; run `swarmlab submit` to pack your answers.")
+            say!(
+                "\nAll visible checks pass. That was the last exercise; run `swarmlab submit` to create the .zip \
+                 that you hand in."
+            )
         }
     }
 }
@@ -151,7 +154,10 @@ fn credit_step(active: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Re
         }
         Credit::Given | Credit::NotRun => return Ok(true),
     };
-    say!("\nThese checks pass only because the exercise isn't set up yet. It requires:");
+    say!(
+        "\nThis doesn't count as solved: the checks pass only because the exercise isn't set up yet.\n\
+         The lab must first be in this starting state:"
+    );
     say!("  {missing}");
     say!("This exercise depends on earlier steps. Run `swarmlab reset {}` to have them done for you.", step.number);
     Ok(false)

@@ -205,7 +205,10 @@ fn verify(assignment_dir: &Path, content: &Content, variants: usize, jobs: Jobs)
             }
             Err(error) => {
                 let unsupported = matches!(error, StartError::Unsupported(_));
-                say!("  WRONG: {}{error}", if unsupported { "it can't be verified on this machine: " } else { "" });
+                say!(
+                    "  WRONG: {}{error}",
+                    if unsupported { "this exercise can't be verified on this machine: " } else { "" }
+                );
                 problems += 1;
             }
         }
@@ -215,10 +218,10 @@ fn verify(assignment_dir: &Path, content: &Content, variants: usize, jobs: Jobs)
         }
     }
     for leak in &leaks {
-        say!("\nWRONG: the handout leaks information: {leak}");
+        say!("\nWRONG: the handout reveals something that students shouldn't see: {leak}");
     }
     match problems {
-        0 => say!("\nEvery exercise can be solved, and its checks fail before the solution and pass after it."),
+        0 => say!("\nEvery exercise can be solved: its checks fail at first, and pass once the solution has run."),
         n => say!("\n{} found", count(n, "problem")),
     }
     Ok(if problems == 0 { ExitCode::SUCCESS } else { ExitCode::from(1) })
@@ -239,7 +242,7 @@ fn print_handouts(written: usize, out: &Path) {
         1 => say!("Wrote the handout to {}, as a folder and as a .zip", out.display()),
         many => {
             say!(
-                "Wrote the handouts to {}: one folder and one .zip per student ({})",
+                "Wrote the handouts to {}: one folder and one .zip for each of the {}",
                 out.display(),
                 count(many, "student")
             )

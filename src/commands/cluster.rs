@@ -126,7 +126,8 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
         Action::Up { name, managers, workers, plain, engine, election_timeout, foreground, strict, listen } => {
             if engine == "dockerd" && election_timeout.is_some() {
                 return Err(CliError::usage(
-                    "--election-timeout isn't supported with --engine dockerd, because Docker Engine always waits 10 s",
+                    "--election-timeout isn't supported with --engine dockerd, because Docker Engine's election \
+                     timeout is fixed at 10 s",
                 ));
             }
             let plain = plain.unwrap_or(0);
@@ -183,7 +184,10 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
 enum InvalidElectionTimeout {
     #[error("expected a number with a unit, such as 500ms")]
     Malformed,
-    #[error("must be at most {}, which is Docker Engine's timeout", lab::show_duration(lab::limits::ELECTION))]
+    #[error(
+        "must be at most {}, the election timeout that Docker Engine uses",
+        lab::show_duration(lab::limits::ELECTION)
+    )]
     TooLong,
 }
 

@@ -78,8 +78,8 @@ fn swarm(args: &Args) -> Result<(String, Vec<Docker>), CliError> {
                 return Ok((default_name, vec![remote_manager(&[])?]));
             }
             None => {
-                let message = "no swarm to show, because no lab is open; name a cluster from `swarmlab cluster ls`, or \
-                     pass a manager's address with --host";
+                let message = "cannot tell which swarm to show, because no lab is open; pass a cluster name (see \
+                     `swarmlab cluster ls`), or pass a manager's address with --host";
                 return Err(CliError::usage(message));
             }
         },

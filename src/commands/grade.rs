@@ -125,15 +125,15 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     interrupt::set_exit_message("run the same command again to resume");
     if !args.trusted && !lab_sandbox::state::privileged() {
         return Err(CliError::usage(
-            "grading needs root privileges to limit each answer's memory and disk use, because a bad answer could otherwise \
-             exhaust this machine's resources; run this with sudo, or add --trusted if you trust the students",
+            "grading needs root privileges to stop a student's commands from using up this machine's memory or disk \
+             space; run this command with sudo, or add --trusted if you trust the students",
         ));
     }
     let out = args.out.clone().unwrap_or_else(|| assignment_dir.join("grades"));
     let is_single = folder::is_single_submission(&args.folder, args.format.is_single() && args.student.is_none());
     if args.format.is_single() && !is_single && args.student.is_none() {
-        let text = "contains several submissions, but the chosen --format can report on only one; pass a single \
-                    submission or add --student ID";
+        let text = "this folder contains several submissions, but the chosen --format supports only one; pass a \
+                    single submission or add --student ID";
         return Err(CliError::usage(format!("{}: {text}", args.folder.display())));
     }
     let options = GradeOptions {
@@ -266,7 +266,7 @@ fn summary(grades: &ClassGrades, out: &Path) {
         }
     }
     if !grades.alike.is_empty() {
-        say!("  similar     {:>3}  see the report", count(grades.alike.len(), "pair"));
+        say!("  similar     {:>3}  see the report for the answers that look alike", count(grades.alike.len(), "pair"));
     }
     say!("  reports     {}", out.join(reports::PAGE).display());
     if of(Standing::Trouble).next().is_some() {

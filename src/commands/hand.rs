@@ -8,7 +8,8 @@ use lab_runner::error::CliError;
 /// Arguments of `swarmlab hand`.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "Your teacher sees your hand on the `swarmlab class open` page. This command also works inside a node."
+    after_help = "Your raised hand appears on your teacher's class page. You can also run this command in a shell on \
+     any of the lab's nodes."
 )]
 pub struct Args {
     /// Whether to raise or lower your hand

@@ -29,7 +29,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
         say!("\n{}.", describe_down_node(&down));
     }
     if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
-        say!("\nThis exercise isn't set up yet. It requires:\n  {}", missing.words);
+        say!("\nThis exercise isn't set up yet. It needs this starting state:\n  {}", missing.words);
         say!("Run `swarmlab reset {}` to have the earlier steps done for you.", step.number);
         return Ok(());
     }
@@ -57,7 +57,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
     }
     let costs = homework.as_ref().map_or(0, |homework| homework.class.assignment.hint_costs);
     if shown < step.hints.len() {
-        let costs = if costs > 0 { format!(" (it costs {costs}% of this exercise's points)") } else { String::new() };
+        let costs =
+            if costs > 0 { format!(" (each hint costs {costs}% of this exercise's points)") } else { String::new() };
         say!("\nRun `swarmlab hint` again for the next hint{costs}.");
     } else if homework.is_none() {
         say!("\nRun `swarmlab solve` to have this step done for you. It then counts as skipped.");

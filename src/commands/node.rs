@@ -12,10 +12,10 @@ use lab_teach::live_class::addresses;
 /// Arguments of `swarmlab node`.
 #[derive(Debug, clap::Args)]
 #[command(
-    after_help = "This is meant for teaching, not for production: anyone who can use the socket or run a container has \
-     root access to this machine. Ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp must be open between the \
-     machines. If this machine has several addresses, choose one with `docker swarm init --advertise-addr \
-     ADDRESS`."
+    after_help = "This command is meant for teaching, not for production: anyone who can use the node's Docker socket \
+     or run a container has root access to this machine. Ports 2377/tcp, 7946/tcp, 7946/udp and 4789/udp must be open \
+     between the machines in the swarm. If this machine has several addresses, choose one with `docker swarm init \
+     --advertise-addr ADDRESS`."
 )]
 pub struct Args {
     /// Node name in the swarm [default: this machine's hostname]
@@ -73,7 +73,7 @@ fn first_steps(addresses: &[IpAddr]) -> String {
     let others = match addresses {
         [_, others @ ..] if !others.is_empty() => {
             let others: Vec<String> = others.iter().map(IpAddr::to_string).collect();
-            format!("   # or {}: use the address that the other machines can reach", others.join(", "))
+            format!("   # if the other machines can't reach this address, try: {}", others.join(", "))
         }
         _ => String::new(),
     };
@@ -91,7 +91,9 @@ mod tests {
     fn first_steps_list_alternative_addresses() {
         let [one, two] = [[192, 168, 1, 5].into(), [10, 0, 0, 7].into()];
         assert!(first_steps(&[one]).starts_with("  docker swarm init --advertise-addr 192.168.1.5\n"));
-        assert!(first_steps(&[one, two]).contains("--advertise-addr 192.168.1.5   # or 10.0.0.7: use the address"));
+        assert!(first_steps(&[one, two]).contains(
+            "--advertise-addr 192.168.1.5   # if the other machines can't reach this address, try: 10.0.0.7"
+        ));
         assert!(first_steps(&[]).contains("--advertise-addr ADDRESS\n"));
     }
 }

@@ -43,7 +43,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let runtime = runtime.map_err(CliError::io("cannot start the server"))?;
     if let Some(line) = &args.line {
         let served = runtime.block_on(lab_web::serve_line(line, Source { content, named: None }));
-        return served.map_err(CliError::io("cannot serve the book over the serial line"));
+        return served.map_err(CliError::io("cannot serve the book over the serial device given with --line"));
     }
     let page = match &args.chapter {
         Some(chapter) => format!("{}.html", content.lab(chapter)?.1.id),

@@ -52,7 +52,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         true => match cluster.shell(&args.node) {
             Ok(KILLED) | Err(_) if std::io::stdin().is_terminal() => {
                 say!("\n{node} was powered off, so you're back on your own machine.", node = args.node);
-                say!("Run `swarmlab shell {}` to reconnect once it's running again.", args.node);
+                say!("Run `swarmlab shell {}` to reconnect once the node is running again.", args.node);
                 KILLED
             }
             result => result?,

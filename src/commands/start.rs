@@ -95,7 +95,10 @@ fn print_assignment(active: &ActiveLab, homework: &Homework, at: Option<&Step>) 
     }
     let attempts = notes.now.as_deref().map_or(0, |now| notes.attempts(now).len());
     if at.is_some() && attempts > 1 {
-        say!("\nThis is a new cluster. Your earlier work on this exercise is kept for `swarmlab submit`.");
+        say!(
+            "\nYou're starting this exercise again on a new cluster. Your earlier work is saved, and \
+             `swarmlab submit` can still use it."
+        );
     }
     say!("\n  nodes           {}", active.lab.cluster.nodes().join(", "));
     say!("  open a shell    swarmlab shell {}", active.lab.cluster.nodes().first().map_or("manager1", String::as_str));
@@ -110,7 +113,7 @@ fn print_assignment(active: &ActiveLab, homework: &Homework, at: Option<&Step>) 
     }
     print_class_hint(active);
     say!("  next exercise   swarmlab start EXERCISE");
-    say!("  hand it in      swarmlab submit, which writes what you typed into sheet.md");
+    say!("  hand in work    swarmlab submit (saves your commands in sheet.md)");
     print_forwards(&*active.cluster()?)?;
     let now = notes.now.as_deref().and_then(|id| homework.named(id).ok());
     let step = at.or_else(|| active.lab.step(&now?.step));

@@ -29,8 +29,8 @@ pub fn print(active: &ActiveLab, step: &Step) {
 pub fn no_swarm_message(step: &Step) -> String {
     let number = step.number;
     format!(
-        "The swarm no longer exists, because its managers have left it. Run `swarmlab reset {number}` to \
-         rebuild it as it was before this step."
+        "The swarm no longer exists, because all of its managers have left. Run `swarmlab reset {number}` to \
+         restore the swarm to its state at the start of this step."
     )
 }
 

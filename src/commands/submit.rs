@@ -9,9 +9,9 @@ use lab_runner::error::CliError;
 /// Arguments of `swarmlab submit`.
 #[derive(Debug, clap::Args)]
 #[command(after_help = "\
-Run it in your handout folder. It writes the commands that you typed in the lab, and the files that you edited there,
-into sheet.md. Answers that you edited by hand are kept. It then replays the sheet as your teacher will, shows the result, and
-packs the .zip that you hand in.")]
+Run this command in your handout folder. It fills in sheet.md with the commands that you typed and the files that you
+edited in the lab, but keeps any answers that you edited by hand. It then runs the answers in sheet.md, just as your
+teacher will, shows the result, and creates the .zip that you hand in.")]
 pub struct Args {
     /// Handout folder [default: the current folder]
     folder: Option<PathBuf>,

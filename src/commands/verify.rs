@@ -71,7 +71,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             problems += grade_answers(args, &content, &source, &lab, &*engine)?;
         }
         match problems {
-            0 if only_answers => say!("every answer gets the expected verdict\n"),
+            0 if only_answers => say!("every example answer passes or fails as expected\n"),
             0 => say!("every check fails before its step and passes after it\n"),
             n => say!("{} found\n", report::count(n, "problem")),
         }

@@ -52,10 +52,10 @@ pub const HELP: [(&str, &[HelpEntry]); 4] = [
     (
         "The step",
         &[
-            ("Enter", "type its command; press again to run it"),
+            ("Enter", "insert the command; press again to run"),
             ("n  p", "next step, previous step"),
             ("o", "choose from a list of all steps"),
-            ("h", "show a hint; press again for more"),
+            ("h", "show a hint; press again for another"),
             ("S", "solve the step (counts as skipped)"),
             ("R", "reset the step to try it again"),
         ],
@@ -68,7 +68,7 @@ pub const HELP: [(&str, &[HelpEntry]); 4] = [
             ("b", "scroll back through the output"),
             ("z", "zoom the focused pane in or out"),
             ("mouse", "drag to copy, middle-click to paste"),
-            ("Shift and mouse", "use your terminal's own selection"),
+            ("Shift and mouse", "select text with your terminal instead"),
         ],
     ),
     (

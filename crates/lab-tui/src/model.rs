@@ -357,11 +357,11 @@ impl Model {
     /// step. Returns `None` for an exercise.
     pub fn next_command(&self) -> Option<String> {
         match self.step().commands.len() {
-            _ if self.typed.is_some() => Some("runs the command".to_owned()),
+            _ if self.typed.is_some() => Some("run the command".to_owned()),
             0 => None,
-            total if self.command >= total => Some("continues".to_owned()),
-            1 => Some("types the command".to_owned()),
-            total => Some(format!("types command {} of {total}", self.command + 1)),
+            total if self.command >= total => Some("continue".to_owned()),
+            1 => Some("insert the command".to_owned()),
+            total => Some(format!("insert command {} of {total}", self.command + 1)),
         }
     }
 
@@ -408,7 +408,8 @@ impl Model {
     fn work(&mut self, work: Work) -> Vec<Effect> {
         if self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..))) {
             self.note = Some((
-                "Another `solve` or `reset` is still open. When it is done, press Enter in its tab.".to_owned(),
+                "A `solve` or `reset` tab is already open. Let it finish, then press Enter there to close it."
+                    .to_owned(),
                 Tone::Plain,
             ));
             return Vec::new();
@@ -473,7 +474,7 @@ impl Model {
             }
             WatchEvent::NotSetUp(step, missing) if step == self.at => {
                 let text = format!(
-                    "{} Do the earlier steps, or press Ctrl-G R to have them run for you.",
+                    "{} Do the earlier steps, or press Ctrl-G R and swarmlab will do them for you.",
                     not_set_up_message(&missing)
                 );
                 self.note = Some((text, Tone::Alert));

@@ -28,7 +28,7 @@ pub fn draw(model: &Model, symbols: &Symbols, buffer: &mut Buffer) -> bool {
 }
 
 fn help() -> Vec<Line<'static>> {
-    let text = " focuses the book. Then press one of these keys:";
+    let text = " switches to the book pane. Then press one of these:";
     let mut lines = vec![Line::from(vec![Span::styled("Ctrl-G", theme::STRONG), Span::raw(text)])];
     for (group, keys) in keys::HELP {
         lines.push(Line::styled(group, theme::TITLE));
@@ -75,12 +75,12 @@ fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
     let text = match work {
         Work::Solve => {
             format!(
-                "Run the solution to \"{title}\"? The step will count as skipped, and you may learn more by trying \
-                 again. If the cluster has to be rebuilt, you lose what you created outside the steps."
+                "Run the solution to \"{title}\"? The step will count as skipped. You may learn more by trying again \
+                 yourself. If the cluster has to be rebuilt, you lose anything you created that isn't part of a step."
             )
         }
         Work::Reset => {
-            format!("Reset \"{title}\" to try it again? You may lose what you created outside the steps.")
+            format!("Reset \"{title}\" to try it again? You may lose anything you created that isn't part of a step.")
         }
     };
     let mut lines = wrap(&[(text, theme::PLAIN)], width.min(56), &Vec::new(), &Vec::new());
@@ -120,6 +120,11 @@ fn frame(title: &str, lines: &[Line<'_>], symbols: &Symbols, buffer: &mut Buffer
         buffer.set_line(area.x + 2, y, line, width.saturating_sub(4));
     }
     if lines.len() > usize::from(height).saturating_sub(2) {
-        buffer.set_string(area.x + 2, bottom, format!(" {} enlarge the window for more ", symbols.cut), theme::FAINT);
+        buffer.set_string(
+            area.x + 2,
+            bottom,
+            format!(" {} enlarge the window to see more ", symbols.cut),
+            theme::FAINT,
+        );
     }
 }

@@ -120,7 +120,7 @@ impl Reader {
                 let node = if rest.is_empty() { "manager1" } else { rest };
                 print_line(&format!("Opening a shell on {node}. Type `exit` to return."));
                 self.active.cluster()?.shell(node)?;
-                print_line("Back in the book.");
+                print_line("Back in the workbook. The shell has exited.");
             }
             "answers" => self.answers(),
             "quit" | "q" | "exit" => return Ok(false),

@@ -120,7 +120,7 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
     workbook.act(&mut window, vec![Effect::Open(workbook.model.tab)]);
     let result = workbook.event_loop(&mut window, &receiver);
     drop(window);
-    result.map_err(CliError::io("cannot draw on the terminal"))
+    result.map_err(CliError::io("cannot display the workbook in the terminal"))
 }
 
 impl Workbook {

@@ -131,7 +131,7 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
     let headers = request.headers();
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
     if headers.get(ORIGIN).is_none_or(|origin| origin.as_bytes() != format!("http://{host}").as_bytes()) {
-        return text(StatusCode::FORBIDDEN, "Only the book's own pages can connect to its labs.\n");
+        return text(StatusCode::FORBIDDEN, "Only pages from this server can connect to the labs.\n");
     }
     let Some(key) = headers.get(SEC_WEBSOCKET_KEY).cloned() else {
         return text(StatusCode::BAD_REQUEST, "This endpoint accepts only WebSocket connections.\n");
@@ -188,7 +188,7 @@ async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<Ap
                     Ok(request) => app.handle(request),
                     // The page was loaded from an older version of swarmlab, so ask the reader to reload it.
                     Err(error) => {
-                        let text = serde_json::json!({ "trouble": format!("the server didn't understand this page's request; reload the page: {error}") });
+                        let text = serde_json::json!({ "trouble": format!("the server didn't understand this page's request ({error}); reload the page") });
                         socket.send(Message::text(text.to_string())).await?;
                     }
                 },

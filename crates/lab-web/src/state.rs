@@ -348,7 +348,7 @@ impl AppState {
                 let text = format!(
                     "The lab for {other} is running. You can stop it now and resume it later where you left off."
                 );
-                ask(&text, &format!("Stop that lab and open {}", open.chapter), "instead");
+                ask(&text, &format!("Stop {other} and open {}", open.chapter), "instead");
                 return false;
             }
             if let Err(why) = self.swarmlab(&["stop"], false) {

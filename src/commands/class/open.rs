@@ -70,8 +70,8 @@ fn announce(opened: &Opened, format: Format) {
                 say!("If students can't reach {first}, try this machine's other addresses: {others}.");
             }
             say!(
-                "Anyone who has your page's URL can see all students' progress, so keep it private. Press Ctrl-C to \
-             close the class."
+                "Keep the URL of your page private, because anyone who has it can see all students' progress. Press \
+                 Ctrl-C to close the class."
             );
         }
     }
