@@ -16,7 +16,7 @@ use lab_sandbox::embedded;
 #[derive(Debug, thiserror::Error)]
 pub enum ContentError {
     /// The `--labs` directory has no `labs` subdirectory.
-    #[error("{}: no `labs` folder found; pass --labs a folder that contains `labs/` and `book/`", .0.display())]
+    #[error("{}: no `labs` folder found; set --labs to a folder that contains `labs/` and `book/`", .0.display())]
     NoLabs(PathBuf),
     /// A file or folder cannot be read or written.
     #[error("{}: {why}", path.display())]
@@ -27,7 +27,7 @@ pub enum ContentError {
         why: io::Error,
     },
     /// The command was run on a lab's node. The copy of the binary there has no embedded book or labs.
-    #[error("the book and its labs aren't available inside a lab; run this command on your own machine")]
+    #[error("this command needs the book's files, which a lab's nodes don't have; run it on your own machine")]
     Inside,
     /// No chapter has this name.
     #[error("no chapter `{name}`{help}")]
@@ -97,7 +97,7 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
             diagnostics.push(Diagnostic::new(
                 lab_path,
                 check.line,
-                format!("invalid `url = \"{url}\"` for a check with `node = \"lab\"`"),
+                format!("a check with `node = \"lab\"` cannot use the URL `{url}`"),
                 why,
             ));
         }

@@ -97,8 +97,8 @@ pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Resu
     all.sort_by(|a, b| a.name.cmp(&b.name));
     if all.is_empty() {
         return Err(CliError::usage(format!(
-            "{} is empty; it should contain one answer sheet, folder or .zip per student, as exported by your course \
-             platform",
+            "{} is empty; export the submissions from your course platform into it, one per student (an answer sheet, \
+             a folder or a .zip file)",
             folder.display()
         )));
     }

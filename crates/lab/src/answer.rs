@@ -86,7 +86,7 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
             sink.report(
                 source_line,
                 found,
-                "fewer or shorter commands; put long text in a file next to the answer sheet",
+                "fewer or shorter commands (move any long text into a file next to the answer sheet)",
             );
             break;
         }

@@ -135,8 +135,12 @@ fn block(
             _ => {
                 let key = attribute.split('=').next().unwrap_or_default();
                 let found = format!("unknown attribute `{}` in a step block", cut(attribute));
-                let diagnostic =
-                    Diagnostic::new(sink.file, line, found, "only `step=ID`; other settings belong in lab.toml");
+                let diagnostic = Diagnostic::new(
+                    sink.file,
+                    line,
+                    found,
+                    "only the `step=ID` attribute (other settings belong in lab.toml)",
+                );
                 sink.found.push(diagnostic.did_you_mean(key, ["step"]));
             }
         }
@@ -167,7 +171,7 @@ fn block(
         sink.report(
             line,
             format!("the block of step `{id}` is not closed"),
-            "a closing fence as long as the opening one",
+            "a closing code fence with at least as many backticks or tildes as the opening fence",
         );
         return None;
     }
@@ -193,8 +197,8 @@ fn block(
 }
 
 /// The description of a valid id, for use in diagnostics.
-pub const ID_EXPECTED: &str =
-    "an id of at most 40 lowercase letters, digits and `-` that starts with a letter, such as `create-service`";
+pub const ID_EXPECTED: &str = "an id of at most 40 characters, such as `create-service` (lowercase letters, digits and \
+                               `-`, starting with a letter)";
 
 /// Returns whether `id` is a valid step id.
 pub fn is_id(id: &str) -> bool {
@@ -290,7 +294,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
             sink.report(
                 fence_line,
                 format!("more than {} commands in step `{id}`", limits::COMMANDS),
-                "fewer commands; split the step",
+                "fewer commands (split this step into several steps)",
             );
             return commands;
         }

@@ -172,7 +172,7 @@ fn object(table: &Table<'_, '_>, kind: ObjectKind, sink: &mut Sink<'_>) -> Optio
 pub(crate) fn eventually(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Eventually> {
     table.only(EVENTUALLY_KEYS, sink);
     if !table.has("timeout") {
-        table.missing("timeout", "how long to wait, such as `timeout = \"20s\"`", sink);
+        table.missing("timeout", "how long to wait for the check to pass, such as `timeout = \"20s\"`", sink);
         return None;
     }
     let timeout = table.duration("timeout", limits::TIMEOUT, sink)?;
@@ -302,7 +302,7 @@ fn container(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Option<String
 
 fn dns(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
     for (key, expected) in [
-        ("container", "the name prefix of the container whose DNS server is queried, such as `web.1`"),
+        ("container", "the container to run the DNS lookup from, given as a name prefix such as `web.1`"),
         ("name", "the name to resolve, such as `name = \"web\"` or `\"tasks.web\"`"),
     ] {
         if !table.has(key) {

@@ -67,7 +67,8 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
                 command
             }
             other => {
-                let found = format!("a `{key}` command in {} is {}", table.name, describe(other));
+                let found =
+                    format!("a `{key}` command in {} has the wrong type: it is {}", table.name, describe(other));
                 sink.report(
                     source_line,
                     found,

@@ -101,8 +101,8 @@ impl Example {
                 failed.then(|| "this correct answer fails the checks".to_owned())
             }
             ExampleKind::Mutant { correct_because } => (!failed && correct_because.is_none()).then(|| {
-                "this altered solution still passes; add a check that rejects it, or explain in [[step.survivor]] \
-                 why it's correct"
+                "this mutant (an automatically altered solution) passes the checks; add a check that rejects it, or \
+                 explain in [[step.survivor]] why the mutant is correct"
                     .to_owned()
             }),
             ExampleKind::Wrong { fails, say } => {
@@ -117,8 +117,8 @@ impl Example {
                 let first = fails.first().filter(|number| has(number, Status::Fail)).and_then(check)?;
                 let shown = |say: &str| first.hint.as_deref().is_some_and(|hint| hint.contains(say));
                 say.as_deref().filter(|say| !shown(say)).map(|_| {
-                    "the `say` advice isn't shown; the observed value (the hint's \"now\" line) must contain this \
-                     answer's `when` text, and not an earlier answer's"
+                    "this wrong answer's `say` text isn't shown in the hint; the hint's \"now\" line must \
+                     contain this answer's `when` text and must not contain the `when` text of an earlier answer"
                         .to_owned()
                 })
             }
@@ -174,7 +174,7 @@ pub(crate) fn read(
                 );
             }
             if !table.has("run") {
-                table.missing("run", "`run = [\"manager1$ ...\"]`: the commands of the answer", sink);
+                table.missing("run", "this answer's commands, such as `run = [\"manager1$ ...\"]`", sink);
             }
             let commands = commands(&table, "run", nodes.default, sink);
             for command in commands.iter().filter(|c| c.node != LAB_NODE && !nodes.all.contains(&c.node)) {
@@ -189,12 +189,16 @@ pub(crate) fn read(
     }
     for table in step.tables("survivor", limits::EXAMPLES, sink) {
         table.only(SURVIVOR_KEYS, sink);
-        let mutant =
-            required(&table, "mutant", "the name of an altered solution, as printed by `verify --mutate`", sink);
+        let mutant = required(
+            &table,
+            "mutant",
+            "the name of a mutant (an altered solution), as printed by `verify --mutate`",
+            sink,
+        );
         examples.survivors.extend(mutant.zip(required(
             &table,
             "reason",
-            "the reason why this altered solution is still correct",
+            "the reason why this mutant (an altered solution) is still correct",
             sink,
         )));
     }
@@ -210,7 +214,7 @@ fn required(table: &Table<'_, '_>, key: &str, expected: &str, sink: &mut Sink<'_
 
 fn read_wrong_answer(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sink<'_>) -> ExampleKind {
     let expected = format!(
-        "a number from 1 to {} for the check that this answer must fail, or a list of such numbers",
+        "the number (from 1 to {}) of the check that should reject this answer, or a list of check numbers",
         checks.len()
     );
     let mut fails = Vec::new();
@@ -227,7 +231,11 @@ fn read_wrong_answer(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sin
     }
     let (when, say) = (table.text("when", sink), table.text("say", sink));
     if when.is_some() && !table.has("say") {
-        table.missing("say", "the advice to show if the observed value contains the `when` text", sink);
+        table.missing(
+            "say",
+            "the advice to show the learner if the check's result contains the text given in `when`",
+            sink,
+        );
     }
     if let (Some(say), Some(check)) = (&say, fails.first().and_then(|number| checks.get_mut(number - 1))) {
         let advice = Advice { when: when.unwrap_or_default(), say: say.clone() };

@@ -177,7 +177,9 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
         (CheckKind::File { .. }, Observation::File(content)) => {
             Seen::Value(content.as_ref().map(|c| Value::String(c.trim_end().to_owned())))
         }
-        (_, other) => Seen::Trouble(format!("the data collected for this check is of the wrong kind: {other:?}")),
+        (_, other) => {
+            Seen::Trouble(format!("internal error: the collected data doesn't match the kind of check: {other:?}"))
+        }
     }
 }
 

@@ -103,7 +103,11 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         top.missing("format_version", "`format_version = 1` on the first line", &mut sink);
     } else if top.integer("format_version", 0..=i64::MAX, &mut sink).is_some_and(|v| v != FORMAT_VERSION) {
         let line = top.line_of("format_version", &sink);
-        sink.report(line, "unsupported `format_version`", "`format_version = 1`, or a newer swarmlab");
+        sink.report(
+            line,
+            "unsupported `format_version`",
+            "`format_version = 1` (upgrade swarmlab to read newer formats)",
+        );
     }
     if !top.has("title") {
         top.missing("title", "the chapter's title, such as `title = \"Services\"`", &mut sink);
@@ -265,8 +269,8 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 let line = table.line_of(key, sink);
                 sink.report(
                     line,
-                    format!("`{key}` isn't allowed in the demo `{id}`"),
-                    "no such key in a demo; remove the key, or set `kind = \"exercise\"`",
+                    format!("`{key}` isn't allowed in the demo step `{id}`"),
+                    "this key to be removed, because only a step with `kind = \"exercise\"` can use it",
                 );
             }
         }
@@ -276,7 +280,7 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 sink.report(
                     line,
                     format!("`{key}` isn't allowed in the exercise `{id}`"),
-                    "no such key in an exercise, which has no recorded commands; remove the key",
+                    "this key to be removed, because it applies to recorded commands and an exercise has none",
                 );
             }
             let required = [
@@ -296,7 +300,7 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 sink.report(
                     table.line,
                     format!("every check of the exercise `{id}` sets the `always` key"),
-                    "at least one check without `always`, which fails until the exercise is solved",
+                    "at least one check that fails until the exercise is solved and doesn't set `always`",
                 );
             }
         }
@@ -317,7 +321,7 @@ fn exits(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<i32>> {
         sink.report(
             line,
             found,
-            "an exit code from 0 to 255 for the last command, or a list with one for each command",
+            "an exit code from 0 to 255 for the last command, or a list with one exit code per command",
         );
     }
     read

@@ -52,7 +52,7 @@ pub(crate) fn join(
         steps.extend(build_step(chapter_path, lab_path, block, config, before, found));
     }
     for (id, config) in &files {
-        let text = format!("[[step]] `{id}` has no block in {chapter_path}: its checks are never used");
+        let text = format!("[[step]] `{id}` has no block in {chapter_path}, so the step's checks never run");
         let diagnostic = Diagnostic::new(lab_path, config.line, text, format!("a block ```console {{step={id}}}"));
         found.push(diagnostic.did_you_mean(id, steps.iter().map(|s| s.id.as_str())));
     }
@@ -87,7 +87,7 @@ fn build_step(
             let exits = config.exits.unwrap_or_default();
             if exits.len() > 1 && exits.len() != console.len() {
                 let text = format!(
-                    "`exit` of [[step]] `{id}` lists {} codes, but needs one per command ({})",
+                    "`exit` of [[step]] `{id}` lists {} exit codes, but the number of commands is {}",
                     exits.len(),
                     console.len()
                 );
@@ -130,7 +130,7 @@ fn build_step(
             return None;
         }
         (Body::Exercise(_), StepKind::Demo) => {
-            let text = format!("the block `{id}` is an `exercise`, but its [[step]] in {lab_path} is a demo");
+            let text = format!("`{id}` is a demo step in {lab_path}, but an `exercise` block in the chapter");
             found.push(Diagnostic::new(
                 chapter_path,
                 block.line,
@@ -228,7 +228,7 @@ fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &
         }
         let all = match (names.first(), names.last()) {
             (Some(first), Some(last)) if names.len() > 4 => {
-                format!("one of {} nodes, `{first}` to `{last}`", names.len())
+                format!("one of the lab's {} nodes, from `{first}` to `{last}`", names.len())
             }
             _ => format!("one of {}", names.iter().map(|n| format!("`{n}`")).collect::<Vec<_>>().join(", ")),
         };

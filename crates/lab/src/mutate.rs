@@ -102,7 +102,10 @@ struct Patterns {
     setting: Regex,
 }
 
-#[expect(clippy::unwrap_used, reason = "the patterns are constants, and every test of this module compiles them")]
+#[expect(
+    clippy::unwrap_used,
+    reason = "the regular expressions are constants, so this module's tests would catch an invalid one"
+)]
 static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| Patterns {
     flag: Regex::new(r#" (--?[a-z][a-z-]*)(?:([= ])((?:'[^']*'|"[^"]*"|[^\s'"()|;&])+))?"#).unwrap(),
     image: Regex::new(r"swarmlab/[a-z]+:[\w.]+").unwrap(),

@@ -213,7 +213,7 @@ impl<'t, 'i> Table<'t, 'i> {
     pub fn tables(&self, key: &str, max: usize, sink: &mut Sink<'_>) -> Vec<Table<'t, 'i>> {
         let Some(value) = self.map.get(key) else { return Vec::new() };
         let Some(array) = value.get_ref().as_array() else {
-            self.wrong(key, value, &format!("tables that each start with `[[{key}]]`"), sink);
+            self.wrong(key, value, &format!("an array of TOML tables, each with a `[[{key}]]` header"), sink);
             return Vec::new();
         };
         if array.len() > max {

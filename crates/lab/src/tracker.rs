@@ -53,7 +53,7 @@ impl Step {
 
     /// Returns whether the exercise has a check that requires something to stay unchanged. Such a check passes from the
     /// start, so it's meaningless until the learner's commands have taken effect.
-    #[deprecated(note = "`StepJudge` waits for an exercise's commands to take effect")]
+    #[deprecated(note = "use `StepJudge` instead, which waits for an exercise's commands to take effect")]
     pub fn denies(&self) -> bool {
         self.kind == StepKind::Exercise && self.checks.iter().any(|check| check.always.is_some())
     }

@@ -115,7 +115,11 @@ fn every_error_is_reported_with_file_line_and_expectation() {
             &["l/lab.toml:32: step `scale` needs `scale`, which is part of a dependency cycle"],
         ),
         ("exit = 1", "exit = 300", &["l/lab.toml:26: `exit` in [[step]] `refused` is the number 300"]),
-        ("exit = 1", "exit = [1, 0]", &["`exit` of [[step]] `refused` lists 2 codes, but needs one per command (1)"]),
+        (
+            "exit = 1",
+            "exit = [1, 0]",
+            &["`exit` of [[step]] `refused` lists 2 exit codes, but the number of commands is 1"],
+        ),
         ("points = 2", "points = -1", &["l/lab.toml:33: `points`"]),
         ("timeout = \"60s\"", "timeout = 60", &["l/lab.toml:34: `timeout`", "a quoted duration"]),
         ("timeout = \"60s\"", "timeout = \"60h\"", &["at most 10m"]),
@@ -328,7 +332,7 @@ fn only_an_exercise_has_a_starting_state() {
     assert_eq!((scale.given[0].id.as_str(), scale.given[0].node.as_str()), ("scale/given/1", "manager1"));
     let wrong = LAB.replace("[[step]]\nid = \"refused\"", &format!("{given}\n[[step]]\nid = \"refused\""));
     let message = text(&parse("c.md", CHAPTER, "l/lab.toml", &wrong).unwrap_err());
-    assert!(message.contains("`given` isn't allowed in the demo `look`"), "{message}");
+    assert!(message.contains("`given` isn't allowed in the demo step `look`"), "{message}");
 }
 
 #[test]

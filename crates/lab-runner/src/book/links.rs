@@ -112,7 +112,7 @@ fn why_broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &
     } else {
         match normalize(&from.parent().unwrap_or(Path::new("")).join(&file)) {
             Some(inside) => inside,
-            None => return Some("points outside the book".to_owned()),
+            None => return Some("the link points outside the book".to_owned()),
         }
     };
     let target = if root.join(&target).is_dir() { target.join("index.html") } else { target };
@@ -171,7 +171,7 @@ mod tests {
         assert_eq!(
             broken,
             [
-                "deep/b.html: ../../c: points outside the book",
+                "deep/b.html: ../../c: the link points outside the book",
                 "deep/b.html: ../a.html#no: no `#no` in a.html",
                 "deep/b.html: p.png: no such file"
             ]

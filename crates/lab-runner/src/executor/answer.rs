@@ -89,7 +89,7 @@ impl Executor<'_> {
             let remaining = overall_deadline.saturating_duration_since(Instant::now());
             if remaining.is_zero() {
                 let reason = format!(
-                    "the time limit of {} s for the whole exercise was exceeded",
+                    "the exercise's commands exceeded their total time limit of {} s",
                     (step.timeout * TOTAL_TIMEOUT_FACTOR).as_secs()
                 );
                 results.push(ran(command, End::Stopped(reason), String::new()));

@@ -60,7 +60,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
             Some(number) => std::fs::write(CURRENT_SHELL, number.to_string()).map(|()| 0),
             None => run(line, None),
         },
-        _ => Err(std::io::Error::other("this mode is for internal use by swarmlab")),
+        _ => Err(std::io::Error::other("this command is internal to swarmlab and isn't meant to be run by hand")),
     };
     match result {
         Ok(code) => ExitCode::from(code),

@@ -124,7 +124,11 @@ pub fn run_steps(executor: &mut Executor<'_>, steps: &[&Step], listen: &mut List
                     Status::Skip => "was skipped",
                     _ => "failed",
                 });
-                StepReport::new(step, Status::Skip, Some(format!("it needs the step `{need}`, which {outcome}")))
+                StepReport::new(
+                    step,
+                    Status::Skip,
+                    Some(format!("this step depends on step `{need}`, which {outcome}")),
+                )
             }
         };
         listen(Event::StepDone(&report));

@@ -42,7 +42,7 @@ pub enum RestoreError {
     #[error(transparent)]
     Summary(#[from] std::io::Error),
     /// This line of the snapshot's summary isn't true of the restored cluster.
-    #[error("the restored cluster differs from its snapshot; this was true when it was saved, but isn't now: {0}")]
+    #[error("the restored cluster differs from its snapshot; the following is no longer true: {0}")]
     Changed(String),
     /// The last step before the snapshot no longer passes, or the next step can't start.
     #[error(transparent)]

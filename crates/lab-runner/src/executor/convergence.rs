@@ -125,7 +125,7 @@ impl View {
             let state = text(node, "/Status/State");
             let is_off = off.iter().any(|down| down.name == name);
             if is_off && state == "ready" {
-                return Some("the managers haven't noticed yet that a node is gone".to_owned());
+                return Some("the managers haven't yet noticed that a node is down".to_owned());
             }
             // A node that is cut off by a network fault won't come back on its own.
             if !is_off && state != "ready" && broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID")) {

@@ -371,7 +371,7 @@ impl<'a> Executor<'a> {
 
     fn skip_reason(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {
         let engine = self.cluster.engine();
-        let reason = skip.get(engine).map(|reason| format!("not available on the {engine} engine: {reason}"));
+        let reason = skip.get(engine).map(|reason| format!("this can't run with `--engine {engine}`: {reason}"));
         reason.or_else(|| requires.iter().find_map(|feature| (self.lacks)(feature)))
     }
 

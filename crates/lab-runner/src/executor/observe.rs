@@ -209,7 +209,7 @@ fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Res
     let stderr_text = String::from_utf8_lossy(&result.stderr).to_lowercase();
     Ok(match result.exit_code {
         _ if result.timed_out => {
-            Observation::Trouble(format!("{node}: {path}: reading timed out after {} s", FILE_TIMEOUT.as_secs()))
+            Observation::Trouble(format!("{node}: timed out after {} s while reading {path}", FILE_TIMEOUT.as_secs()))
         }
         0 => Observation::File(Some(String::from_utf8_lossy(&result.stdout).into_owned())),
         // The container may exit between the lookup and the read.

@@ -29,7 +29,7 @@ pub enum StartError {
     #[error(transparent)]
     Engine(#[from] EngineError),
     /// The files that nodes see in `/lab` can't be written.
-    #[error("cannot write the lab's fixtures: {0}")]
+    #[error("cannot write the files that the lab provides in /lab: {0}")]
     Fixtures(std::io::Error),
     /// An earlier step failed.
     #[error("the earlier step `{step}` failed: {cause}")]

@@ -45,7 +45,7 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         }
         if node != "manager1" {
             return Some(format!(
-                "the step runs on {node} itself, but only a manager's API is accessible on a remote swarm"
+                "the step needs a shell on {node}, but only a manager's API is accessible on a remote swarm"
             ));
         }
         if let Some(command) = machine_command(line) {
@@ -70,8 +70,10 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
     if step.checks.iter().any(inspects_containers) {
         return Some("the step inspects containers, which may be on any machine of a remote swarm".to_owned());
     }
-    (!swarm.same_machines && counts_machines(step))
-        .then(|| "the step counts or names the lab's nodes, but this swarm has different nodes".to_owned())
+    (!swarm.same_machines && counts_machines(step)).then(|| {
+        "the step depends on the number or names of the lab's nodes, but the remote swarm has different nodes"
+            .to_owned()
+    })
 }
 
 fn line_of(check: &Check) -> &str {
@@ -127,11 +129,11 @@ mod tests {
             assert_eq!(skip_reason(id, false), None, "{id}");
         }
         for id in ["spread", "global", "ready", "pending"] {
-            assert!(skip_reason(id, false).unwrap().contains("counts or names"), "{id}");
+            assert!(skip_reason(id, false).unwrap().contains("number or names"), "{id}");
             assert_eq!(skip_reason(id, true), None, "{id}");
         }
         for (id, reason) in
-            [("kill-one", "runs on worker1"), ("kill-node", "own machines"), ("granted", "`docker node update`")]
+            [("kill-one", "a shell on worker1"), ("kill-node", "own machines"), ("granted", "`docker node update`")]
         {
             assert!(skip_reason(id, true).unwrap().contains(reason), "{id}");
         }

@@ -142,7 +142,7 @@ fn a_command_that_fails_ends_its_step_and_skips_those_that_need_it() {
     let reports = run(&lab, &script);
     let status: Vec<Status> = reports.iter().map(|r| r.status).collect();
     assert_eq!(status, [Status::Fail, Status::Skip, Status::Pass]);
-    assert_eq!(reports[1].reason.as_deref(), Some("it needs the step `a`, which failed"));
+    assert_eq!(reports[1].reason.as_deref(), Some("this step depends on step `a`, which failed"));
     assert_eq!(script.ran(), ["manager1$ one", "manager1$ three"]);
 }
 

@@ -89,10 +89,13 @@ impl EarlyPassDetector {
                 (step.id == current.id)
                     .then(|| "the exercise's starting state wasn't reached: a [[step.given]] check fails".to_owned())
             } else if !self.reported.contains(&step.id) && passes(executor, step) {
-                let when =
-                    if current.number == 1 { "on a fresh lab".to_owned() } else { format!("before `{}`", current.id) };
+                let when = if current.number == 1 {
+                    "as soon as the lab starts".to_owned()
+                } else {
+                    format!("before step `{}`", current.id)
+                };
                 Some(format!(
-                    "the exercise already counts as solved {when}; describe its starting state in [[step.given]]"
+                    "the exercise's checks already pass {when}; describe the starting state in [[step.given]]"
                 ))
             } else {
                 None
@@ -166,7 +169,7 @@ fn step_summary_row(step: &Step, report: &lab::report::StepReport) -> Option<Pro
     let failed = report.checks.iter().find(|c| !matches!(c.status, Status::Pass | Status::Skip));
     let wrong = match (report.status, failed) {
         (Status::Pass | Status::Skip, _) => None,
-        (_, Some(check)) => Some(format!("{}: expected {}, seen {}", check.command, check.expected, check.seen)),
+        (_, Some(check)) => Some(format!("{}: expected {}, got {}", check.command, check.expected, check.seen)),
         (_, None) => Some(report.reason.clone().unwrap_or_else(|| "the step failed".to_owned())),
     };
     let mut proof = problem_row(step, "the step's commands and their output", report.status, String::new());
@@ -194,7 +197,7 @@ enum ResetError {
     Command(&'static str, Box<CommandReport>),
     #[error("the {0} failed: {1}")]
     Engine(&'static str, EngineError),
-    #[error("a check fails after the step was reset and run again: expected {}, seen {}", .0.expected, .0.seen)]
+    #[error("a check fails after the step was reset and run again: expected {}, got {}", .0.expected, .0.seen)]
     Check(Box<CheckReport>),
 }
 
@@ -245,7 +248,7 @@ fn find_problem(proof: &Proof) -> Option<String> {
         return Some("the check doesn't pass after the step".to_owned());
     }
     if proof.again != Status::Pass {
-        return Some("the check passed once but not when repeated".to_owned());
+        return Some("the check passed after the step, but didn't pass when it was run a second time".to_owned());
     }
     if proof.before == Status::Pass && proof.always.is_none() {
         return Some(

@@ -145,7 +145,7 @@ impl Predicate {
             sink.report(
                 line,
                 format!("{what} is empty"),
-                format!("a value, or one or more of {}", list(PREDICATE_KEYS)),
+                format!("a value to compare with, or at least one of these conditions: {}", list(PREDICATE_KEYS)),
             );
             return None;
         }
