@@ -58,8 +58,10 @@ pub struct Student {
     pub marks: BTreeMap<usize, Mark>,
     /// Whether the student is connected.
     pub presence: Presence,
+    #[serde(rename = "heard")]
     last_seen: i64,
     hand: u32,
+    #[serde(rename = "raised")]
     raised_at: i64,
     helped: u32,
     changed: u64,
