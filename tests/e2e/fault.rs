@@ -138,7 +138,7 @@ fn delay_applies_until_healed_with_or_without_netem() {
     for user in users() {
         up(&user);
         if !delays(&user) {
-            refused(&user, "delay node1 400", "To fix this, either: ");
+            refused(&user, "delay node1 400", "Enable one of the two. For netem, run: ");
             assert_eq!(fault(&user, "ls"), "Nothing is broken.\n");
             test_skip::skip("netem-or-tap");
             user.ok(&["cluster", "down", "c"]);

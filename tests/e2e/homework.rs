@@ -210,7 +210,7 @@ fn submit_explains_a_different_verdict_and_fresh_asks_before_it_discards_points(
         assert!(printed.contains(part), "{printed}");
     }
     let mut fresh = Terminal::open(student.command(&["start", "--fresh"]), (40, 200));
-    fresh.until("including 1 point.");
+    fresh.until("You lose 1 point.");
     fresh.types("n\n");
     assert_eq!(fresh.finish(), Some(2));
     student.ok(&["start", "--fresh"]);

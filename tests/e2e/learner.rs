@@ -290,7 +290,7 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
         contains(&learner.says("hint", 0), &["Exercise 5: Nothing is left (tidy)"]);
         assert_eq!(learner.state("look"), "open", "naming a step doesn't mark earlier ones as done");
         let printed = learner.says("solve 5", 0);
-        contains(&printed, &["isn't set up. It requires:", "Replaying earlier work: 2 steps."]);
+        contains(&printed, &["isn't set up. It needs this starting state:", "Replaying earlier work: 2 steps."]);
         assert_eq!((learner.state("scale"), learner.state("tidy")), ("skipped".to_owned(), "skipped".to_owned()));
         contains(
             &learner.says("reset 5", 0),
@@ -344,7 +344,7 @@ fn own_work_is_not_discarded_without_confirmation() {
         // The first `solve` doesn't need to rebuild the lab. The second does, so it requires confirmation.
         learner.says("solve tidy", 0);
         let printed = learner.says("solve tidy", 2);
-        contains(&printed, &["isn't set up. It requires:", "the config mine", "`--yes`"]);
+        contains(&printed, &["isn't set up. It needs this starting state:", "the config mine", "`--yes`"]);
         learner.says("stop", 0);
         contains(&learner.says("start 7 --at publish", 2), &["the config mine", "`--yes`"]);
         learner.says("start 7", 0);

@@ -35,7 +35,7 @@ fn remote_run_leaves_the_swarm_unchanged() {
         let done = run(&c, &["--step", "inspect", "--format", "plain"]).output().unwrap();
         assert!(done.status.success(), "as {}: {}", c.user.name(), text(&done));
         let skipped = run(&c, &["--step", "kill-one", "--format", "plain"]).output().unwrap();
-        assert!(text(&skipped).contains("it runs on worker1 itself"), "{}", text(&skipped));
+        assert!(text(&skipped).contains("the step needs a shell on worker1"), "{}", text(&skipped));
         assert_eq!((names(&c), c.ok(OTHERS)), ("kept".to_owned(), before));
 
         // `swarmlab run` refuses to start if the swarm already has an object with a name that the chapter uses.

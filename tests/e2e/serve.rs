@@ -271,7 +271,7 @@ fn only_pages_of_the_book_can_reach_its_labs() {
     let book = Book::open(&learner, &["serve", "--port", "0", "--labs", home]);
     let mut page = book.page();
     page.say(json!({ "do": "terminal", "name": "lab", "rows": 24, "columns": 80 }));
-    page.until(|page| page.printed.contains("it gets no shell on your machine"));
+    page.until(|page| page.printed.contains("can't open a shell on your machine"));
 }
 
 /// Works through a whole chapter without leaving the browser. `.ci/run deep` installs the browser and runs this test.

@@ -56,7 +56,7 @@ fn a_student_report_has_the_task_the_results_and_further_reading() {
     let riddle = text.split("Who answers at port").nth(1).unwrap();
     assert!(riddle.lines().nth(1).unwrap().starts_with("- 0 of 1"), "{riddle}");
     let trouble = student::markdown(&assignment, &class::edition("cy"), &of(&class, "cy"));
-    assert!(trouble.contains("not your fault") && trouble.contains("It will be graded again"), "{trouble}");
+    assert!(trouble.contains("not your fault") && trouble.contains("Your answer will be graded again"), "{trouble}");
     let unreadable = student::markdown(&assignment, &class::edition("di"), &of(&class, "di"));
     assert!(
         unreadable.contains("`di.rar:1`: RAR archives aren't supported. Expected: a \\.zip")
