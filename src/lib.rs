@@ -1,9 +1,11 @@
 //! swarmlab: the lab runner, the node daemon and a Docker-compatible CLI in one binary.
 //!
-//! This crate is a library so that Cargo can start compiling it before its dependencies have finished. [`main`] only
-//! selects the mode that the binary was invoked in. Hidden modes are internal subcommands that swarmlab runs as child
-//! processes. They are dispatched before any thread, runtime or argument parser exists, because two of them (`shim` and
-//! `sandbox-init`) fork and enter namespaces, which requires a single-threaded process.
+//! This crate is a library so that Cargo can start compiling it while its dependencies are still being compiled.
+//!
+//! [`main`] only selects a mode, based on how the binary was invoked. Some modes are hidden: they are internal
+//! subcommands that swarmlab runs as child processes. Two of these (`shim` and `sandbox-init`) fork and enter
+//! namespaces, which requires a single-threaded process. Hidden modes are therefore dispatched before any thread,
+//! runtime or argument parser exists.
 
 #[macro_use]
 extern crate lab_runner;

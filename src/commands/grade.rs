@@ -191,7 +191,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     })
 }
 
-/// Returns the grade to show if a single submission or student was requested.
+/// Returns one student's grade, if the teacher asked to grade only one submission or one student.
 fn single<'g>(grades: &'g ClassGrades, is_single: bool, args: &Args) -> Result<Option<&'g Grade>, CliError> {
     if is_single {
         // The grades include every student in the roster, so pick the one student who has a submission.

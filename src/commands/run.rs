@@ -79,8 +79,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     Ok(report::exit_code(status))
 }
 
-/// Returns the directory for the lab's fixture files. With `keep`, the directory must outlive this process, so the
-/// temporary directory `scratch` isn't used.
+/// Returns the directory for the lab's fixture files. This is normally the temporary directory `scratch`. With `keep`,
+/// the cluster outlives this process, so a persistent directory is used instead.
 fn fixtures(
     content: &Content,
     source: &Source,

@@ -35,7 +35,7 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), CliError> {
     let content = match Content::find(args.labs.path())? {
-        // Assignments are done in a terminal, so serve the built-in book instead.
+        // Assignments can't be done in the browser, so in an assignment folder, serve the built-in book.
         Content::Assignment(_) => Content::Embedded,
         other => other,
     };

@@ -44,8 +44,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     // This turns on command recording on the node, if the lab daemon hasn't done so yet.
     record_or_warn(Recorder::collect);
     let code = match args.command.is_empty() {
-        // A shell that reads a script from a pipe doesn't run the hooks that record commands, so run that shell through
-        // `swarmlab journal run`.
+        // Bash runs the hooks that record commands only when it is interactive. If its input is a pipe, record the
+        // session by running Bash under `swarmlab journal run`.
         true if is_homework && !std::io::stdin().is_terminal() => {
             cluster.run(&args.node, &journal::recorded(&["bash".to_owned()]))?
         }

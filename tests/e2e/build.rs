@@ -171,7 +171,7 @@ fn failed_step_keeps_earlier_steps_cached() {
     let done = build("cat /a /x > /both");
     assert_eq!((done.code, done.out.matches("Using cache").count()), (Some(0), 3), "{done:?}");
     assert_eq!(c.ok("manager1 run --rm it:1 cat /both"), "a\nx");
-    // The first stage remains as a dangling image, as with Docker.
+    // As with Docker, the first stage of the multi-stage build is left behind as a dangling image.
     assert_eq!(c.ok("manager1 images -aq --filter dangling=true").lines().count(), 1);
     assert_eq!(c.ok("manager1 ps -aq"), "");
 }

@@ -233,8 +233,8 @@ fn all_forty_students_get_their_expected_grades_twice() {
     assert_eq!(again, first, "grading is deterministic");
 }
 
-/// Removes command output and the values that checks observed from the grades, because the placement of swarm tasks and
-/// the timing vary between runs.
+/// Strips the fields that differ between grading runs: command output, observed values and hints. They depend on timing
+/// and on where swarm tasks were placed.
 fn without_varying_fields(mut value: Value) -> Value {
     match &mut value {
         Value::Object(map) => {

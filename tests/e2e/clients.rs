@@ -132,8 +132,8 @@ fn docker_client_waits_for_an_update_and_reports_a_rollback() {
     let images = "manager1 service ps web --filter desired-state=running --format {{.Image}}";
     assert_eq!(c.ok(images), ["swarmlab/web:2.0"; 3].join("\n"));
 
-    // Make sure that the rollback has to replace and monitor a task. Otherwise, the rollback would finish before the
-    // client could notice it.
+    // Make the rollback slow enough for the client to notice, by having it replace a task and then monitor that task
+    // for a second.
     c.ok("manager1 service update -d --update-failure-action rollback --rollback-monitor 1s web");
     let done = docker_client(&c, "service update --image swarmlab/web:1.0 --args=--nosuch web");
     // The client polls, so it may report either the start or the completion of the rollback.
@@ -187,7 +187,7 @@ fn copies_and_builds_of_both_clients_are_the_same() {
         let mut printed = String::new();
         for line in COPIES.lines() {
             let done = run(&line.replace("AT", at).replace("IN", "/srv/in"));
-            // Docker's client sometimes logs an extra line about a refused copy.
+            // Docker's client sometimes logs an extra line when a copy is rejected, so filter out log lines.
             let shown = show(done).replace(at, "AT");
             let shown: Vec<&str> = shown.lines().filter(|line| !line.starts_with("time=")).collect();
             printed.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
@@ -222,7 +222,8 @@ fn without_seconds(text: &str) -> String {
 pub fn docker_client(c: &Cluster, line: &str) -> CommandResult {
     let mut command = Command::new("docker");
     command.args(words(line)).env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display()));
-    // BuildKit isn't available, and the client would print a notice about that first.
+    // swarmlab doesn't support BuildKit. Turn it off, so that Docker's client doesn't add a notice about BuildKit to
+    // its output.
     command.env("DOCKER_BUILDKIT", "0");
     CommandResult::of(command.env("DOCKER_CONFIG", "/nonexistent").env_remove("DOCKER_CONTEXT").output().unwrap())
 }

@@ -135,8 +135,8 @@ fn node_root_cannot_forge_check_results() {
         assert_eq!(learner.sh("manager1", forge), "web\n", "the forgery works on the node itself");
         let printed = learner.says("check make", 1);
         assert_eq!(printed.matches("not yet:").count(), 3, "{printed}");
-        // The learner replaces the file with something that can't be read. This must be reported as a failed check and
-        // not as an infrastructure error.
+        // Replace the file that the check reads with a symlink, a FIFO or a directory. Each must cause a failed check,
+        // not an infrastructure error.
         for make in ["ln -s /var/lib/swarmlab/node.json", "ln -s /dev/zero", "mkfifo", "mkdir"] {
             learner.sh("manager1", &format!("rm -rf /root/name; {make} /root/name"));
             let printed = learner.says("check tell", 1);

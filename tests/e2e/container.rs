@@ -118,7 +118,8 @@ fn cp_diff_export_pause_and_update_work() {
 
 #[test]
 fn any_container_user_can_open_dev_stdout_and_stderr() {
-    // This test needs several user IDs in the container, which is only guaranteed if root starts the lab.
+    // This test needs several user IDs to be mapped into the container, which is only guaranteed if root starts the
+    // lab.
     if !test_skip::require_root() {
         return;
     }

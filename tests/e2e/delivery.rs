@@ -17,8 +17,8 @@ fn service_follows_its_tag_but_skips_rolled_back_images() {
     let cluster = Cluster::one(1, 1);
     cluster.ok("manager1 service create -q --name registry -p 5000:5000 swarmlab/registry:1.0");
     release(&cluster, "1.0");
-    // The bad release crashes after two seconds, and a busy machine is slow to report the crash, so use a longer update
-    // monitoring period.
+    // This test later deploys an image that crashes after two seconds. Monitor updates for 6 s, so that even a busy
+    // machine detects the crash in time to roll back.
     let create =
         "manager1 service create -q --name shop --replicas 2 --update-monitor 6s --update-failure-action rollback";
     cluster.ok(&format!("{create} --label swarmpit.service.deployment.autoredeploy=true {SHOP}"));
@@ -35,7 +35,8 @@ fn service_follows_its_tag_but_skips_rolled_back_images() {
 
     release(&cluster, "crash");
     says("shop: was rolled back from");
-    // With `--once`, a rolled-back release is reported as a failure but isn't deployed again.
+    // With `--once`, the redeploy tool exits with 1 if the tag still points to the image that was rolled back. It
+    // doesn't deploy that image again.
     let once = format!("manager1 run --rm --mount {socket} swarmlab/redeploy:1.0 --once");
     assert_eq!(cluster.docker(&once).code, Some(1));
     assert_eq!(cluster.ok(state).trim(), "rollback_completed");

@@ -25,8 +25,8 @@ fn serve(user: &User) {
     });
 }
 
-/// Returns whether a node can connect to node1's web server within a second, which is well before TCP would retransmit
-/// its SYN for the second time.
+/// Returns whether a node can connect to node1's web server within a second. The timeout is short, so that a blocked
+/// connection fails long before TCP's second SYN retransmission.
 fn probe(user: &User, from: &str) -> bool {
     let line = format!("timeout 1 bash -c ': </dev/tcp/node1/{PORT}' 2>/dev/null && echo reached || true");
     user.sh(from, &line) == "reached\n"

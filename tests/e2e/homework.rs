@@ -262,15 +262,16 @@ fn every_exercise_of_the_book_gets_the_verdict_of_the_lab() {
 fn solve_submit_and_grade(from: &str, step: &lab::Step) {
     let student = Student::with("", &[("it", from)]);
     student.ok(&["start"]);
-    // The grader prepares the lab by running the earlier steps. To also test snapshots, restart the student's lab, so
-    // that it is restored from a snapshot if there is one.
+    // Start the student's lab a second time, so that it is restored from a snapshot if one was saved. The grader always
+    // runs the earlier steps instead, so this also tests that both methods give the same lab.
     let again = student.ok(&["start", "--fresh", "--yes"]);
     assert!(!again.contains("can't be restored"), "{again}");
     if again.contains("Restored the state") {
         let unsolved = CommandResult::of(student.command(&["check"]).output().unwrap());
         assert_eq!(unsolved.code, Some(1), "{unsolved:?}");
     }
-    // If the solution saves a command's output in a variable, a student would copy that output from the screen instead.
+    // Some solutions save a command's output in a shell variable. Imitate a student, who would copy and paste that
+    // output instead.
     let mut copied = String::new();
     for command in &step.solution {
         if command.node == lab::LAB_NODE {

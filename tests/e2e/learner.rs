@@ -313,7 +313,8 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
 #[test]
 fn start_at_makes_that_step_current_regardless_of_progress() {
     for learner in learners() {
-        // The step is first skipped, then solved by the learner, and then solved again.
+        // `start --at scale` must select that step in any state: first when it was skipped, and then when the learner
+        // has solved it.
         learner.says("start 7 --at publish", 0);
         assert_eq!(learner.state("scale"), "skipped");
         for _ in 0..2 {
@@ -341,7 +342,8 @@ fn own_work_is_not_discarded_without_confirmation() {
             let printed = learner.says(line, 2);
             contains(&printed, &["You would lose", "the config mine", "/root/note on worker1", "`--yes`"]);
         }
-        // The first `solve` doesn't need to rebuild the lab. The second does, so it requires confirmation.
+        // The first `solve` works on the lab as it is. The second has to rebuild the lab, which would discard the
+        // learner's objects, so it requires confirmation.
         learner.says("solve tidy", 0);
         let printed = learner.says("solve tidy", 2);
         contains(&printed, &["isn't set up. It needs this starting state:", "the config mine", "`--yes`"]);
@@ -438,8 +440,8 @@ fn concurrent_reset_waits_for_the_lock_with_a_message() {
 
 #[test]
 fn lab_survives_a_rebuild_of_the_binary() {
-    // A running lab keeps a hard link to the swarmlab binary, so that it still works after the binary is rebuilt. Only
-    // the binary's owner may create that link, so test only that user.
+    // A running lab survives a rebuild of swarmlab by keeping a hard link to the old binary. Only the binary's owner
+    // may create that link, so run this test only as that user.
     let learner = learners().next().unwrap();
     learner.says("start 7", 0);
     learner.user.replace_binary();

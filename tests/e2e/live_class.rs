@@ -264,7 +264,7 @@ fn one_machine_serves_two_hundred_concurrent_students() {
         "{STUDENTS} students in {all:?}, the last after {slowest:?}; two pages in {:?}; {most} MB",
         page.elapsed()
     );
-    // A student's client times out after 5 s. A debug build on a busy machine is about ten times slower than the server
-    // on a teacher's laptop.
+    // Every student must get a response within the client's 5 s timeout. This leaves a wide margin in practice, because
+    // a debug build on a busy test machine is about ten times slower than a real class server.
     assert!(slowest < Duration::from_secs(5) && most < 200, "the last after {slowest:?}, {most} MB");
 }

@@ -61,7 +61,8 @@ fn force_new_cluster_recovers_from_quorum_loss() {
     // As with Docker, the two tasks on the lost nodes still count as running.
     c.until("manager2 service ls --format {{.Replicas}}", |out| out == "5/3");
 
-    // The two old managers could form a separate quorum, but they must join the new cluster instead.
+    // Restart the other two managers. Together they have a quorum of the old cluster, but they must join the new
+    // cluster instead of reviving the old one.
     c.power("manager1", "start");
     c.power("manager3", "start");
     c.until(&format!("manager2 {list}"), |out| out.matches("Ready Reachable").count() == 2);

@@ -19,9 +19,9 @@ fn shop(c: &Cluster, nodes: &[&str], replicas: usize) {
     c.running("client", &format!("{0}/{0}", nodes.len()));
 }
 
-/// Waits until a node's client container resolves a service to exactly the addresses in `tasks`, and its requests to
-/// the service name reach each of those tasks. The client container is looked up on every attempt, because it's
-/// replaced when a partitioned node returns.
+/// Waits until a node's client container resolves the service's tasks to exactly the addresses in `tasks`, and reaches
+/// every task through the service name. Each attempt looks up the client container again, because the swarm replaces
+/// that container after a partition heals.
 fn finds(c: &Cluster, node: &str, service: &str, tasks: &[String]) {
     let names = || {
         let client = c.container_of(node, "client");
@@ -129,8 +129,8 @@ fn no_node_keeps_stale_task_addresses_after_a_partition() {
         }
 
         assert_eq!(c.fault("partition worker2"), "worker2 is cut off from manager1, worker1\n");
-        // On the partitioned node, one task dies without the managers knowing. The other task keeps running although
-        // the managers have replaced it.
+        // Kill one of the two tasks on the partitioned node, where the managers can't see it happen. The second task
+        // keeps running, although the managers will start a replacement elsewhere.
         c.ok(&format!("worker2 kill {}", c.container_of("worker2", "web")));
         for service in services {
             let nodes = format!(
@@ -185,8 +185,8 @@ fn blocked_gossip_only_breaks_connections_to_unknown_tasks_and_recovers() {
         for (node, client) in &clients {
             c.ok(&format!("{node} exec {client} touch /tmp/finish"));
             c.until(&format!("{node} exec {client} ls /tmp"), |out| out.contains("done"));
-            // The connection to the task that this node still knows about survives. The connection to the other task
-            // was closed rather than left hanging.
+            // Of the two open connections, only one gets a response: the connection to the task that this node can
+            // still resolve. The other connection must be closed, not left hanging.
             let pages = c.ok(&format!("{node} exec {client} cat /tmp/page"));
             assert_eq!(pages.matches("version: 1.0").count(), 1, "as {}: {node}: {pages}", c.user.name());
             spreads(&c, node, || client.clone(), "http://web/", 1);

@@ -258,10 +258,11 @@ fn every_docker_command_and_flag_is_still_offered() {
     let commands: Vec<_> = text("docker-flags.txt").lines().filter(|line| line.starts_with("docker")).collect();
     assert!(commands.len() > 100);
     for (command, flags) in commands.iter().map(|line| line.split_once(':').unwrap()) {
-        // The help page shows which flags the command accepts, because it is generated from the parser's own
-        // declarations.
+        // Use `--help` to find out which flags the command accepts. This is reliable, because the help text and the
+        // parser are generated from the same declarations.
         let mut help = user.command(&command.split(' ').chain(["--help"]).collect::<Vec<_>>());
-        // If a command ignores `--help` and runs, it must not reach this machine's Docker daemon.
+        // Point `DOCKER_HOST` at a socket that doesn't exist, so that a command that ignores `--help` can't reach this
+        // machine's Docker daemon.
         help.env("DOCKER_HOST", format!("unix://{}/no.sock", user.state().display()));
         let help = CommandResult::of(help.output().unwrap()).out;
         assert!(

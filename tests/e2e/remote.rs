@@ -12,7 +12,7 @@ use crate::support::Cluster;
 /// A command that prints the name and version of a service that doesn't belong to the lab.
 const OTHERS: &str = "manager1 service inspect kept --format '{{.Spec.Name}} {{.Version.Index}}'";
 
-/// Returns a `swarmlab run` command that treats the swarm of `c` as remote.
+/// Returns a `swarmlab run --engine remote` command that connects to the test cluster `c`.
 fn run(c: &Cluster, args: &[&str]) -> Command {
     let mut command = c.user.command(&[&["run", "chapter-3", "--engine", "remote"], args].concat());
     command.env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display()));

@@ -76,7 +76,8 @@ fn a_command_returns_its_output_and_exit_code() {
     }
 }
 
-/// Current distributions have only cgroup v2, but the test machine may also mount v1.
+/// Tests booting without cgroup v1. Current distributions have only v2, but the other tests may run on a machine that
+/// also mounts v1.
 #[test]
 fn nodes_boot_with_only_cgroup_v2() {
     const ALONE: &str = "umount -R /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec \"$@\"";
@@ -219,8 +220,9 @@ fn killing_a_node_init_stops_only_that_node() {
         let markers = [sleeper(&user, "node1"), sleeper(&user, "node2")];
         let inner = processes(&markers[0])[0].0;
         let (_, _, nodes) = tree(&user);
-        // The background process is an orphan, so its parent is the first process of the PID namespace in which the
-        // node's shells and containers run. That first process is in turn a child of the node's init.
+        // Find node1's init process, which is the background process's grandparent. The background process is an
+        // orphan, so it was adopted by PID 1 of the namespace that holds the node's shells and containers. The node's
+        // init is the parent of that PID 1.
         let host = parent(inner).unwrap();
         let node1 = *nodes.iter().find(|node| Some(**node) == parent(host)).unwrap();
         kill_hard(node1);

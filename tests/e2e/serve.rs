@@ -216,8 +216,8 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("run:chapter-7/long/0", "/stopped", true);
         learner.says("fault start manager1", 0);
 
-        // An exercise that is solved in a shell is marked as done. A flood of output isn't truncated and doesn't block
-        // the server.
+        // Solving an exercise in a shell marks it as done. The command also prints 3 MB, which must arrive in full
+        // without blocking the server.
         page.say(json!({ "do": "look", "chapter": "chapter-7", "step": "file" }));
         page.say(json!({ "do": "terminal", "name": "manager1", "rows": 24, "columns": 80 }));
         page.awaits("terminals", "/0/name", "manager1");

@@ -17,8 +17,8 @@ fn container_tty_forwards_size_signals_and_exit_code() {
         terminal.types("until stty size | grep '41 99'; do sleep 0.1; done; echo re''sized\r");
         terminal.until("41 99\r");
         terminal.until("resized");
-        // Use `exec`, so that no new process starts after "waiting" is printed. If Ctrl-C arrived between two programs,
-        // the shell itself would receive it.
+        // Use `exec`, so that the process that prints "waiting" is also the process that sleeps. With two processes,
+        // Ctrl-C could arrive between them and go to the interactive shell instead.
         terminal.types("sh -c 'echo wai\"\"ting; exec sleep 1000'\r");
         terminal.until("waiting");
         terminal.types("\x03");

@@ -51,8 +51,8 @@ impl Laptops {
         self.home.path().join(format!("{number}.sock"))
     }
 
-    /// Returns the `swarmlab node` command for machine `number`. `files` is the number of the machine whose state
-    /// directory and socket it uses.
+    /// Returns the `swarmlab node` command for machine `number`. The command uses the state directory and socket of
+    /// machine `files`, which may be a different machine.
     fn command(&self, number: u8, files: u8) -> Command {
         let mut command = Command::new("nsenter");
         command.arg(format!("--net=/run/netns/{}", self.namespace(number))).arg(binary());
@@ -92,8 +92,8 @@ impl Laptops {
         });
     }
 
-    /// Returns the PIDs in a machine's network namespace. A container has its own namespace, so it appears only as the
-    /// shim process that supervises it.
+    /// Returns the PIDs in a machine's network namespace. Containers have their own network namespaces, so the list
+    /// includes each container's supervising shim process but not the container's processes.
     fn processes(&self, number: u8) -> String {
         ip(&format!("netns pids {}", self.namespace(number)))
     }

@@ -112,7 +112,8 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     browser.types("clear; sh -c 'nc -z manager1 2377' && echo reached\n");
     browser
         .until("/^\\s*reached/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
-    // The virtual machine's clock doesn't advance while the reader's computer sleeps, so the nodes miss no heartbeats.
+    // Simulate the reader's computer sleeping for an hour, by advancing the browser's clock. The virtual machine's
+    // clock must not jump ahead, or the nodes would miss heartbeats.
     browser.value("{ const now = Performance.prototype.now; Performance.prototype.now = function () { return now.call(this) + 3600000; }; }");
     browser.types("clear; [ $(cut -d . -f 1 /proc/uptime) -lt 3000 ] && echo rested\n");
     browser.until("/^\\s*rested/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");

@@ -14,13 +14,13 @@ use lab_runner::error::CliError;
 /// How long to wait for the class server to respond. After a timeout, the lab daemon retries in the background.
 const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Raises or lowers the student's hand and notifies the class server. The inner error means that the hand was changed
+/// Raises or lowers the student's hand and notifies the class server. Returns `Ok(Err(_))` if the change was saved
 /// locally but the server couldn't be notified.
 pub fn set(up: bool) -> Result<Result<(), ClassError>, CliError> {
     let sent = send(up)?;
     let is_up = ProgressFile::load()?.student(now()).is_some_and(|student| student.hand() > 0);
-    // The server's reply may have said that the teacher answered an earlier request for help, and such a reply lowers
-    // the student's hand. In that case, raise the hand again.
+    // If the teacher answered an earlier request for help, the server's reply has just lowered the student's hand.
+    // Raise the hand again for the new request.
     if up && sent.is_ok() && !is_up { send(up) } else { Ok(sent) }
 }
 

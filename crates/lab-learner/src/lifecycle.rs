@@ -40,8 +40,8 @@ pub struct OpenRequest<'a> {
     pub labs: Option<&'a Path>,
 }
 
-/// Opens the lab and brings its cluster to where the learner left off or asked to start. Also returns the requested
-/// step, if any.
+/// Opens the lab, with its cluster in the state where the learner left off or at the start of the requested step. Also
+/// returns the requested step, if any.
 pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
     let opened = prepare(request)?;
     // The first call to `collect` turns on command recording on the nodes, so call it before the student can type
@@ -68,7 +68,8 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
     if let Ok(open) = previous.open() {
         let is_running = || engine::list().is_ok_and(|all| all.iter().any(|c| c.name == cluster_name(&open.chapter)));
         leaves_other_lab = open.chapter != lab.id && is_running();
-        // The exercises of one assignment can come from several labs.
+        // An assignment can have exercises from several labs, so a student may switch between those labs without
+        // running `swarmlab stop`.
         let same_assignment = exercise.is_some() && open.labs == Open::of(&content, &lab, &open.engine).labs;
         if leaves_other_lab && !same_assignment {
             return Err(CliError::usage(format!(
@@ -89,8 +90,8 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         Err(EngineError::NoSuchCluster { .. }) => None,
         Err(error) => return Err(error.into()),
     };
-    // An interrupted rebuild of the cluster starts over. It can't be continued, because the ids and tokens that its
-    // steps use are valid only within one run.
+    // If a rebuild of the cluster was interrupted, start the rebuild over. Continuing isn't possible, because later
+    // steps need ids and tokens that only the interrupted process knew.
     let unfinished = previous.open().is_ok_and(|open| open.chapter == lab.id && open.unfinished);
     let wants_old_disks = running.is_none() && !request.fresh && request.at.is_none() && !unfinished;
     if wants_old_disks && previous.expects_disks(&lab.id) && !engine::halted(&cluster_name(&lab.id))? {
@@ -194,7 +195,7 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
     };
     let (_, lab) = content.lab(&exercise.lab.id)?;
     let step = find_step(&lab, &exercise.step)?.clone();
-    // Resume the exercise only if the cluster that it was started on still exists.
+    // Resume the exercise only if the student's cluster for this exercise still exists.
     let same_origin = progress_file.origin(&lab.id) == homework.folder.canonicalize().ok().as_deref();
     let cluster_exists =
         || engine::attach(&cluster_name(&lab.id)).is_ok() || engine::halted(&cluster_name(&lab.id)).unwrap_or(false);

@@ -92,10 +92,10 @@ pub struct ProgressFile {
     /// For each chapter, the last demo that passed in the background, if the learner hasn't been told about it yet.
     #[serde(default)]
     news: BTreeMap<String, String>,
-    /// The directory that each chapter's lab was last opened from, unless it is built in.
+    /// For each chapter, the directory from which its lab was last opened. Built-in chapters have no entry.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     origins: BTreeMap<String, PathBuf>,
-    /// For each chapter, the step whose starting state the cluster was set to. The entry is removed when that step
+    /// For each chapter, the step that swarmlab has prepared the cluster for. The entry is removed when that step
     /// passes.
     #[serde(default)]
     set_to: BTreeMap<String, String>,
@@ -236,7 +236,8 @@ impl ProgressFile {
         Ok(())
     }
 
-    /// Returns the directory for a lab's fixture files. It is used if the cluster outlives the command that booted it.
+    /// Returns a persistent directory for a lab's fixture files, for a cluster that keeps running after the `swarmlab`
+    /// command exits.
     pub fn fixtures_dir(chapter: &str) -> Result<PathBuf, ProgressError> {
         Ok(folder()?.join("fixtures").join(chapter))
     }
@@ -285,8 +286,8 @@ impl ProgressFile {
         self.left.get(chapter).cloned().unwrap_or_default()
     }
 
-    /// Returns whether the node disks of a chapter's lab should exist: the lab is open, or it was stopped and not
-    /// discarded.
+    /// Returns whether the nodes' disks should exist for a chapter's lab. They should if the lab is open, or was
+    /// stopped without `--discard`.
     pub fn expects_disks(&self, chapter: &str) -> bool {
         self.left.contains_key(chapter) || self.open.as_ref().is_some_and(|open| open.chapter == chapter)
     }

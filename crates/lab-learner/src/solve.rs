@@ -15,8 +15,8 @@ use lab_runner::say;
 /// How long to wait for a converging swarm to reach an exercise's starting state.
 const CONVERGENCE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Solves `step`, printing its commands and checks, and marks it as skipped if that works. The caller must hold
-/// [`restore::lock_lab`].
+/// Runs the solution of `step`, and prints its commands and check results. If the checks pass, the step is marked as
+/// skipped, because the learner didn't solve it. The caller must hold [`restore::lock_lab`].
 pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<StepReport, CliError> {
     if active.homework(step)?.is_some() {
         return Err(CliError::usage(
@@ -48,8 +48,8 @@ pub fn solve(active: &mut ActiveLab, step: &Step, consent: Consent) -> Result<St
     Ok(report)
 }
 
-/// Returns the first unmet condition of an exercise's starting state, after the swarm has converged. The previous step
-/// may have finished only seconds ago, and waiting for it is faster than rebuilding the lab.
+/// Waits for the swarm to converge, then returns the exercise's first unmet precondition. The swarm may still be
+/// applying the previous step's changes, and waiting is faster than rebuilding the lab.
 fn missing_after_convergence(active: &ActiveLab, step: &Step) -> Result<Option<CheckReport>, CliError> {
     let cluster = active.cluster()?;
     if active.failing_precondition(&*cluster, step).is_none() {

@@ -53,7 +53,8 @@ impl EventListener for Responder {
     }
 }
 
-/// Disables synchronized updates, because a program that exits in the middle of one would freeze the screen.
+/// Disables the terminal's synchronized update mode. Otherwise, the screen would freeze if a program exited in the
+/// middle of an update.
 #[derive(Default)]
 struct NoSyncUpdates;
 
@@ -118,8 +119,8 @@ impl Emulator {
         if result.is_err() {
             *self = Self::new(size, self.responses.clone());
         } else if self.back() > self.term.history_size() {
-            // The view is scrolled back further than the scrollback reaches, and `alacritty_terminal` doesn't correct
-            // that.
+            // The scroll position is now beyond the oldest line of the scrollback. `alacritty_terminal` doesn't fix the
+            // position, so reset it here.
             self.scroll_to_end();
         }
     }

@@ -332,8 +332,8 @@ impl Model {
         Effect::Watch((!is_working).then_some(self.at))
     }
 
-    /// Called when the learner moves past a demo whose checks pass. The demo counts as done only if its commands are in
-    /// the shell history.
+    /// Records that the learner is leaving the current step, if it is a demo whose checks pass. The demo is later
+    /// marked as done only if its commands are found in the shell history.
     fn passed(&mut self) -> Option<Effect> {
         let all_pass = self.checks.len() == self.step().checks.len() && self.checks.iter().all(is_satisfied);
         let open = |at: usize| self.lab.steps[at].kind == StepKind::Demo && self.state(at) == StepState::Open;

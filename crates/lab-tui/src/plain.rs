@@ -58,7 +58,8 @@ fn print_line(text: &str) {
     let _ = writeln!(stdout(), "{text}");
 }
 
-/// Reads one line in the background. The read is unbuffered, because the input after it may be meant for a shell.
+/// Reads one line in the background. It reads byte by byte, so that it doesn't consume later input that is meant for a
+/// shell.
 fn read_line(events: Sender<Event>) {
     std::thread::spawn(move || {
         let (mut line, mut byte) = (Vec::new(), [0]);

@@ -12,8 +12,8 @@ use lab_runner::report::count;
 
 /// The maximum text width, because longer lines are hard to read.
 const MAX_WIDTH: usize = 92;
-/// The maximum number of lines to show from the output that the book prints for a command. The learner sees the full
-/// output in the shell.
+/// The maximum number of lines to show from a command's sample output in the book. Learners see the full output when
+/// they run the command.
 const OUTPUT_LINES: usize = 10;
 
 /// The layout options.
@@ -42,7 +42,7 @@ pub struct Sheet {
 /// The position of a step, in lines.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct StepLines {
-    /// The first line of the text that introduces the step, just after the previous step.
+    /// The first line of the step's introduction, which is all the text between the previous step and this step.
     pub from: usize,
     /// The step's heading line.
     pub head: usize,

@@ -340,7 +340,8 @@ impl Workbook {
         }
         self.model.page =
             Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };
-        // A different width invalidates the scroll position, which is a line number.
+        // The scroll position is a line number, so it's no longer valid once the text is wrapped to a new width. Scroll
+        // to the current step instead.
         if before != Some(key.width) {
             self.model.show_step();
         }

@@ -127,8 +127,8 @@ pub fn typed(frame: &[u8]) -> Option<(u32, &[u8])> {
     Some((u32::from_le_bytes(*head), keys))
 }
 
-/// Encodes a frame of terminal output that starts at offset `at`. `old` marks output that has already been shown in a
-/// browser.
+/// Encodes a frame of terminal output that starts at offset `at`. `old` is true if the output is being sent again after
+/// a browser has already shown it.
 pub fn printed(terminal: u32, at: u64, old: bool, bytes: &[u8]) -> Vec<u8> {
     let mut frame = Vec::with_capacity(13 + bytes.len());
     frame.extend(terminal.to_le_bytes());

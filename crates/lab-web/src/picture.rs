@@ -71,7 +71,7 @@ fn role(member: Option<&Value>) -> &str {
     }
 }
 
-/// Returns a short label for why a node takes no new tasks, or an empty string if it is healthy.
+/// Returns a short label that says why a node accepts no new tasks, or an empty string if the node is healthy.
 fn state<'v>(node: &NodePlan, member: Option<&'v Value>, broken: &FaultState) -> &'v str {
     match broken.nodes.iter().find(|down| down.name == node.name) {
         Some(down) if down.paused => return "frozen",

@@ -44,8 +44,8 @@ struct Followed {
 /// Runs the polling loop until `woken` is closed. A message on `woken` triggers a poll immediately.
 pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
     let (mut poller, mut before) = (LabPoller::default(), 0);
-    // Load the open chapter before the browser asks for it. The snapshot of the online book's emulated machine is taken
-    // after this point, so that machine starts with the chapter already loaded.
+    // Load the open chapter now, before the browser asks for it. The online book resumes an emulated machine from a
+    // snapshot that is taken after this point, so its readers don't have to wait for the chapter to load.
     drop(app.active());
     while woken.recv().is_ok() {
         let mut pace = Pace::begin();
@@ -53,7 +53,7 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
             // Coalesce pending wake-ups into one poll.
             while woken.try_recv().is_ok() {}
             poller.poll(app, &mut pace);
-            // Changes that other threads made to the pages' state also count as activity.
+            // Keep polling frequently if anything shown in the browser has changed, even if another thread changed it.
             let now = app.board().now();
             pace.wait(now != before || poller.picture_pending, MAX_INTERVAL_WITH_EVENTS, |time| {
                 woken.recv_timeout(time).is_ok()
@@ -96,8 +96,8 @@ impl LabPoller {
             },
         );
         if !before.is_empty() && before != state && state != "preparing" {
-            // Remove the terminals of exited shells, because their nodes are gone. Keep the terminals of `solve` and
-            // `reset`, whose output is still worth reading.
+            // The lab's state has changed, so remove the terminals whose shells exited along with their nodes. Keep the
+            // `solve` and `reset` terminals, whose output is still worth reading.
             app.terminals.remove_exited(&[Work::Solve, Work::Reset].map(Work::name));
         }
         app.show("terminals", app.terminals.list());
@@ -165,7 +165,7 @@ fn progress(lab: &Lab, state: impl Fn(&str) -> StepState) -> Value {
 fn publish_event(app: &AppState, lab: &Lab, event: WatchEvent) {
     let step = |at: usize| lab.steps.get(at).map(|step| step.id.as_str()).unwrap_or_default();
     match event {
-        // The poller publishes progress itself.
+        // Only wake the poller, which reads the new progress and sends it to the browser.
         WatchEvent::Progress(_) => app.wake(),
         WatchEvent::Checks(at, reports, busy) => {
             let is_open = app.board().get("progress")["steps"][step(at)] == StepState::Open.name();

@@ -5,9 +5,9 @@ use std::collections::VecDeque;
 
 /// The capacity of the buffer, in bytes.
 const CAPACITY: usize = 256 * 1024;
-/// A program blocks, as it would on a slow terminal, once this many bytes of its output are waiting for a browser to
-/// acknowledge them. While no browser is connected, a program with endless output therefore uses no CPU, and no output
-/// is lost.
+/// The maximum number of output bytes that no browser has acknowledged yet. At this limit the program blocks, as it
+/// would on a slow terminal. A program with endless output therefore uses no CPU and loses no output while no browser
+/// is connected.
 const MAX_UNACKNOWLEDGED: u64 = 128 * 1024;
 
 /// A bounded buffer of a terminal's most recent output.
@@ -39,8 +39,8 @@ impl Scrollback {
         self.seen = self.seen.max(offset.min(self.end));
     }
 
-    /// Returns the offset up to which a browser has shown the output. If that part of the output contains escape
-    /// sequences that request a reply from the terminal, the browser has already sent the replies.
+    /// Returns the offset up to which a browser has shown the output. That browser has already answered any terminal
+    /// queries (escape sequences that request a reply) before this offset.
     pub fn seen(&self) -> u64 {
         self.seen
     }

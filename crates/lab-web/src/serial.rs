@@ -25,8 +25,8 @@ pub fn open(device: &Path) -> io::Result<Line> {
     Ok(tokio::io::join(Receiver::from_file_unchecked(line.try_clone()?)?, Sender::from_file_unchecked(line)?))
 }
 
-/// Waits until the browser sends something. The snapshot of the emulated machine is taken during this wait, so anything
-/// that the machine sent earlier would never reach the browser.
+/// Waits until the browser sends something. Nothing may be sent to the browser before then: the emulated machine's
+/// snapshot is taken during this wait, and browsers only ever run the machine from that snapshot.
 pub async fn await_page(line: &Line) -> io::Result<()> {
     line.reader().readable().await
 }

@@ -158,8 +158,8 @@ pub async fn serve_page(connection: impl Connection, app: &Arc<AppState>) {
         WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
     app.set_page_connected(true);
-    // Browsers often disconnect without a WebSocket close frame, so ignore the error. Their pending requests still
-    // complete.
+    // Ignore the error, because browsers often disconnect without a WebSocket close frame. Requests that the page has
+    // already sent still run to completion.
     let _ = message_loop(socket, app).await;
     app.set_page_connected(false);
 }
@@ -209,7 +209,8 @@ async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<Ap
     }
 }
 
-/// Waits until something has changed and `not_before` has passed. This is cancel safe: the change stays pending.
+/// Waits until there is a change to send and the time `not_before` has passed. This is cancel safe: if the future is
+/// dropped, the next call still sees the change.
 async fn change(changes: &mut watch::Receiver<()>, not_before: Instant) {
     // This can't fail, because the sender outlives all connections.
     let _ = changes.changed().await;

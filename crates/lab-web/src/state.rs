@@ -59,7 +59,7 @@ pub struct AppState {
     board: Mutex<Board>,
     changes: watch::Sender<()>,
     activity: Mutex<Activity>,
-    /// The cached open lab, keyed by its entry in the progress file.
+    /// A cached copy of the open lab, with the progress file entry that it was loaded for.
     active: Mutex<Option<(progress_file::Open, ActiveLab)>>,
     /// Wakes the poller.
     wake_poller: Sender<()>,
@@ -327,9 +327,9 @@ impl AppState {
         }
     }
 
-    /// Starts a lab unless it is already running, and returns whether it is running. If starting needs confirmation,
-    /// publishes a prompt that contains the `retry` request. The page sends that request back when the learner
-    /// confirms.
+    /// Starts a lab if necessary, and returns whether the lab is now running. If the learner has to confirm first,
+    /// sends the browser a prompt that includes the `retry` request. The browser sends that request back once the
+    /// learner confirms.
     fn ensure_open(self: &Arc<Self>, open: &Open, retry: &Value) -> bool {
         let running = self.active().ok().filter(|active| active.cluster().is_ok()).map(|active| active.lab.id.clone());
         if open.at.is_none() && running.as_ref() == Some(&open.chapter) {
@@ -451,9 +451,9 @@ impl AppState {
         Ok(Ended { code: ended.map_err(EngineError::from)?, stopped, output })
     }
 
-    /// Records that a command exited as the book expects. Once all of a demo's commands have done so, the demo is
-    /// evaluated immediately, because a fast reader may move on before the next poll, and commands that run outside the
-    /// nodes leave no shell history.
+    /// Records that a demo's command exited as the book expects. After the demo's last outstanding command, evaluates
+    /// the demo immediately. Waiting for the next poll could miss the demo: a fast reader may have moved on, and
+    /// commands that run outside the nodes leave no shell history.
     fn record_success(&self, mut active: ActiveLab, step: &Step, command: usize) {
         let mut activity = lock(&self.activity);
         let ran = activity.ran.entry(format!("{}/{}", active.lab.id, step.id)).or_default();

@@ -48,8 +48,8 @@ pub struct Cursor {
     old: u64,
 }
 
-/// The maximum number of unacknowledged bytes for each terminal on each browser page. The limit lets Ctrl-C take effect
-/// quickly during a flood of output.
+/// The maximum number of bytes of a terminal's output that may be sent to a browser page without being acknowledged.
+/// With little output in transit, Ctrl-C stops a flood of output quickly.
 const MAX_IN_FLIGHT: u64 = 128 * 1024;
 /// The maximum payload of a frame, in bytes.
 const MAX_FRAME_BYTES: usize = 32 * 1024;
@@ -98,8 +98,8 @@ impl Terminals {
                 (exited.on_change)();
             },
         );
-        // The terminal's threads can't use the entry before it is complete, because they need the lock that is held
-        // here.
+        // The terminal's threads have already started, but they can't see this incomplete entry, because this function
+        // still holds the lock.
         if let Some(entry) = all.entries.get_mut(&number) {
             entry.terminal = Some(terminal);
         }
@@ -175,8 +175,9 @@ impl Terminals {
                 return None;
             }
             let old = cursor.sent < cursor.old;
-            // Never mix new output and output that was already shown in one frame. Some escape sequences request a
-            // reply from the terminal, and the browser must not reply to them a second time.
+            // A frame holds either new output or output that a browser has already shown, never both. The browser needs
+            // to tell them apart, so that it doesn't answer terminal queries (escape sequences that request a reply) a
+            // second time.
             let max_len = if old {
                 usize::try_from(cursor.old - cursor.sent).unwrap_or(MAX_FRAME_BYTES).min(MAX_FRAME_BYTES)
             } else {

@@ -40,7 +40,8 @@ impl Learner {
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = self.user.command(args);
         command.current_dir(&self.home).env("HOME", &self.home).env("NO_COLOR", "1");
-        // The cache holds saved lab states, so with a shared cache one test could change how another test's lab starts.
+        // Unset `XDG_CACHE_HOME`, so that each learner has a separate cache. With a shared cache, a lab could start
+        // from a snapshot that another test saved.
         command.env_remove("XDG_STATE_HOME").env_remove("XDG_RUNTIME_DIR").env_remove("XDG_CACHE_HOME");
         command
     }

@@ -26,8 +26,8 @@ use std::time::{Duration, Instant};
 /// The UID of the ordinary user when root runs the tests. It doesn't have to exist in `/etc/passwd`.
 const UNPRIVILEGED_UID: u32 = 54_321;
 
-/// Returns the binary under test: `SWARMLAB_BIN` if set, or else the one that Cargo built. The variable is for users
-/// who can't read Cargo's target directory.
+/// Returns the binary under test: `SWARMLAB_BIN` if set, or else the binary that Cargo built. Set `SWARMLAB_BIN` to run
+/// the tests as a user who can't read Cargo's target directory.
 pub fn binary() -> PathBuf {
     std::env::var_os("SWARMLAB_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_swarmlab").into()).into()
 }
@@ -110,8 +110,8 @@ impl User {
         let mut command = Command::new(self.binary());
         command.args(args).env("SWARMLAB_STATE_DIR", self.state()).stdin(Stdio::null()).current_dir("/");
         if let Some(uid) = self.uid {
-            // Share one cache between tests, so that the files that swarmlab caches are copied only once per build
-            // instead of once per test.
+            // All tests share this user's cache directory, so that swarmlab fills the cache once per build instead of
+            // once per test.
             let cache = Path::new("/tmp").join(format!("e2e-cache-{uid}"));
             if fs::create_dir(&cache).is_ok() {
                 chown(&cache, Some(uid), Some(uid)).unwrap();

@@ -22,23 +22,24 @@ pub enum Credit {
 impl ActiveLab {
     /// Returns the step that was just completed in the background, if the learner hasn't been told about it yet.
     ///
-    /// A learner who runs `check` after a command wants to know about that command. The command's step may already be
-    /// marked as done, and `check` would then report on the next step, which the learner hasn't started.
+    /// A learner who types a step's command and then runs `check` expects a report on that step. If the step was
+    /// already marked as done in the background, `check` would otherwise report on the next step, which the learner
+    /// hasn't started.
     pub fn take_unannounced_step(&mut self, cluster: &dyn Cluster, step: &Step) -> Result<Option<Step>, CliError> {
         if self.progress().prepared_step(&self.lab).is_some() {
             return Ok(None);
         }
         let unannounced = self.progress().unannounced.and_then(|id| self.lab.step(&id).cloned());
         self.report(ProgressEvent::Announced)?;
-        // A read-only step passes even before the learner has run it, so such a step doesn't count as passing here.
+        // Ignore a read-only step here, because its checks pass even before the learner has run its commands.
         let also_passes = || step.is_observable() && self.passes_now(cluster, step);
-        // The completed step may no longer pass, in which case there is nothing to announce.
+        // Announce the completed step only if its checks still pass.
         let still_passes = |done: &Step| !done.is_observable() || self.passes_now(cluster, done);
         Ok(unannounced.filter(|done| !also_passes() && still_passes(done)))
     }
 
-    /// Decides whether a step that has just passed counts as the learner's work. Also returns the caller's `evidence`,
-    /// extended with what the preconditions and the shell histories show.
+    /// Decides whether a step that has just passed counts as the learner's work. Also returns `evidence`, updated with
+    /// whether the step's preconditions were met and whether its commands are in the shell histories.
     pub fn assess(&self, cluster: &dyn Cluster, step: &Step, mut evidence: Evidence) -> (Credit, Evidence) {
         let progress = self.progress();
         let is_open = self.state(&step.id) == StepState::Open;
@@ -57,8 +58,8 @@ impl ActiveLab {
 
     /// Records in the learner's progress that a step has just passed, and returns whether it counts as their work.
     pub fn credit(&mut self, cluster: &dyn Cluster, step: &Step, evidence: Evidence) -> Result<Credit, CliError> {
-        // The lab daemon may have seen the exercise's starting state since the progress file was loaded, so reload the
-        // file.
+        // Reload the progress file, because the lab daemon may have just recorded that the exercise reached its
+        // starting state.
         self.refresh()?;
         let (credit, evidence) = self.assess(cluster, step, evidence);
         if credit == Credit::Given {
@@ -68,8 +69,8 @@ impl ActiveLab {
         Ok(credit)
     }
 
-    /// Searches the shell histories for the commands of the demos that the learner moved past, and records which of
-    /// those demos were run.
+    /// Records which demos the learner actually ran before moving on, by searching the shell histories for the demos'
+    /// commands.
     pub fn report_typed(&mut self, cluster: &dyn Cluster) -> Result<(), CliError> {
         let (lab, progress, mut histories) = (self.lab.clone(), self.progress(), Histories::of(cluster));
         let passed_by = lab.steps.iter().filter(|step| progress.step(step).state == StepState::PassedBy);

@@ -13,7 +13,7 @@ use lab_runner::error::CliError;
 use lab_runner::executor::Executor;
 use lab_runner::executor::convergence;
 
-/// Rewrites each published port in a check's hint to the port that it is mapped to on the learner's machine.
+/// Replaces each published port in a check's hint with the corresponding port on the learner's machine.
 pub(super) fn localized(cluster: &dyn Cluster, check: CheckReport) -> CheckReport {
     CheckReport { hint: check.hint.map(|hint| with_local_ports(cluster, &hint)), ..check }
 }
@@ -56,7 +56,7 @@ impl ActiveLab {
     }
 
     /// Records a hint request, and returns how many of the author's hints to show. If hints cost points, the first
-    /// request is free and shows no hint, so that the student learns the cost before paying it.
+    /// request shows no hint and costs nothing, so that the student can be told the price first.
     pub fn next_hint(&mut self, step: &Step) -> Result<usize, CliError> {
         let costs = self.homework(step)?.is_some_and(|homework| homework.class.assignment.hint_costs > 0);
         self.report(ProgressEvent::HintRequested { step, costs })?;

@@ -25,7 +25,7 @@ use lab_runner::steps::find_step;
 const TOKEN: &str = "SWMTKN-";
 /// The prefix of an address that refers to a published port on the host.
 const LOCALHOST: &str = "localhost:";
-/// The maximum number of steps by which a demo may precede an exercise and still count as leading up to it.
+/// A demo counts as the introduction to an exercise if it comes at most this many steps before the exercise.
 const MAX_STEPS_AHEAD: usize = 2;
 
 /// The open lab.
@@ -115,8 +115,9 @@ impl ActiveLab {
         self.progress().current(&self.lab)
     }
 
-    /// Returns the step that `reset` undoes by default: the step that the learner worked on last. If that step is a
-    /// demo, prefers the exercise after it, because learners are more likely to need to redo an exercise.
+    /// Returns the step that `reset` undoes by default, which is normally the step that the learner worked on last. If
+    /// that step is a demo and the current step is an exercise, returns the exercise, because learners redo exercises
+    /// more often than demos.
     pub fn last(&self) -> Option<&Step> {
         if let Some(step) = self.progress().prepared_step(&self.lab) {
             return Some(step);
@@ -138,8 +139,8 @@ impl ActiveLab {
             Some(cluster) => self.with_tokens(&**cluster, step),
             None => step.commands.iter().map(|command| command.line.clone()).collect(),
         };
-        // A join token from the book has no replacement if it has been rotated or there is no swarm. Docker would
-        // reject the book's token, so show a placeholder instead.
+        // If the cluster has no swarm, or its join token was rotated, the command still contains the token printed in
+        // the book. Docker would reject that token, so show a placeholder instead.
         let has_swarm = cluster.as_ref().is_some_and(|cluster| !convergence::managers_have_left(&**cluster));
         let placeholder = if has_swarm { "YOUR-OLD-TOKEN" } else { "YOUR-TOKEN" };
         let line = |(command, line): (&lab::Command, String)| {
@@ -150,8 +151,8 @@ impl ActiveLab {
         step.commands.iter().zip(resolved).map(line).collect()
     }
 
-    /// If `step` is a demo and the learner has already solved the exercise just after it, returns that exercise. The
-    /// cluster state that the demo shows is gone by then, so the demo can no longer pass.
+    /// Returns the exercise that follows the demo `step`, if the learner has already solved that exercise. The demo can
+    /// then no longer pass, because solving the exercise changed the cluster state that the demo checks.
     pub fn overtaken_by(&self, cluster: &dyn Cluster, step: &Step) -> Option<&Step> {
         let next = self
             .lab
@@ -222,11 +223,11 @@ impl ActiveLab {
         })
     }
 
-    /// Returns an exercise's precondition that hasn't been met since the lab was opened. Without that starting state,
-    /// the exercise's checks may pass although the learner did nothing.
+    /// Returns a precondition of the exercise that has never been met since the lab was opened. In that case the
+    /// exercise isn't set up, and its checks may pass although the learner did nothing.
     pub fn unmet_precondition<'s>(&self, cluster: &dyn Cluster, step: &'s Step) -> Option<&'s Check> {
-        // If the learner completed all prerequisites, assume that the starting state was reached, even if it changed
-        // again before the lab daemon polled.
+        // The lab daemon only polls, so it can miss a starting state that lasted briefly. If the learner completed all
+        // prerequisites, assume that the exercise reached its starting state.
         let before = self.lab.prerequisites(&step.id);
         let prerequisites_done = !before.is_empty() && before.iter().all(|s| self.is_completed(s));
         if prerequisites_done || self.progress_file.step(&self.lab.id, &step.id).begun {

@@ -1,6 +1,7 @@
-//! A cache of [snapshots](Snapshot), so that `start --at` and `reset` don't have to run the same steps again. Each
-//! snapshot is taken before the learner can use the cluster. An empty entry marks a snapshot that couldn't be restored.
-//! The cache can be deleted at any time.
+//! A cache of cluster [snapshots](Snapshot), so that `start --at` and `reset` don't have to run the same steps again.
+//! Snapshots contain none of the learner's changes, because they are taken before the learner gets access to the
+//! cluster. If a snapshot can't be restored, its entry is left empty to record the failure. The cache can be deleted at
+//! any time.
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};

@@ -23,8 +23,8 @@ use lab_runner::executor::convergence;
 use lab_runner::executor::{Event, Executor, StartError, boot, cluster_spec};
 use lab_sandbox::state;
 
-/// A snapshot is saved only if running the steps took longer than this. Otherwise, the steps are simply run again next
-/// time, which also restores the in-memory state of processes.
+/// A snapshot is saved only if preparing the lab took longer than this. For a lab that is quick to prepare, running the
+/// steps again is better, because a snapshot doesn't include the memory of running processes.
 const WORTH_SAVING: Duration = Duration::from_secs(3);
 /// How long the swarm may take to return to a step's starting state.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
@@ -139,7 +139,8 @@ fn restore(
     Ok(true)
 }
 
-/// Marks the cluster as ready for the learner. Any of `steps` that the learner hadn't done count as skipped.
+/// Marks the cluster as ready for the learner. Each step in `steps` is marked as skipped, unless the learner had
+/// already done it.
 fn finish(active: &mut ActiveLab, steps: &[Step]) -> Result<(), CliError> {
     let lab = active.lab.clone();
     active.edit(|progress_file, _| {
@@ -199,8 +200,8 @@ pub fn reset_step(active: &mut ActiveLab, step: &Step, consent: Consent) -> Resu
     rebuild_before(active, step, consent)
 }
 
-/// Runs the step's `reset` commands. Returns `false` if the step has no such commands or they didn't restore its
-/// starting state, for example because later steps were done or the step was never set up.
+/// Runs the step's `reset` commands, and returns whether they restored its starting state. They can fail to do so if
+/// later steps were done or the step was never set up. Returns `false` if the step has no `reset` commands.
 fn undo(active: &ActiveLab, step: &Step) -> Result<bool, CliError> {
     if step.reset.is_empty() {
         return Ok(false);
@@ -212,9 +213,9 @@ fn undo(active: &ActiveLab, step: &Step) -> Result<bool, CliError> {
     Ok(succeeded && active.failing_precondition(&*cluster, step).is_none() && is_undone(&executor, step))
 }
 
-/// Returns whether the step is unsolved and can be solved again. The `reset` commands are written to undo the author's
-/// solution. If the learner did something different, the step may still pass, or an object that the step must preserve,
-/// such as the original service, may be permanently gone.
+/// Returns whether the step is unsolved and can be solved again. This isn't guaranteed after a reset, because the
+/// `reset` commands only undo the author's solution. After a different solution, the step may still pass. The learner
+/// may also have deleted an object that the step requires them to keep, such as the original service.
 fn is_undone(executor: &Executor<'_>, step: &Step) -> bool {
     let (invariants, goals): (Vec<&Check>, Vec<&Check>) = step.checks.iter().partition(|check| check.always.is_some());
     let passes = |checks: &[&Check]| executor.first_failing(checks.iter().copied()).is_none();

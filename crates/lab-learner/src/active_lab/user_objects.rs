@@ -46,8 +46,8 @@ fn of(cluster: &dyn Cluster, lab: &Lab) -> Vec<String> {
         let files = String::from_utf8_lossy(&files.stdout).into_owned();
         found.extend(files.lines().filter(|name| !known.has(name)).map(|name| format!("/root/{name}{location}")));
     }
-    // Swarm objects can be listed through any one manager. Without a leader, every manager fails the request, and each
-    // failure is slow.
+    // Find one manager that responds, and list all swarm objects through it. Give up if none responds: without a
+    // leader, every further request would fail slowly.
     let mut managers = running_nodes().filter(|node| node.role != Role::Worker);
     let Some(manager) = managers.find(|node| list(cluster, &node.name, "/services").is_some()) else {
         return found.into_iter().collect();

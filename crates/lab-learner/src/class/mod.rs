@@ -26,8 +26,8 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 /// The initial delay after a failed request. It doubles with each failure, up to `MAX_BACKOFF`.
 const INITIAL_BACKOFF: Duration = Duration::from_secs(2);
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// The timeout for the notification that `swarmlab stop` sends to the class server. It is long enough for TCP to
-/// retransmit a lost packet, which takes one second.
+/// The timeout for telling the class server that `swarmlab stop` closed the lab. It allows for one lost packet, which
+/// TCP retransmits after a second.
 const GOODBYE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Sends the student's state to the class server. Lowers the student's hand if the reply says that the teacher has
@@ -54,8 +54,8 @@ pub fn follow(lab: &Lab) {
     let mut client: Option<(Student, Client)> = None;
     let mut last_sent: Option<(ClientMessage, Instant)> = None;
     let (mut failures, mut not_before) = (0u32, Instant::now());
-    // The progress file's mtime when it last showed that the learner isn't in a class. Most learners aren't, and while
-    // the mtime is unchanged, the file doesn't need to be read again.
+    // The progress file's mtime at the last read that found no class membership. Most learners never join a class, so
+    // the file isn't read again until its mtime changes.
     let mut classless_mtime = None;
     loop {
         std::thread::sleep(POLL_INTERVAL);

@@ -104,7 +104,7 @@ fn handle_request(client: &UnixStream) -> std::io::Result<()> {
     command.env("CLICOLOR_FORCE", if request.colours { "1" } else { "0" });
     command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
     let mut child = command.spawn()?;
-    // `command` holds the write ends of the pipe, so the read loop wouldn't see EOF while it exists.
+    // Drop `command` to close its copies of the pipe's write end. Otherwise, the loop below would never see EOF.
     drop(command);
     let mut bytes = [0u8; 4096];
     let mut pending = Vec::new();

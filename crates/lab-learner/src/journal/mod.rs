@@ -1,9 +1,9 @@
 //! The journal that a node keeps while a student works on an assignment. It records each command with its timestamps
-//! and exit code, and each file that running those commands again wouldn't recreate. The internal subcommand `swarmlab
-//! journal` writes and reads it inside the node.
+//! and exit code. It also records files that the commands alone wouldn't recreate, such as files saved in an editor.
+//! The internal subcommand `swarmlab journal` writes and reads the journal inside the node.
 //!
-//! A student can edit the journal, so readers treat it as untrusted input. Grading doesn't rely on it, because the
-//! grader runs each answer again on a fresh cluster.
+//! A student can edit the journal, so code that reads it treats it as untrusted input. Grading doesn't rely on the
+//! journal, because the grader runs each answer again on a fresh cluster.
 
 pub mod classify;
 mod restore_script;
@@ -76,7 +76,7 @@ pub enum Event {
         at: u64,
         /// Its exit code.
         status: i32,
-        /// A command line that repeats the command with the same standard input, if the command read any input.
+        /// If the command read from standard input, a version of its command line that supplies the same input.
         with_input: Option<String>,
     },
     /// A file has changed.

@@ -7,8 +7,9 @@ use std::path::{Path, PathBuf};
 
 use serde::{Deserialize, Serialize};
 
-/// The directories that are scanned for students' files. Each scan stays on one file system, so the scan of `/` covers
-/// only the top-level directories that students created.
+/// The directories that are scanned for students' files. `/` is included to find top-level directories that a student
+/// created. A scan never crosses into another file system, so the scan of `/` skips the other top-level directories,
+/// which are separate mounts.
 const ROOTS: [&str; 5] = ["/root", "/tmp", "/home", "/var", "/"];
 /// The maximum number of entries that the scan of one directory tree visits.
 const MAX_ENTRIES: usize = 5000;
@@ -57,7 +58,7 @@ impl Snapshot {
         self.0.iter().filter(|(path, stamp)| before.0.get(*path) != Some(stamp)).map(|(path, _)| path.as_str())
     }
 
-    /// Adds a file outside [`ROOTS`] in its current state, so that only later changes count.
+    /// Starts tracking a file outside [`ROOTS`]. The file is reported as changed only if it changes after this call.
     pub fn watch(&mut self, path: &Path) {
         if let Ok(metadata) = fs::metadata(path)
             && !ROOTS[..3].iter().any(|root| path.starts_with(root))

@@ -1,7 +1,8 @@
 //! The internal subcommand `swarmlab journal`, which runs inside a node.
 //!
-//! A file is recorded if it changed between two commands, or while an editor ran. A file that a command wrote isn't
-//! recorded, because the grader runs that command again and may get different output, such as another join token.
+//! A file is recorded if it changed between two commands, or while an editor was running. Files written by other
+//! commands aren't recorded, because the grader recreates them by running those commands. A recorded copy could be
+//! wrong on the grader's cluster, for example if it contains a join token.
 
 use std::ffi::OsString;
 use std::fs::{self, File};
@@ -24,14 +25,16 @@ use super::{DIR, Event, Header, MAX_FILE, MAX_READ, MODE, classify, now, restore
 /// The maximum number of bytes of a command's input that are recorded.
 const MAX_INPUT: usize = 4 << 10;
 
-/// Runs `begin|end PID STATUS HISTORY` (called by the shell's hooks), `run PROGRAM...` or `read OFFSET`.
+/// The entry point of `swarmlab journal`. The arguments are `run PROGRAM...`, `read OFFSET`, or `begin|end PID STATUS
+/// HISTORY`. The shell's hooks use the last form before and after each command.
 pub fn main(args: &[OsString]) -> ExitCode {
     let args: Vec<String> = args.iter().map(|arg| arg.to_string_lossy().into_owned()).collect();
     let result = match args.as_slice() {
         [verb, argv @ ..] if verb == "run" => return run(argv),
         [verb, offset] if verb == "read" => read(offset.parse().unwrap_or(0)),
         [verb, pid, status, history] => Journal::open().and_then(|journal| {
-            // Bash shows no prompt between pasted lines, so `begin` also ends the previous command.
+            // The `end` hook runs when Bash shows a prompt, and there is no prompt between pasted lines. `begin`
+            // therefore also records the end of the previous command.
             journal.end(pid, status.parse().unwrap_or(0), None)?;
             if verb == "begin" { journal.begin(pid, without_number(history)) } else { Ok(()) }
         }),
@@ -84,7 +87,8 @@ fn run(argv: &[String]) -> ExitCode {
     let Some((program, args)) = argv.split_first() else { return ExitCode::from(2) };
     let (line, pid) = (super::command_line(argv), std::process::id().to_string());
     warn(Journal::open().and_then(|journal| journal.begin(&pid, &line)));
-    // SAFETY: the handler does nothing. Unlike an ignored signal, a handled one is reset for the child.
+    // SAFETY: the handler does nothing. An empty handler is used instead of `SIG_IGN`, because the child process would
+    // inherit `SIG_IGN`.
     let _ = unsafe { signal(Signal::SIGINT, SigHandler::Handler(ignore_signal)) };
     let records_input = !io::stdin().is_terminal() && classify::reads_input(&line);
     let (sender, copied) = mpsc::channel();
@@ -155,13 +159,14 @@ impl Journal {
         let calls = shell::calls(&line);
         let by_hand =
             calls.iter().any(classify::edits) || classify::only_displays(&line) || classify::needs_keyboard(&line);
-        // If a shell read a script from its input, the grader will run that script too, so the files that the script
-        // wrote don't need to be recorded.
+        // Files written by a script that was piped into a shell don't count as edited by hand. The grader recreates
+        // them by running the same script.
         let by_hand = by_hand && input.is_none();
         let edited = by_hand || editor_is_open();
         let is_output =
             |path: &str| calls.iter().flat_map(|call| &call.outputs).any(|output| Path::new(path).ends_with(output));
-        // The line may have changed directory before it started the editor.
+        // The command line may have run `cd` before the editor, so resolve file names against both the old and the new
+        // working directory.
         let mut named = edited_files(&line, &cwd);
         named.extend(edited_files(&line, &std::env::current_dir().unwrap_or_default()));
         self.scan(Vec::new(), named, |path| edited && (by_hand || !is_output(path)))?;
@@ -176,8 +181,8 @@ impl Journal {
         self.append(&Event::End { began, at: now(), status, with_input })
     }
 
-    /// Records the changed files that `filter` accepts. A file outside the directories that a snapshot covers is
-    /// included only if an editor is about to open it (`about_to_open`) or has opened it (`opened`).
+    /// Records the changed files that `filter` accepts. Only the usual directories are scanned, plus two lists of files
+    /// that may be anywhere: those that an editor is `about_to_open`, and those that it has `opened`.
     fn scan(&self, about_to_open: Vec<PathBuf>, opened: Vec<PathBuf>, filter: impl Fn(&str) -> bool) -> io::Result<()> {
         let Some(mut before) = load::<Snapshot>("snapshot") else { return store("snapshot", &Snapshot::take([])) };
         about_to_open.iter().for_each(|path| before.watch(path));

@@ -147,8 +147,8 @@ mod tests {
             hands.push(student.hand());
         }
         assert_eq!(hands, [0, 1, 1, 0, 2, 0]);
-        // When a student rejoins under another name, their requests for help are numbered from zero again, but the
-        // server keeps the old count.
+        // The server may report a higher request number than the student has reached. This happens after rejoining
+        // under another name, which resets the student's counter but not the server's.
         student.helped(7);
         student.raise();
         assert_eq!(student.hand(), 8);

@@ -193,7 +193,7 @@ fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {
 fn hints(homework: &Homework, progress_file: &ProgressFile, sheet: &Sheet) -> BTreeMap<String, u32> {
     let mut hints = sheet.hints.clone();
     for exercise in homework.exercises() {
-        // The first `swarmlab hint` shows only the failing check, so it doesn't count as a hint.
+        // Subtract the first hint request, because it only shows the failing check and none of the author's hints.
         let taken = progress_file.step(&exercise.lab.id, &exercise.step).hints.saturating_sub(1);
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
         let before = hints.entry(exercise.id.clone()).or_insert(0);

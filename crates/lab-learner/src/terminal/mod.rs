@@ -122,10 +122,10 @@ struct Shared {
 }
 
 impl Terminal {
-    /// Opens a terminal of `size` (rows, columns) in the background, and writes input from `keys` to it.
+    /// Opens a terminal of `size` (rows, columns) in the background, and forwards input from `keys` to the terminal.
     ///
-    /// `print` receives all output, and applies backpressure to the program while it blocks. `on_exit` is called once,
-    /// when the program has exited or couldn't be started.
+    /// `print` receives all output. No more output is read while `print` blocks, which applies backpressure to the
+    /// program. `on_exit` is called once, when the program has exited or couldn't be started.
     pub fn start(
         open: impl FnOnce((u16, u16)) -> Result<Opened, OpenError> + Send + 'static,
         size: (u16, u16),

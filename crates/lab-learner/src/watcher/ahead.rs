@@ -9,8 +9,8 @@ use lab_cluster::engine::Cluster;
 use lab_runner::error::CliError;
 use lab_runner::executor::{Executor, Observer};
 
-/// Checks the upcoming steps once. Returns each step's number, and whether the checks that were evaluated for that step
-/// pass.
+/// Checks the upcoming steps once. Returns each step's number and whether its checks passed. For an exercise, only the
+/// preconditions are checked.
 pub fn poll(active: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize, bool)>, CliError> {
     let (lab, progress, snapshot) = (active.lab.clone(), active.progress(), active.clone());
     let lacks = |feature: &str| snapshot.lacks(feature);

@@ -8,7 +8,8 @@ use lab::{Status, Step, StepKind, StepProgress, StepState};
 pub enum WatchEvent {
     /// The progress of every step, in order.
     Progress(Vec<StepProgress>),
-    /// A step's index, its check results and, while a check fails, what the swarm is still working on.
+    /// The result of checking a step. Holds the step's index, the result of each check and, if a check fails, a
+    /// description of any work in progress in the swarm.
     Checks(usize, Vec<CheckReport>, Option<String>),
     /// The step with this index was completed.
     Done(usize),
@@ -24,8 +25,8 @@ pub fn is_satisfied(check: &CheckReport) -> bool {
     matches!(check.status, Status::Pass | Status::Skip)
 }
 
-/// Returns whether `step` is a read-only demo that the learner hasn't run yet. The checks of such a demo always pass,
-/// so they are shown as passed only after its commands were run.
+/// Returns whether `step` is a read-only demo that the learner hasn't run yet. Such a demo's checks pass from the
+/// start, so the UI shows them as pending until the learner runs its commands.
 pub fn is_unseen(step: &Step, state: StepState) -> bool {
     step.kind == StepKind::Demo && !step.is_observable() && state == StepState::Open
 }

@@ -75,8 +75,9 @@ impl Watcher {
         self.request(step, false);
     }
 
-    /// Like [`Watcher::watch_step`], but may wait about a second, so that scrolling past ten steps doesn't evaluate each
-    /// of them. [`WatchEvent::Done`] isn't sent for a demo that was completed before the first poll.
+    /// Like [`Watcher::watch_step`], but the first poll may be delayed by about a second, so that steps aren't
+    /// evaluated while the learner scrolls past them. If a demo was completed before that poll, no [`WatchEvent::Done`]
+    /// is sent for it.
     pub fn watch_step_soon(&self, step: Option<usize>) {
         self.request(step, true);
     }
@@ -96,7 +97,7 @@ impl Drop for Watcher {
 pub struct Background<'a> {
     /// Called before each poll.
     pub before_poll: &'a dyn Fn(&dyn Cluster),
-    /// The maximum interval between polls, if `before_poll` needs one.
+    /// The maximum interval between polls. Set this if `before_poll` has to run regularly.
     pub every: Option<Duration>,
 }
 

@@ -20,10 +20,10 @@ pub const MAX_INTERVAL_WITHOUT_EVENTS: Duration = Duration::from_secs(2);
 
 /// The interval is at least this multiple of the last poll's duration, so that polling doesn't overload a slow machine.
 const COOLDOWN_FACTOR: u32 = 10;
-/// The upper limit on the delay that `COOLDOWN_FACTOR` imposes. A poll that takes seconds needs no long cooldown,
-/// because it was waiting for a leader or a frozen node, not using the CPU.
+/// The upper limit on the delay that `COOLDOWN_FACTOR` adds after a poll. A poll that takes seconds is waiting for a
+/// leader or a frozen node and uses little CPU, so a longer delay wouldn't help.
 const MAX_COOLDOWN: Duration = Duration::from_secs(4);
-/// In an idle lab, the maximum interval is clamped to these multiples of the last poll's duration.
+/// The lower and upper bounds for the polling interval of an idle lab, as multiples of the last poll's duration.
 const IDLE_FACTORS: (u32, u32) = (40, 500);
 /// The polling interval is the lab's idle time divided by this number. This limits the delay in noticing a change that
 /// produces no event.
@@ -61,8 +61,8 @@ impl Pace {
         let total = interval(poll_duration, self.quiet_since.elapsed(), max_interval);
         let mut slice = interval(poll_duration, Duration::ZERO, max_interval);
         while !slice.is_zero() {
-            // Use `|`, not `||`: pending events must always be consumed, because the next poll will see the changes
-            // that they report.
+            // Use `|`, not `||`, so that `happened` always runs and clears the pending events. The next poll covers
+            // those events, so they must not trigger another poll.
             if wait(slice) | self.happened() {
                 self.quiet_since = Instant::now();
                 break;

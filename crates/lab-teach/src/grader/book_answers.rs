@@ -23,8 +23,8 @@ pub fn trials<'e>(source: &Source, lab: &Lab, exercises: &'e [Exercise], selecti
     let mut trials = Vec::new();
     for exercise in exercises {
         let Some(listed) = listed.get(&exercise.step) else { continue };
-        // If the solution is the exercise's only answer, it is normally skipped, because it was already run when the
-        // checks were verified.
+        // By default, skip the solution of an exercise that has no other example answers. Verifying the exercise's
+        // checks already runs the solution.
         let mut answers = if listed.answers.is_empty() && !selection.lone_solutions {
             Vec::new()
         } else {

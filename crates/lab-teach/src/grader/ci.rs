@@ -57,7 +57,8 @@ pub fn generate(system: System, assignment_dir: &Path, out: &Path) -> Result<Str
     add("grade.sh", include_str!("ci/grade.sh"))?;
     write_files(&files, out)?;
     write_files(&assignment, out)?;
-    // Write `.gitignore` directly, because `Files` is designed for submissions and skips files with that name.
+    // Write `.gitignore` directly instead of adding it to `files`. The `Files` type is meant for students' submissions,
+    // and drops any `.gitignore`.
     fs::write(out.join(".gitignore"), "grades/\nsubmissions/\n").map_err(CliError::io("cannot write .gitignore"))?;
     let to = out.join("swarmlab");
     replace(&to, &program).map_err(CliError::io("cannot copy the swarmlab binary"))?;

@@ -9,8 +9,9 @@ use lab::{Example, Status};
 use lab_runner::replay::{Answer, Replayer};
 use lab_runner::worker_pool::{self, Jobs};
 
-/// The command timeout for mutants (slightly altered solutions), which may block on a service that can't converge.
-/// After the timeout, the checks still wait for any service that is making progress.
+/// The timeout for each command of a mutant (a slightly altered solution). Such a command may wait forever for a
+/// service that can't converge. A slow service isn't affected, because the checks keep waiting while a service is
+/// making progress.
 const MUTANT_TIMEOUT: std::time::Duration = std::time::Duration::from_secs(20);
 
 /// An example answer to an exercise.

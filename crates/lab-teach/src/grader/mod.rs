@@ -89,8 +89,8 @@ pub fn grade(
     let editions = editions.map_err(to_error)?;
     let io = CliError::io("cannot create the grading cache");
     let cache = ReplayCache::open(options.cache_dir.clone()).map_err(&io)?;
-    // Each answer is stored under its cache key, so identical answers are run only once. Exercises that come late in a
-    // chapter take longest, so their answers are run first.
+    // Identical answers have the same cache key, so they are run only once. The slowest answers are run first: those
+    // for exercises that come late in a chapter.
     let mut labs = LabHashes::default();
     let mut tasks_by_student: Vec<Vec<Task<'_>>> = Vec::new();
     let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
@@ -194,8 +194,9 @@ impl LabHashes {
     }
 }
 
-/// Returns the commands with numbers in place of the ids and tokens that the student copied from their own cluster. The
-/// grader substitutes the values from its own cluster, so answers that differ only in ids and tokens are equivalent.
+/// Returns the commands with each id and token replaced by a sequence number, so that answers that differ only in those
+/// values compare equal. The values don't affect the result, because the grader replaces them with values from its own
+/// cluster.
 fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
     let mut known: Vec<String> = Vec::new();
     let line = |command: &Command| {

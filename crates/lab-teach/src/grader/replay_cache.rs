@@ -1,6 +1,6 @@
-//! Caches the result of running each answer, next to the reports. An interrupted grading run can therefore resume, and
-//! answers don't have to run again when points or dates change. Each result is one atomically written file, named by a
-//! hash of everything that it depends on.
+//! Caches the result of running each answer, in a directory next to the reports. With the cache, an interrupted grading
+//! run can resume, and answers don't have to run again when points or dates change. Each result is written atomically
+//! to its own file, whose name is a hash of all the inputs that affect the result.
 
 use std::path::PathBuf;
 use std::{fs, io};

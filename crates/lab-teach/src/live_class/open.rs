@@ -93,7 +93,7 @@ async fn run_server(
     let listener = TcpListener::bind(requested).await.map_err(bind_error)?;
     saved.listen = listener.local_addr().map_err(bind_error)?;
     let (ip, port) = (saved.listen.ip(), saved.listen.port());
-    // The teacher's web page is available without TLS only over loopback, so also listen on the loopback address.
+    // Also listen on loopback, which is the only address at which the teacher's web page is served without TLS.
     let loopback = match ip.is_unspecified() || ip.is_loopback() {
         true => None,
         false => Some(TcpListener::bind((Ipv4Addr::LOCALHOST, port)).await.map_err(bind_error)?),

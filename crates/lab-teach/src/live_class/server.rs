@@ -65,8 +65,8 @@ impl Class {
         self.room.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns whether the request contains the secret from the class code. Digests are compared, so that the time
-    /// taken by the comparison doesn't reveal the secret.
+    /// Returns whether the request contains the secret part of the class code. It compares hashes instead of the
+    /// secrets themselves, to prevent timing attacks.
     fn is_student(&self, request: &Request<Incoming>) -> bool {
         let token = request.headers().get(AUTHORIZATION).and_then(|value| value.as_bytes().strip_prefix(b"Bearer "));
         token.is_some_and(|token| <[u8; 32]>::from(Sha256::digest(token)) == self.secret)

@@ -74,8 +74,8 @@ impl ClassStore {
         Ok(Self { path: folder.join(FILE), _lock: lock.map_err(busy)? })
     }
 
-    /// Loads the most recent class, unless it has expired. A file that is damaged or was written by a newer swarmlab is
-    /// an error, because opening a new class would overwrite it.
+    /// Loads the most recent class, unless it has expired. Fails if the file is damaged or was written by a newer
+    /// swarmlab. Returning `None` in that case would let the caller open a new class and overwrite the file.
     pub fn last(&self) -> Result<Option<SavedClass>, CliError> {
         let remedy =
             "rename the file and run `swarmlab class open` again. This opens a new class, so students have to rejoin";

@@ -9,7 +9,8 @@ use super::notes::Submitted;
 use super::transcript::{self, Entry, Line};
 use lab_runner::digest::key;
 
-/// The maximum number of recorded attempts that are run again on a fresh cluster to find one that passes.
+/// The maximum number of recorded attempts that `submit` runs on a fresh cluster while it looks for an attempt that
+/// passes.
 const MAX_TRIED: usize = 5;
 
 /// Where an answer comes from.
@@ -72,8 +73,8 @@ impl Work<'_> {
         (!commands.is_empty()).then_some(Candidate { origin: Origin::Attempt(number), commands })
     }
 
-    /// Returns the recorded attempt that an answer with this `origin` is based on, both as raw lines and converted to
-    /// an answer's commands.
+    /// Returns the recorded attempt that `origin` refers to, in two forms: the raw recorded lines, and the answer that
+    /// is generated from those lines.
     pub fn recorded(&self, origin: Origin) -> (&[Line], Vec<Entry>) {
         let lines = match origin {
             Origin::Attempt(number) => self.attempts[number - 1],
@@ -88,11 +89,12 @@ impl Work<'_> {
         transcript::changes_something(self.latest().get(used..).unwrap_or_default())
     }
 
-    /// Returns the record to store after submitting `chosen`. `read_back` is that answer as parsed from the new sheet.
-    /// If `read_back` is `None`, the answer is marked as the student's own choice, and a later `submit` doesn't replace
-    /// it.
+    /// Returns the record to store after the `chosen` answer has been submitted. `read_back` is the answer as parsed
+    /// from the new answer sheet. Pass `None` if the student picked the answer, so that a later `submit` doesn't
+    /// replace it.
     pub fn receipt(&self, chosen: Origin, read_back: Option<&[Typed]>) -> Option<Submitted> {
-        // Keep the old record, so that the commands that are missing from the answer sheet still count as new work.
+        // The answer sheet omits some recent commands. Keep the previous record, so that the next `submit` still treats
+        // those commands as new.
         if chosen == Origin::Sheet && self.has_unused_work() {
             return self.submitted.cloned();
         }
@@ -104,7 +106,7 @@ impl Work<'_> {
         self.attempts.last().copied().unwrap_or_default()
     }
 
-    /// Returns whether the latest attempt is the one that the last `submit` saw.
+    /// Returns whether the student is still on the same attempt as when `submit` last ran.
     fn continues(&self, submitted: &Submitted) -> bool {
         submitted.lines > 0 && submitted.attempt == self.latest().first().and_then(|line| line.at)
     }
@@ -113,8 +115,8 @@ impl Work<'_> {
         match self.submitted {
             _ if self.written.is_empty() => false,
             Some(submitted) => submitted.digest != Some(digest(&self.written)),
-            // Release 0.1.0 stored no `Submitted` record, but any answer that it generated is a prefix of a recorded
-            // attempt.
+            // There is no record to compare with, for example because release 0.1.0 wrote the answer. An answer that
+            // swarmlab generated matches the start of a recorded attempt, so treat any other answer as edited by hand.
             None => !self.attempts.iter().any(|lines| commands(lines).starts_with(&self.written)),
         }
     }

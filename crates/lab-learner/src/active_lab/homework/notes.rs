@@ -1,8 +1,8 @@
 //! The `.typed.json` file in an assignment's directory. It records what the student did for each exercise, collected
 //! from the nodes' journals.
 //!
-//! Every field added after release 0.1.0 is optional, and the version stays at 1. A lab daemon started by 0.1.0 may
-//! still be running, and it would erase a file with any other version.
+//! The format version must stay at 1, because a lab daemon from release 0.1.0 may still be running and would erase a
+//! file with any other version. Every field added since that release is therefore optional.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -161,12 +161,12 @@ impl Notes {
         }
     }
 
-    /// Collects what happened on the nodes since the last call. On fresh nodes, the first call turns on command
-    /// recording.
+    /// Collects the commands and file changes that the nodes have recorded since the last call. The first call for a
+    /// new node turns on recording there.
     pub fn follow(&mut self, cluster: &dyn Cluster) {
         let Some(exercise) = self.now.clone().filter(|_| self.owns_open_lab()) else { return };
         let down = cluster.broken().unwrap_or_default().nodes;
-        // A node that is off or frozen keeps its journal, which is read once it runs again.
+        // Skip nodes that are off or frozen. Their journals are kept, and are read once the nodes are running again.
         for node in cluster.nodes().iter().filter(|node| down.iter().all(|down| down.name != node.name)) {
             while self.read_journal(cluster, &node.name, &exercise) {}
         }
@@ -187,7 +187,8 @@ impl Notes {
         let Some(result) = run(cluster, node, &["swarmlab", journal::MODE, "read", &offset.to_string()]) else {
             return false;
         };
-        // Release 0.1.0 has no `swarmlab journal` mode, so on its nodes the command exits with code 2.
+        // Exit code 2 means that the node runs release 0.1.0, which has no `swarmlab journal` subcommand. Read the
+        // node's shell history instead.
         if cursor.is_none() && (result.exit_code == 2 || self.seen.contains_key(node)) {
             self.read_history(cluster, node);
         }

@@ -44,9 +44,9 @@ impl Recorder {
         })
     }
 
-    /// Records the commands that `swarmlab reset` ran to undo a step. Files and other objects survive such a reset, so
-    /// the student's earlier commands remain part of the answer. If the reset created fresh nodes instead, the current
-    /// attempt is empty and there is nothing to undo.
+    /// Adds the commands that `swarmlab reset` ran to the student's current attempt. The student's earlier commands
+    /// stay in the attempt, because the files and other objects that they created survive the reset. Adds nothing if
+    /// the attempt is empty, as it is after a reset that created fresh nodes.
     pub fn reset(&self, commands: &[Command]) -> Result<(), CliError> {
         self.collect_then(|notes| {
             let attempts = notes.now.as_deref().map(|now| notes.attempts(now)).unwrap_or_default();

@@ -1,8 +1,8 @@
-//! Turns the recording of one attempt into commands that reach the same result when the grader replays them on a fresh
-//! cluster.
+//! Converts the recording of a student's attempt into commands that the grader can run on a fresh cluster to get the
+//! same result.
 //!
-//! A replay has no keyboard, runs one command at a time and doesn't pause. Editor sessions are therefore replaced by
-//! commands that write the edited files, and annotations represent Ctrl-C, waiting, and the use of a second terminal.
+//! The grader has no keyboard, runs one command at a time and doesn't pause. Editor sessions are therefore replaced by
+//! commands that write the edited files. Ctrl-C, pauses and the use of a second terminal are written as annotations.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,13 +18,14 @@ use crate::journal::{MAX_FILE, classify};
 /// The exit codes of a command that was stopped by a hangup, Ctrl-C, Ctrl-\ or Ctrl-Z.
 const INTERRUPTED: [i32; 4] = [129, 130, 131, 148];
 const NOT_FOUND: i32 = 127;
-/// How long the grader lets a command run if the recording has no exit for it, because the command is still running or
-/// its terminal was closed.
+/// The grader's time limit for a command whose exit wasn't recorded. An exit is missing if the command is still running
+/// or the student closed its terminal.
 const UNFINISHED: Duration = Duration::from_secs(10);
 /// A pause or overlap between two commands is annotated in the answer only if it lasts at least this long.
 const NOTICEABLE: Duration = Duration::from_secs(1);
-/// The command that stands in for a `docker swarm unlock` whose key was typed at the hidden prompt. The grader replaces
-/// the placeholder with the most recently printed unlock key, as it does for any unlock key in an answer.
+/// Replaces `docker swarm unlock` in an answer if the student typed the key at the prompt, where input isn't recorded.
+/// The key in this command is a placeholder: the grader replaces every unlock key in an answer with the key that was
+/// printed most recently.
 const UNLOCK: &str = "echo SWMKEY-1-the-key-that-was-printed-last | docker swarm unlock";
 
 /// A recorded command. Release 0.1.0 stored only `node` and `line`, one entry for each line of the shell history.
@@ -32,7 +33,7 @@ const UNLOCK: &str = "echo SWMKEY-1-the-key-that-was-printed-last | docker swarm
 pub struct Line {
     /// The node that the command ran on, or `lab` for the host.
     pub node: String,
-    /// The command line. It is empty if this entry stands for a `file` that is too large to record.
+    /// The command line. It is empty if this entry represents an edited `file` that was too large to record.
     pub line: String,
     /// When the command began, as a timestamp from [`crate::journal::now`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -124,8 +125,9 @@ fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Opt
     if line.status.is_some_and(|status| INTERRUPTED.contains(&status)) || classify::never_ends(&line.line) {
         return Some(Annotation::Interrupted(between(began, ended)));
     }
-    // The command was waiting for its service's tasks to start while the student fixed the problem in another terminal.
-    // The grader runs one command at a time, so it has to interrupt the waiting command before it can run the fix.
+    // This `docker service` command was still waiting for tasks to start when the student ran the next command in
+    // another terminal, probably to fix the service. The grader runs one command at a time, so it must interrupt the
+    // first command to reach the second.
     if let Some(next) =
         next.filter(|next| between(*next, ended) > NOTICEABLE && line.line.starts_with("docker service"))
     {
@@ -141,7 +143,7 @@ fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Opt
 /// shell until one of them changes its directory or variables.
 #[derive(Default)]
 struct Shells<'a> {
-    /// The terminals that have a shell of their own. The first entry owns shell 1.
+    /// The student's terminals that need a separate shell during grading. The first terminal in the list uses shell 1.
     owners: Vec<&'a str>,
     current: usize,
 }
@@ -169,7 +171,7 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
         timed.extend(parts.into_iter().filter(is_replayed).map(|part| (part.at.unwrap_or(time), source, part)));
     }
     timed.sort_by_key(|(time, ..)| *time);
-    // A version of a file matters only if a command could read it before the next version replaced it.
+    // If a file was saved several times with no command in between, keep only the last version.
     let mut newer: BTreeMap<(String, String), u64> = BTreeMap::new();
     timed.reverse();
     timed.retain(|(time, _, line)| match &line.file {
@@ -183,23 +185,24 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
 }
 
 fn is_replayed(line: &Line) -> bool {
-    // The grader ignores a leading `sudo`, so a command that failed in the lab because `sudo` isn't installed would
-    // take effect during grading.
+    // Leave out a failed `sudo` command. The nodes have no `sudo`, so the command did nothing in the lab. During
+    // grading it would take effect, because the grader strips a leading `sudo`.
     let failed_sudo = line.line.starts_with("sudo ") && line.status.is_some_and(|status| status != 0);
     let never_ran = (failed_sudo || line.status == Some(NOT_FOUND)) && shell::calls(&line.line).len() == 1;
     !line.line.is_empty() && (line.node == LAB_NODE || !never_ran && !classify::only_displays(&line.line))
 }
 
-/// Splits a line such as `cd app && vi a.yml && docker stack deploy ...` into the parts before and after its editor
-/// commands. The edited files were recorded when the line ended, so the second part gets the line's end time, which
-/// sorts it after those files.
+/// Splits a line such as `cd app && vi a.yml && docker stack deploy ...` into the parts before and after the editor.
+/// The second part must sort after the edited files. Those files were recorded when the whole line ended, so the second
+/// part gets that end time as its timestamp.
 fn split_at_editors(line: Line) -> Vec<Line> {
     let editors: Vec<_> = shell::calls(&line.line).into_iter().filter(classify::edits).collect();
     let (Some(first), Some(last)) = (editors.first(), editors.last()) else { return vec![line] };
     let without_editors = |range: std::ops::Range<usize>| {
         let mut text = line.line[range.clone()].to_owned();
         for editor in editors.iter().rev().filter(|editor| range.contains(&editor.range.start)) {
-            // Inside a loop, a call's range starts at a keyword such as `do`, so find where the editor's name starts.
+            // In a shell loop, `editor.range` may include a leading keyword such as `do`. Keep the keyword by starting
+            // at the editor's name.
             let call = &line.line[editor.range.clone()];
             let start =
                 editor.range.start + editor.words.first().and_then(|word| call.find(word.as_str())).unwrap_or(0);
