@@ -1,16 +1,18 @@
-//! `cargo bench --bench cluster`: benchmarks whole clusters, and compares them with Docker Engine in the same run if
-//! possible (requires root privileges and `dockerd`).
+//! `cargo bench --bench cluster`: benchmarks whole clusters with our engine. The same run also measures Docker Engine
+//! if it has root privileges and `dockerd` is installed.
 //!
-//! Both engines are measured from outside, through the CLI and the Docker API: booting and joining five nodes, starting
-//! 10 and 50 tasks, replacing those 50 tasks, deploying a stack, and the memory of an idle node and of a container's
-//! shim. The CPU usage of an idle `swarmlab console` is measured for our engine only.
+//! Both engines are measured from outside, through the CLI and the Docker API. The timed operations are booting and
+//! joining five nodes, starting 10 and 50 tasks, replacing those 50 tasks, and deploying a stack. Memory is measured
+//! for an idle node and for a container's shim. The CPU usage of an idle `swarmlab console` is measured for our engine
+//! only.
 //!
 //! Prints a table and one line of JSON per figure, and writes the figures to `target/bench/cluster.json`. The scheduler
 //! is benchmarked in `crates/swarm-manager/benches/scheduler.rs`, and networking in `network.rs`.
 //!
-//! Our engine has the lab images built in, so Docker Engine's boot time doesn't include loading them. The images are
-//! packed during an unmeasured boot and loaded after each measured boot. Memory means the private memory (what is freed
-//! on exit) of the measured cluster's processes.
+//! Our engine has the lab images built in, but Docker Engine has to load them. To keep the comparison fair, loading is
+//! left out of Docker Engine's boot time: the images are packed during an unmeasured boot, and loaded after each
+//! measured boot. The memory figures count the private memory (the memory that is freed on exit) of the cluster's
+//! processes.
 
 mod common;
 

@@ -2,10 +2,11 @@
 //! chapters (`-- 6 11`). Requires root privileges, because grading enforces resource limits on untrusted commands.
 //!
 //! Every student answers every exercise. One answer in three is a known wrong answer, and the rest are the solution and
-//! its alternatives. All answers are distinct. This is the worst case, because the grader runs identical answers only
-//! once. The benchmark fails if any answer gets the wrong verdict.
+//! its alternatives. No two answers are identical, which is the worst case: the grader saves time on identical answers
+//! by running only one of them. The benchmark fails if any answer gets the wrong verdict.
 //!
-//! Memory is the peak drop in available memory per cluster while at least five clusters are running.
+//! The memory figure is the drop in the machine's available memory, divided by the number of running clusters. It is
+//! sampled while at least five clusters are running, and the highest sample is reported.
 
 mod common;
 
@@ -76,7 +77,7 @@ fn available_memory() -> u64 {
     line.unwrap_or(0)
 }
 
-/// Grades a chapter. Returns the time taken, and the memory in MiB per concurrently graded answer.
+/// Grades a chapter. Returns the time taken, and the memory in MiB that each answer needs while it is being graded.
 fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
     let exercises = exercises(chapter)?;
     let folder = tempfile::tempdir()?;

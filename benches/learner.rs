@@ -1,9 +1,9 @@
-//! `cargo bench --bench learner`: measures how long a learner waits at each exercise of the book, or of selected
-//! chapters (`-- 6 11`).
+//! `cargo bench --bench learner`: measures how long a learner waits at each exercise of the book. To measure only some
+//! chapters, pass their numbers (`-- 6 11`).
 //!
 //! For each exercise, the lab is started twice, and the second start is timed. Then `swarmlab solve` completes the
-//! exercise, and a successful `swarmlab check` is timed. The check is skipped if it must keep passing for some time
-//! (`stable_for`).
+//! exercise, and a successful `swarmlab check` is timed. `swarmlab check` is skipped if the exercise has a check that
+//! must keep passing for some time (`stable_for`).
 
 mod common;
 
@@ -28,8 +28,9 @@ fn swarmlab(home: &Path, args: &[&str]) -> BenchResult<f64> {
     Ok(began.elapsed().as_secs_f64())
 }
 
-/// Starts the lab at `step` twice. Returns the durations in seconds of the second start and of a successful `swarmlab
-/// check`. The latter is `None` if a check must keep passing for some time (`stable_for`).
+/// Starts the lab twice at the exercise `step`. Returns two durations in seconds: that of the second start, and that of
+/// a successful `swarmlab check`. `swarmlab check` isn't timed if the exercise has a check that must keep passing for
+/// some time (`stable_for`).
 fn measure(home: &Path, chapter: &str, step: &lab::Step) -> BenchResult<(f64, Option<f64>)> {
     let start = ["start", chapter, "--at", &step.id, "--fresh", "--yes"];
     swarmlab(home, &start)?;

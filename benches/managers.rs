@@ -1,8 +1,9 @@
-//! `cargo bench --bench managers`: write latency with three managers, and failover time after the leader dies. Compared
-//! with Docker Engine if possible (requires root and `dockerd`).
+//! `cargo bench --bench managers`: measures write latency with three managers, and failover time after the leader dies.
+//! Docker Engine is measured too if possible (requires root and `dockerd`).
 //!
 //! Each write creates a one-byte config through a manager's Docker API, and is acknowledged once two managers have it
-//! on disk. Elections use Docker's default timeouts, and also the shorter ones of chapter 11's cluster.
+//! on disk. Failover is measured both with Docker's default election timeout and with the shorter timeout that chapter
+//! 11 of the book uses.
 
 mod common;
 

@@ -1,12 +1,12 @@
-//! `cargo bench --bench network`: benchmarks swarm networking with real packets, and compares it with Docker Engine in
-//! the same run if possible. Requires root, because it generates traffic inside the containers' network namespaces.
+//! `cargo bench --bench network`: benchmarks swarm networking with real packets. The same run also measures Docker
+//! Engine if possible. Requires root, because traffic is generated inside the containers' network namespaces.
 //!
-//! It boots five-node clusters and generates traffic from its own threads (see `traffic`). Paths that are compared are
-//! measured alternately. It prints a table and one line of JSON per figure, and writes the figures to
-//! `target/bench/network.json`. `docs/performance.md` explains each figure.
+//! The benchmark boots five-node clusters and generates traffic from its own threads (see `traffic`). To compare two
+//! network paths, it measures them alternately. It prints a table and one line of JSON per figure, and writes the
+//! figures to `target/bench/network.json`. `docs/performance.md` explains each figure.
 //!
-//! Arguments select parts, as in `cargo bench --bench network -- connections`. The parts are `throughput`, `mesh`,
-//! `connections`, `answers`, `endpoints` and `memory`.
+//! To run only some parts of the benchmark, name them, as in `cargo bench --bench network -- connections`. The parts
+//! are `throughput`, `mesh`, `connections`, `answers`, `endpoints` and `memory`.
 
 #[path = "network/answers.rs"]
 mod answers;
@@ -102,8 +102,8 @@ fn throughput(testbed: &Testbed, bare: &Bare) -> BenchResult<Vec<Figure>> {
     ])
 }
 
-/// Compares the throughput via the routing mesh (entering at a node that doesn't run the task) with the throughput
-/// directly to the task's address.
+/// Compares the throughput of two paths to a task: through the routing mesh, entering at a node that doesn't run the
+/// task, and directly to the task's address.
 fn mesh(testbed: &Testbed) -> BenchResult<Vec<Figure>> {
     let node = Node::find(&testbed.cluster, CLIENT)?.netns()?;
     let to = SocketAddr::new(IpAddr::from([127, 0, 0, 1]), PUBLISHED);

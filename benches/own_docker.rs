@@ -20,8 +20,8 @@ fn docker(args: &[&str]) -> BenchResult<String> {
     Ok(String::from_utf8(output.stdout)?.trim().to_owned())
 }
 
-/// Returns the seconds taken to start five containers concurrently. The node image has no programs, so the host's
-/// `/usr` is mounted.
+/// Starts five containers concurrently, and returns how many seconds that took. The node image contains no programs, so
+/// the host's `/usr` is mounted to give the containers a `sleep` command.
 fn time_idle_containers(image: &str) -> BenchResult<f64> {
     let run = || docker(&["run", "--detach", "--rm", "--volume", "/usr:/usr:ro", image, "sleep", "60"]);
     let began = Instant::now();

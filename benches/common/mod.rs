@@ -90,8 +90,8 @@ impl Cluster {
         Ok((Self { engine, name, socket }, took))
     }
 
-    /// Boots a cluster once without measuring it. This packs the lab images for Docker Engine, so that the measured
-    /// boots don't have to.
+    /// Boots a cluster once without measuring the time. Booting also packs the lab images for Docker Engine, so later
+    /// boots, which are measured, can skip that work.
     pub fn pack_images(engine: &'static str) -> BenchResult<()> {
         if engine == "embedded" { Ok(()) } else { Self::up(engine, true).map(drop) }
     }
@@ -226,8 +226,9 @@ pub fn processes() -> Vec<Process> {
     std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(read).collect()
 }
 
-/// Returns the PIDs of the nodes' init processes. They are the grandchildren of the guard process, which supervises the
-/// sandbox from outside. The guard's only child is the sandbox's first process.
+/// Returns the PIDs of the nodes' init processes. The process tree has three levels: a guard process supervises the
+/// cluster's sandbox from outside, its only child is the sandbox's first process, and the children of that process are
+/// the nodes' init processes.
 pub fn node_inits(cluster: &str, all: &[Process]) -> Vec<u32> {
     let end = format!("/{cluster}");
     let ours = |process: &&Process| process.command.contains("sandbox-init") && process.command.ends_with(&end);
@@ -289,7 +290,8 @@ fn sum_over_daemons(cluster: &str, measure: impl Fn(u32) -> f64) -> Vec<f64> {
 
 /// Returns the CPU time of a process or thread in seconds, given its directory in `/proc`.
 pub fn cpu_time(process: PathBuf) -> Option<f64> {
-    /// Clock ticks per second in `/proc`, which is the same on all current Linux systems.
+    /// The number of clock ticks per second, for converting the CPU times in `/proc`. The value is the same on all
+    /// current Linux systems.
     const TICKS: f64 = 100.0;
     let stat = std::fs::read_to_string(process.join("stat")).ok()?;
     let mut fields = stat.rsplit_once(')')?.1.split_whitespace().skip(11);

@@ -74,7 +74,8 @@ impl Goal {
     }
 }
 
-/// Returns whether `cargo bench` started this process. `cargo test --benches` also runs benchmarks, but in debug mode.
+/// Returns whether `cargo bench` started this process, as opposed to `cargo test --benches`, which runs the benchmarks
+/// in debug mode.
 pub fn is_bench_run() -> bool {
     std::env::args().any(|arg| arg == "--bench")
 }

@@ -1,5 +1,5 @@
-//! Measures how soon a new task responds on its service's virtual IP, from the time that its node reports it as
-//! RUNNING.
+//! Measures the time from when a node reports a new task as RUNNING until the task responds on its service's virtual
+//! IP.
 
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};

@@ -1,5 +1,6 @@
-//! The baseline for overlay networks: two namespaces connected to a bridge like the nodes of a cluster, with only a
-//! VXLAN tunnel between them. There is no firewall, connection tracking or second bridge.
+//! The baseline against which overlay networks are measured: a plain VXLAN tunnel between two network namespaces. The
+//! namespaces are connected to a bridge, as the nodes of a cluster are. Unlike an overlay network, this setup has no
+//! firewall, connection tracking or second bridge.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};

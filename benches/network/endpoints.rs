@@ -173,7 +173,8 @@ impl Gossiper {
         }
     }
 
-    /// Publishes the endpoint records when `started` becomes true, and leaves the gossip cluster when it becomes false.
+    /// Runs this gossip member. It publishes its endpoint records when `started` becomes true, and leaves the gossip
+    /// cluster when `started` becomes false again.
     fn run(self, ready: &mpsc::UnboundedSender<BenchResult<()>>, started: watch::Receiver<bool>) {
         let inside = setns(self.netns.file(), CloneFlags::CLONE_NEWNET).map_err(Into::into);
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().map_err(Into::into);
@@ -211,7 +212,7 @@ impl Gossiper {
         for index in 0..RECORDS_PER_MEMBER {
             gossip.publish(self.record(index));
         }
-        // Also leave the gossip cluster if the sender of `started` was dropped.
+        // Ignore the error, so that this member also leaves the gossip cluster if the sender of `started` is dropped.
         let _ = started.wait_for(|go| !go).await;
         gossip.leave().await;
         Ok(())

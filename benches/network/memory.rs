@@ -6,13 +6,13 @@ use super::endpoints::kernel_memory;
 use crate::common::report::Figure;
 use crate::common::{BenchResult, Cluster, NODES, daemon_memory};
 
-/// The number of networks to create, all for one service.
+/// The number of networks to create. A single service is attached to all of them.
 const COUNT: usize = 10;
 /// How long to wait for temporary allocations to be released.
 const IDLE_AFTER: Duration = Duration::from_secs(5);
 
 /// Measures the memory that one network uses on one node, both in the node's daemons and in the kernel. Kernel memory
-/// can only be measured for the whole machine, so it is divided by the number of nodes.
+/// can only be measured for the whole machine, so the machine's total is divided by the number of nodes.
 pub fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     std::thread::sleep(IDLE_AFTER);
     let before = (daemon_memory(&cluster.name), kernel_memory());

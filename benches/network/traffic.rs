@@ -1,5 +1,6 @@
 //! Generates traffic between two network namespaces: a single stream at full speed, or short connections at the maximum
-//! rate. It runs on this process's threads, so both engines are measured with the same tool.
+//! rate. The traffic comes from the benchmark's own threads, so our engine and Docker Engine are measured with the same
+//! load generator.
 
 use std::fs::File;
 use std::io::{self, Read, Write};
@@ -59,7 +60,7 @@ impl NetNs {
         &self.0
     }
 
-    /// Runs `f` on a new thread inside the namespace. Sockets that it creates stay in that namespace.
+    /// Runs `f` on a new thread inside the namespace. Any socket that `f` creates stays in that namespace.
     pub fn run<T: Send>(&self, f: impl FnOnce() -> T + Send) -> BenchResult<T> {
         std::thread::scope(|scope| {
             let inside = scope.spawn(|| -> nix::Result<T> {
@@ -81,8 +82,8 @@ impl NetNs {
 pub struct Rate {
     /// The rate per second of wall-clock time.
     pub per_wall_second: f64,
-    /// The rate per second of CPU time, counting both ends and the kernel path between them. This stays meaningful on a
-    /// busy machine.
+    /// The rate per second of CPU time, counting the CPU time of the client, the server and the kernel's packet
+    /// processing. Unlike the wall-clock rate, this rate stays meaningful on a busy machine.
     pub per_cpu_second: f64,
 }
 
@@ -95,8 +96,8 @@ impl Rate {
     }
 }
 
-/// Returns the CPU time in seconds of this process and of the `ksoftirqd` threads. The kernel charges packet processing
-/// to this process unless it defers the work to those threads.
+/// Returns the combined CPU time of this process and the `ksoftirqd` threads, in seconds. The threads are included
+/// because the kernel sometimes defers this process's packet processing to them.
 fn cpu_seconds() -> f64 {
     let seconds = |time: TimeVal| time.tv_sec() as f64 + time.tv_usec() as f64 / 1e6;
     let process =

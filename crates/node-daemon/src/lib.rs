@@ -80,8 +80,8 @@ pub struct DaemonConfig {
     pub state_dir: PathBuf,
     /// The path of the Docker API socket.
     pub socket: PathBuf,
-    /// An inherited listening socket on which the API is also served. Unlike a socket path, it can't be replaced from
-    /// inside the node.
+    /// The file descriptor of a listening socket, inherited from the parent process. The API is served on this socket
+    /// too. Unlike a socket file, it can't be replaced by a process inside the node.
     #[serde(default)]
     pub listener: Option<RawFd>,
     /// The parent cgroup for containers. If `None`, resource limits are accepted but not enforced.
@@ -191,8 +191,8 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     };
     let (handle, running) = core::start(node).map_err(|error| error.to_string())?;
     runner.set_node(handle.clone());
-    // Don't wait for a leader after restoring a checkpoint. The process that started this daemon knows whether the
-    // cluster had one.
+    // Don't wait for a leader after restoring a checkpoint, because the cluster may not have had a leader when the
+    // checkpoint was taken. Only the process that started this daemon knows whether to expect a leader.
     handle.wait_for_leader(if restores { Duration::ZERO } else { LEADER_TIMEOUT }).await;
     let this_node = ThisNode { node: handle.clone(), networking: runner.networking().clone() };
     let api = Api::new(Arc::new(this_node), engine, config.node_name.clone(), config.state_dir.clone());
@@ -232,15 +232,14 @@ pub fn clear_network(state_dir: &Path) -> Result<(), String> {
     runtime.block_on(container_engine::clear_network(state_dir)).map_err(|error| error.to_string())
 }
 
-/// Returns the length of a Raft tick for the given election timeout. With Docker's settings, the election timeout is
-/// ten ticks. Scaling the tick also scales the heartbeat interval. On a slow machine, the tick is lengthened, at most
-/// to Docker's default, so that a busy leader isn't repeatedly considered dead.
+/// Returns the length of a Raft tick: a tenth of the given election timeout, as with Docker's settings. The heartbeat
+/// interval is counted in ticks, so it changes in proportion. On a slow machine, the tick is lengthened so that a busy
+/// leader isn't repeatedly considered dead. The result never exceeds Docker's default tick.
 fn tick(election_timeout_ms: u64) -> Duration {
     Duration::from_millis(election_timeout_ms / 10).saturating_mul(swarm_node::clock::calm()).clamp(MIN_TICK, TICK)
 }
 
-/// Periodically returns unused memory to the kernel, such as memory that was only needed during startup or a burst of
-/// work.
+/// Periodically gives unused memory back to the kernel. Some memory is only needed during startup or a burst of work.
 async fn trim_memory() {
     let mut wait = FIRST_TRIM_DELAY;
     loop {

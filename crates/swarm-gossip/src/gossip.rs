@@ -26,16 +26,16 @@ const FAN_OUT: usize = 6;
 const MAX_DATAGRAMS: usize = 8;
 /// The maximum number of nodes that are sent a `Hello` per round.
 const MAX_HELLOS_PER_ROUND: usize = 4;
-/// The maximum number of `Hello` replies per second. It stops two nodes that disagree from replying to each other in a
-/// tight loop.
+/// The maximum number of `Hello` replies per second. Without this limit, two nodes that disagree about each other's
+/// state would exchange replies in a tight loop.
 const MAX_REPLIES_PER_SECOND: u32 = 64;
 /// The minimum interval between renewals of this node's identity. A node renews its identity when it is wrongly
 /// declared down.
 const RENEWAL_PAUSE: Duration = Duration::from_millis(100);
 /// The minimum time to wait for a member to acknowledge changes that were sent over a TCP stream.
 const STREAM_WAIT: Duration = Duration::from_secs(1);
-/// A retransmission round may cover only some of the members whose acknowledgement is overdue. This is the delay before
-/// the others are retried.
+/// The delay between retransmission rounds. It applies when one round couldn't cover all the members whose
+/// acknowledgement is overdue.
 const RESEND_PAUSE: Duration = Duration::from_millis(100);
 
 /// Counters of rejected input.
@@ -63,11 +63,12 @@ pub struct Gossip {
     out: VecDeque<Output>,
     /// The nodes whose record changes this node still has to acknowledge.
     acknowledge: BTreeSet<NodeId>,
-    /// Members that were just declared down, each with the deadline by which it must show that it is alive.
+    /// The members that were recently declared down. Each has a deadline for showing that it is still alive.
     missing: BTreeMap<NodeId, (Timestamp, Identity)>,
     digest_at: Option<Timestamp>,
     greet_at: Option<Timestamp>,
-    /// The rate limiter for `Hello` replies: the start of the current second, and the replies left in it.
+    /// The rate limiter for `Hello` replies: when the current one-second window started, and how many more replies the
+    /// window allows.
     answers: (Timestamp, u32),
     renewed_at: Option<Timestamp>,
     left: bool,
@@ -75,10 +76,11 @@ pub struct Gossip {
 }
 
 impl Gossip {
-    /// Creates the state machine and starts a new generation (one run of the daemon) of this node.
+    /// Creates the state machine and starts a new generation of this node. A generation is one run of the node's
+    /// daemon.
     ///
-    /// `now` should be later than the start of every earlier generation. Otherwise the node must first learn about
-    /// those generations from its peers.
+    /// `now` becomes the generation number, so it should be later than the start of every earlier generation. If it
+    /// isn't, the node has to learn the highest earlier number from its peers and then switch to a higher one.
     pub fn new(now: Timestamp, config: Config) -> Self {
         let Config { mut me, seed, timings } = config;
         me.name = limits::truncate_node_name(&me.name).to_owned();
@@ -215,8 +217,8 @@ impl Gossip {
     fn frame(&mut self, addr: SocketAddr, Frame { from, body }: Frame) -> bool {
         let me = self.membership.me();
         if from.node() == me.node() {
-            // The frame's sender has this node's ID but a different epoch. If that epoch is later than the current one,
-            // switch to an even later epoch.
+            // The frame claims to come from this node. If the frame's epoch is later than this node's current epoch,
+            // switch to an even later one, so that this node's identity wins.
             if from.epoch > me.epoch {
                 self.renew_beyond(from.epoch);
             }
@@ -287,15 +289,16 @@ impl Gossip {
     fn up(&mut self, identity: Identity) {
         let node = identity.node();
         self.ledger.add_reader(node);
-        // Tell the member which version of its records we have. It may not know that we considered it down, and so may
-        // not know that it has to resend them.
+        // Tell the member which version of its records we have. We drop a member's records when we consider it down,
+        // and the member may not know that it has to resend them.
         self.acknowledge.insert(node);
         if self.digest_at.is_none() {
             let period = u64::try_from(self.timings.anti_entropy.as_nanos()).unwrap_or(u64::MAX);
             self.digest_at = Some(self.now.plus(Duration::from_nanos(self.choices.below(period))));
         }
         if let Some((_, before)) = self.missing.remove(&node) {
-            // The member showed in time that it is alive, so don't report that it was down.
+            // The member was declared down, but showed before its deadline that it is alive. Restore it without
+            // reporting a `Down` event.
             self.live.insert(node, before);
             return self.renamed(identity);
         }
@@ -304,9 +307,9 @@ impl Gossip {
         self.live.insert(node, identity);
     }
 
-    /// Handles a member being declared down. Its endpoints are kept for a grace period, because the report may be
-    /// false: after a partition heals, the previously isolated nodes report live members as down, and those members
-    /// promptly refute the reports.
+    /// Handles a report that a member is down. The member's endpoints are kept for a grace period, so that it can
+    /// refute a false report. False reports are common after a partition heals, when the nodes that were isolated
+    /// report live members as down.
     fn down(&mut self, node: NodeId) {
         self.ledger.remove_reader(node);
         self.acknowledge.remove(&node);
@@ -318,7 +321,8 @@ impl Gossip {
         }
     }
 
-    /// Removes a member and its endpoints, once its time to show that it is alive has run out.
+    /// Removes a member and its endpoints. This is called when a member that was declared down hasn't shown by its
+    /// deadline that it is alive.
     fn evict(&mut self, node: NodeId) {
         if self.missing.remove(&node).is_none() {
             return;
@@ -356,8 +360,8 @@ impl Gossip {
         }));
     }
 
-    /// Switches this node to an epoch later than `seen`, the epoch that peers have recorded for it. If that starts a
-    /// new generation, all records are sent again.
+    /// Switches this node to an epoch later than `seen`, which is this node's epoch according to its peers. If the
+    /// switch starts a new generation, all of this node's records are sent again.
     fn renew_beyond(&mut self, seen: Epoch) {
         if self.renewed_at.is_some_and(|at| self.now < at.plus(RENEWAL_PAUSE)) {
             return;
@@ -371,8 +375,8 @@ impl Gossip {
     /// Applies a delta (a batch of record changes) from a live member. Returns `false` if it exceeds a limit.
     fn delta(&mut self, from: &Identity, delta: Delta) -> bool {
         let owner = delta.owner;
-        // Whoever sent the delta, apply it only if the node that owns its records is a live member, and the delta is
-        // from that node's current generation.
+        // Check the node that owns the records, which may not be the node that sent the delta. The owner must be a live
+        // member, and the delta must be from the owner's current generation.
         if self.live.get(&owner).is_none_or(|identity| identity.epoch.generation != delta.generation) {
             return true;
         }
@@ -407,8 +411,8 @@ impl Gossip {
         chosen.into_iter().for_each(|member| self.send_to(member, payload.clone()));
     }
 
-    /// Compares a member's digest (a summary of the record versions that it has) with the local state, and exchanges
-    /// whatever either side lacks.
+    /// Compares a member's digest (a summary of the record versions that the member has) with the local state. The two
+    /// nodes then exchange the changes that either of them lacks.
     fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, answer: bool) {
         let member = from.node();
         let mut behind_on = Vec::new();
@@ -617,8 +621,8 @@ impl Gossip {
         let replaced = |addr: &SocketAddr| self.live.values().any(|identity| identity.peer.addr == *addr);
         let down = self.membership.down().map(|identity| (identity.peer.addr, Some(identity.node())));
         let down = down.filter(|(addr, _)| !replaced(addr));
-        // If a seed address also belongs to a member that is down, keep the member's entry, so that the `Hello` tells
-        // the member that it is considered down.
+        // If a seed address also belongs to a member that is down, treat the address as that member's rather than as a
+        // seed. The `Hello` then tells the member that it is considered down.
         let targets: BTreeMap<SocketAddr, Option<NodeId>> = seeds.chain(down).collect();
         self.greet_at = (!targets.is_empty()).then(|| self.now.plus(self.timings.join));
         for (addr, node) in self.choose(targets.into_iter().collect(), MAX_HELLOS_PER_ROUND) {
@@ -644,7 +648,8 @@ impl Gossip {
         }
     }
 
-    /// Removes the records that members published before they restarted, once the grace period has expired.
+    /// Removes stale records once their grace period has expired. A record is stale if its owner has restarted and
+    /// hasn't published it again.
     fn sweep(&mut self) {
         let now = self.now;
         let due = self.replicas.iter_mut().filter(|(_, replica)| replica.sweep_at().is_some_and(|at| at <= now));
@@ -708,7 +713,8 @@ fn split(head: Delta, entries: Vec<Entry>, sizes: &[usize], room: usize) -> Vec<
         if used + size > room
             && let Some(last) = part.entries.last()
         {
-            // Entries later than `head.through` must not extend the part's version range.
+            // The delta may contain entries with versions above `head.through`, but no part's version range may end
+            // later than the whole delta's.
             let end = last.version.min(head.through);
             let next = Delta { after: end, through: head.through, entries: Vec::new(), ..part };
             parts.push(Delta { through: end, ..std::mem::replace(&mut part, next) });

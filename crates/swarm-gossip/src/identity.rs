@@ -1,8 +1,9 @@
-//! Member identities. An identity is a node plus an epoch.
+//! Member identities. An identity consists of a node and an epoch, and an epoch consists of a generation and a renewal
+//! count.
 //!
-//! A node starts a new generation each time its daemon starts. Within a generation, it renews its identity each time it
-//! is wrongly declared down. The later epoch wins, so a returning node doesn't have to wait until its old identity is
-//! forgotten.
+//! A node starts a new generation each time its daemon starts. Within a generation, the node increments its renewal
+//! count each time it is wrongly declared down. An identity with a later epoch replaces the earlier one, so a returning
+//! node doesn't have to wait until its peers forget its old identity.
 
 use serde::{Deserialize, Serialize};
 use swarm_types::{NetworkPeer, NodeId};
@@ -12,8 +13,8 @@ use crate::limits;
 /// Orders the successive identities of one node. A later epoch replaces an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Epoch {
-    /// Identifies one run of the node's daemon. It is the daemon's start time in nanoseconds, raised if necessary to
-    /// exceed every generation of this node that peers know.
+    /// Identifies one run of the node's daemon. The value is normally the daemon's start time in nanoseconds. If peers
+    /// remember a higher value for this node, the node switches to an even higher one.
     pub generation: u64,
     /// The number of times that the node was declared down in this generation.
     pub renewal: u32,
@@ -58,8 +59,8 @@ impl foca::Identity for Identity {
         self.peer.id
     }
 
-    /// Decides between two conflicting identities: the one with the later epoch wins. Correct nodes never use one epoch
-    /// with different addresses, but a tie-break makes all nodes pick the same winner even then.
+    /// Decides between two conflicting identities: the one with the later epoch wins. If the epochs are equal, a
+    /// tie-break makes all nodes pick the same winner. Only a faulty node would use one epoch with different addresses.
     fn win_addr_conflict(&self, adversary: &Self) -> bool {
         (self.epoch, &self.peer) > (adversary.epoch, &adversary.peer)
     }

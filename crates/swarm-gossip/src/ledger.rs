@@ -1,7 +1,7 @@
 //! This node's own records, and each member's progress in replicating them.
 //!
 //! Each change gets the next version number. A removal is kept as a tombstone until every live member has acknowledged
-//! it. Members that were away for longer receive a full snapshot instead.
+//! it. A member that was down and missed a discarded tombstone receives a full snapshot of the records when it returns.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -26,7 +26,7 @@ struct LocalEntry {
 pub(crate) struct Reader {
     /// The member has acknowledged all changes up to this version.
     pub acknowledged: u64,
-    /// All changes up to this version were either sent to the member directly or sent to other members to forward.
+    /// All changes up to this version have been sent to the member, either directly or by way of other members.
     pub sent: u64,
     /// When to retransmit if no acknowledgement arrives.
     pub resend_at: Option<Timestamp>,
@@ -125,7 +125,8 @@ impl Ledger {
         self.collect();
     }
 
-    /// Discards the tombstones that every member has acknowledged, and the oldest ones if there are too many.
+    /// Discards the tombstones that every member has acknowledged. If too many tombstones remain, also discards the
+    /// oldest ones.
     pub(crate) fn collect(&mut self) {
         let known = self.readers.values().map(|reader| reader.acknowledged).min().unwrap_or(self.version);
         while let Some(version) = self.removals.first().copied() {

@@ -76,7 +76,7 @@ pub struct Timings {
     pub resend: Duration,
     /// The maximum retransmission timeout.
     pub resend_most: Duration,
-    /// How long the records that a node published before a restart are kept after the restart.
+    /// After a node restarts, how long its peers keep the records that it published before the restart.
     pub restart_grace: Duration,
 }
 
@@ -98,8 +98,8 @@ impl Default for Timings {
 }
 
 impl Timings {
-    /// Slows down background activity by a factor of `times`, for machines that are so slow that idle gossip keeps the
-    /// CPU busy. Record changes are sent as quickly as before.
+    /// Slows down background activity by a factor of `times`. Use this on slow machines, where even idle gossip would
+    /// keep the CPU busy. Record changes are sent as quickly as before.
     pub fn calmer(self, times: u32) -> Self {
         let slower = |time: Duration| time.saturating_mul(times.max(1));
         Self {
@@ -167,8 +167,8 @@ pub enum Input {
         /// The record's id.
         id: String,
     },
-    /// Replaces the seed addresses (the initial contacts for joining). Each address is contacted repeatedly until a
-    /// member is known there.
+    /// Replaces the seed addresses (the initial contacts for joining). Each address is contacted repeatedly until this
+    /// node knows a live member at that address.
     Seeds(Vec<SocketAddr>),
     /// Tells the other members that this node is leaving. The node sends no messages after that.
     Leave,

@@ -18,7 +18,8 @@ use crate::limits::{self, MAX_DATAGRAM};
 use crate::packet::{self, SwimCodec};
 use crate::wire::{self, Body, Frame, HEADER_SIZE, MemberState, MemberStatus};
 
-/// How long a node that is down is remembered and contacted in case it returns.
+/// How long a node is remembered after it was declared down. During this time, it is contacted periodically in case it
+/// has returned.
 const REMEMBER_DOWN: Duration = Duration::from_secs(24 * 3600);
 /// The number of times that each membership update is transmitted.
 const TRANSMISSIONS: NonZeroU8 = NonZeroU8::new(10).expect("not zero");
@@ -68,7 +69,7 @@ pub(crate) enum MemberEvent {
     Up(Identity),
     /// The member is down.
     Down(NodeId),
-    /// The member has a new identity. Whether it is alive is unchanged.
+    /// The member has a new identity. This event doesn't change whether the member counts as alive or down.
     Renamed(Identity),
 }
 
@@ -190,8 +191,9 @@ impl Membership {
             return false;
         }
         match self.drive(now, |foca, runtime| foca.handle_data(packet, runtime)) {
-            // `DataFromOurselves` is harmless. It means that this node sent a packet to itself, because a member with a
-            // stale view asked it to contact the previous owner of its address.
+            // `DataFromOurselves` means that this node sent a packet to itself, which is harmless. It happens when this
+            // node has taken over another node's address, and a member with a stale view asks it to contact that other
+            // node.
             Ok(()) | Err(foca::Error::DataFromOurselves) => true,
             Err(_) => false,
         }
@@ -237,12 +239,13 @@ impl Membership {
     pub(crate) fn refute(&mut self, now: Timestamp, to: &Identity, incarnation: u16) {
         let suspected = Member::new(self.me().clone(), incarnation, State::Suspect);
         let _ = self.drive(now, |foca, runtime| foca.apply_many(std::iter::once(suspected), true, runtime));
-        // foca has no dedicated message for refuting a suspicion, but every message carries the new incarnation number.
+        // foca has no dedicated message for refuting a suspicion. Any message will do, because they all carry this
+        // node's new incarnation number, which shows that the node is alive.
         let _ = self.drive(now, |foca, runtime| foca.announce(to.clone(), runtime));
     }
 
-    /// Tells suspected members directly that they are suspected. SWIM doesn't guarantee that they find out, because it
-    /// sends each update a limited number of times, and every copy may be lost during a partition.
+    /// Tells each suspected member directly that it is suspected. With SWIM alone, the member might never find out:
+    /// each update is sent a limited number of times, and every copy may be lost during a partition.
     fn warn(&mut self) {
         let suspects = self.foca.iter_members().filter(|member| member.state() == State::Suspect);
         let warnings = suspects.take(MAX_WARNINGS).filter_map(|member| {
@@ -263,8 +266,8 @@ impl Membership {
         down.map(Member::id)
     }
 
-    /// Switches this node to an epoch later than `seen`, the epoch that peers have recorded for it. Returns whether
-    /// that started a new generation.
+    /// Switches this node to an epoch later than `seen`, which is this node's epoch according to its peers. Returns
+    /// whether the switch started a new generation.
     pub(crate) fn renew_beyond(&mut self, now: Timestamp, seen: Epoch) -> bool {
         let mut me = self.me().clone();
         let old = me.epoch;

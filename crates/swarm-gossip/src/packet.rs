@@ -1,5 +1,6 @@
-//! The binary codec for SWIM packets. It is a plain sequence of fields, because decoding these packets is most of an
-//! idle node's work. Decoded values are validated against [`limits`](crate::limits).
+//! The binary codec for SWIM packets. An idle node spends most of its CPU time decoding these packets, so the format is
+//! a plain sequence of fields, which is cheap to decode. Decoded values are validated against
+//! [`limits`](crate::limits).
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 

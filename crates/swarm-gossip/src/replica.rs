@@ -14,7 +14,8 @@ use crate::wire::{Delta, Entry, Update, encoded_len};
 /// Identifies an endpoint by its network and ID.
 pub(crate) type Key = (NetworkId, String);
 
-/// The maximum number of version ranges that are remembered while earlier versions are still missing.
+/// The maximum number of version ranges to remember that arrived out of order, ahead of versions that are still
+/// missing.
 const MAX_AHEAD: usize = 64;
 
 /// A change to a record, to be reported to the application as an event.
@@ -53,15 +54,15 @@ impl Fresh {
     }
 }
 
-/// This node's copy of the records of one other node, their owner.
+/// This node's copy of another node's records. That other node is called the owner.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
     generation: u64,
     complete: u64,
     /// Tombstones up to this version have been discarded.
     floor: u64,
-    /// Version ranges that were fully received while earlier versions are still missing, as a map from `after` to
-    /// `through`.
+    /// The version ranges that arrived out of order, ahead of versions that are still missing. Maps each range's
+    /// exclusive start to its inclusive end.
     ahead: BTreeMap<u64, u64>,
     entries: BTreeMap<Key, StoredEntry>,
     bytes: usize,
@@ -101,8 +102,8 @@ impl Replica {
         self.complete
     }
 
-    /// Returns the version up to which tombstones were discarded. A member that is further behind needs a full
-    /// snapshot.
+    /// Returns the version up to which tombstones were discarded. A member that hasn't reached this version needs a
+    /// full snapshot.
     pub(crate) fn floor(&self) -> u64 {
         self.floor
     }
@@ -177,8 +178,8 @@ impl Replica {
         if within_limits(self.entries.len() + fresh.len(), self.bytes + added) {
             return true;
         }
-        // The quick estimate is over the limit, so count exactly. Exclude dead and replaced entries, and those of
-        // earlier generations.
+        // The quick estimate is over the limit, so count exactly. Leave out the entries that this delta removes or
+        // replaces, and the entries from before the owner's last restart.
         let replaced: BTreeSet<&Key> = fresh.iter().map(|fresh| &fresh.key).collect();
         let is_retained = |(key, stored): &(&Key, &StoredEntry)| {
             stored.generation == self.generation && !dead(key, stored) && !replaced.contains(key)

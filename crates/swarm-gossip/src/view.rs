@@ -66,18 +66,18 @@ pub struct NameView {
     pub names: Vec<String>,
     /// The addresses that the names resolve to.
     pub addresses: Vec<IpAddr>,
-    /// The name that a reverse DNS lookup of the addresses returns, without the network name as a suffix. `None` if the
-    /// addresses are virtual IPs or get their reverse name from another entry.
+    /// The name that a reverse DNS lookup of the addresses returns. It doesn't include the network name suffix. `None`
+    /// if the addresses are virtual IPs, or if another entry provides their reverse name.
     pub reverse: Option<String>,
 }
 
 /// The length of a container's short ID. DNS resolves the short ID as well as the container's name.
 const SHORT_ID_LENGTH: usize = 12;
 
-/// Returns node `me`'s view of `network`.
+/// Returns `network` as the node `me` sees it.
 ///
-/// A service stays in the view while any of its tasks has an endpoint on the network, even if none is serving.
-/// Connections to a service without healthy tasks are then refused immediately instead of hanging.
+/// A service stays in the view while any of its tasks has an endpoint on the network, even if none of the tasks accepts
+/// connections. As a result, connections to a service without healthy tasks are refused immediately instead of hanging.
 pub fn network_view<'a>(
     me: NodeId,
     network: NetworkId,
@@ -129,8 +129,9 @@ impl<'a> MergedService<'a> {
         Self { binding, ports: BTreeSet::new(), backends: BTreeSet::new() }
     }
 
-    /// Merges in another task's service binding. The tasks' bindings can differ briefly during a service update. The
-    /// binding with more virtual IPs and aliases wins, regardless of the order in which they are merged.
+    /// Merges in the service details (`binding`) that another task of this service advertises. Tasks can advertise
+    /// different details briefly during a service update. The binding with more virtual IPs and aliases wins,
+    /// regardless of the merge order.
     fn merge(&mut self, binding: &'a ServiceBinding) {
         let rank =
             |binding: &ServiceBinding| (binding.virtual_ips.len(), binding.aliases.len(), binding.virtual_ips.clone());

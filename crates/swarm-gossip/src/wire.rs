@@ -91,10 +91,11 @@ pub(crate) enum Body {
     Digest {
         /// One summary for each node whose records are covered, up to [`MAX_SUMMARIES`].
         summaries: Vec<Summary>,
-        /// A hash of the list of members that the sender considers alive, including itself. Only present in a full
-        /// anti-entropy round.
+        /// A hash of the members that the sender considers alive, including the sender itself. Only present if this
+        /// digest is part of a full anti-entropy round (the periodic comparison with a random member).
         members: Option<u64>,
-        /// Whether the receiver should reply with its own summary for each node for which the sender has newer changes.
+        /// Whether the receiver should ask for the changes that it lacks. It does so by replying with its own summary
+        /// of each node whose records are newer on the sender.
         answer: bool,
     },
 }
@@ -165,8 +166,8 @@ pub(crate) struct Delta {
     pub after: u64,
     /// The inclusive end of the version range.
     pub through: u64,
-    /// Whether this is a full snapshot. A snapshot has `after` set to 0 and no tombstones; any unlisted record up to
-    /// `through` was removed.
+    /// Whether this delta is a full snapshot. A snapshot has `after` set to 0 and contains no tombstones. Instead, a
+    /// record with a version up to `through` counts as removed if the snapshot doesn't list it.
     pub whole: bool,
     /// The number of times that the delta may still be forwarded.
     pub hops: u8,

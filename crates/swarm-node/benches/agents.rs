@@ -180,7 +180,7 @@ fn runs(object: &Object) -> bool {
 }
 
 fn main() {
-    // `cargo test` runs benchmarks once in debug mode with `--test`. There is nothing to measure then.
+    // Measure nothing unless `cargo bench` started this process. `cargo test` also runs benchmarks, but in debug mode.
     if !std::env::args().any(|arg| arg == "--bench") {
         return;
     }

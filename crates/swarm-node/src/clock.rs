@@ -1,8 +1,8 @@
 //! A node's clock.
 //!
 //! Timeouts need a monotonic clock, but stored timestamps and certificate validity need the system clock. This clock
-//! runs monotonically and only catches up with the system clock when asked to, so that callers can adjust their
-//! deadlines at that moment.
+//! serves both purposes: it runs monotonically, and only resynchronizes with the system clock when a caller asks it to.
+//! The caller can then adjust its deadlines for any jump.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
@@ -11,8 +11,8 @@ use std::time::Duration;
 use swarm_types::Timestamp;
 use tokio::time::Instant;
 
-/// The largest jump of the system clock that isn't reported to callers. None of the node's timeouts is shorter than
-/// this.
+/// Jumps of the system clock up to this size aren't reported to callers. They can be ignored, because all of the node's
+/// timeouts are at least this long.
 const MAX_UNREPORTED_JUMP: Duration = Duration::from_millis(50);
 
 /// Returns the current system time, which can jump at any moment.
@@ -62,8 +62,8 @@ impl Clock {
         self.base_instant + time.since(Timestamp::from_nanos(self.base_nanos.load(Ordering::Relaxed)))
     }
 
-    /// Resynchronizes with the system clock. Returns the difference in nanoseconds if it exceeds 50 ms, which happens
-    /// when the system clock is set or the machine is suspended.
+    /// Resynchronizes this clock with the system clock. If the two differed by more than 50 ms, returns the difference
+    /// in nanoseconds. Such a difference arises when the system clock is set or the machine is suspended.
     pub fn follow(&self) -> Option<i64> {
         let offset_nanos = self.system_time().as_nanos().saturating_sub(self.now().as_nanos());
         self.base_nanos.fetch_add(offset_nanos, Ordering::Relaxed);

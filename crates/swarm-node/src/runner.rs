@@ -52,16 +52,16 @@ pub struct RunningTask {
     pub pid: i32,
     /// The ports published in host mode, including dynamically assigned ones.
     pub host_ports: Vec<PortConfig>,
-    /// Whether the container has a health check. If so, a `Healthy` or `Unhealthy` event decides whether the task is
-    /// running.
+    /// Whether the container has a health check. If so, the task doesn't count as running until a `Healthy` event
+    /// arrives, and an `Unhealthy` event makes it fail.
     pub health_check: bool,
 }
 
 /// An asynchronous change in the state of a task's container.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum RunnerEvent {
-    /// A health check passed for the first time since the container started, since the daemon restarted, or since a
-    /// check failed.
+    /// A health check passed. This is sent for the first pass after the container starts, after the daemon restarts,
+    /// and after a failed check.
     Healthy,
     /// The container reached its limit of consecutive failed health checks.
     Unhealthy,

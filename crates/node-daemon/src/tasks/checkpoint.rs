@@ -24,8 +24,9 @@ pub fn write(state_dir: &Path) -> io::Result<()> {
     files::folder(state_dir).filter(|files| files.exists()).map_or(Ok(()), |files| copy_into(&files, &checkpoint))
 }
 
-/// Restarts the containers that were running at the checkpoint, and deletes the checkpoint. A container counts as
-/// having been running if the runtime marked it as exited at or after the time `opened`.
+/// Restarts the containers that were running at the checkpoint, and deletes the checkpoint. When the container runtime
+/// is opened, it finds those containers' processes gone and marks the containers as exited. They can therefore be
+/// recognized by an exit time at or after `opened`.
 pub async fn restore(tasks: &EngineTasks, state_dir: &Path, opened: SystemTime) -> io::Result<()> {
     let checkpoint = state_dir.join(CHECKPOINT);
     tasks.files.as_deref().map_or(Ok(()), |files| copy_into(&checkpoint, files))?;

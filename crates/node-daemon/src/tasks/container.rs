@@ -15,8 +15,8 @@ use swarm_types::{GenericResource, Mount, MountKind, PortConfig, PublishMode, Ta
 
 use super::{failed, refused};
 
-/// Builds the container request for a task. `lab_node` is the node's name. It is only passed to containers of
-/// swarmlab's own images, so that they can report which node they run on.
+/// Builds the container request for a task. `lab_node` is the node's name. The name is only passed to containers that
+/// use swarmlab's own images, which report the node that they run on.
 pub(super) fn container(
     task: &Task,
     context: &TaskContext,

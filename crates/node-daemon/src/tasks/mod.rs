@@ -241,8 +241,8 @@ impl TaskRunner for EngineTasks {
         let sender = send.clone();
         let healthy = move |task: TaskId, container: &str| {
             let (serving, sender) = (networking.serve(container, true), sender.clone());
-            // Wait for the load balancer update in the background. The network reconciler can be busy for seconds, and
-            // meanwhile the exits of other containers must be reported immediately.
+            // Wait for the load balancer update in the background. The update can take seconds if the network
+            // reconciler is busy, and must not delay the reports of other containers' exits.
             tokio::spawn(async move {
                 serving.await;
                 let _ = sender.send((task, RunnerEvent::Healthy));
@@ -254,7 +254,8 @@ impl TaskRunner for EngineTasks {
                     Ok(event) => event,
                     Err(RecvError::Lagged(lost)) => {
                         tracing::warn!(lost, "missed some container events; rechecking all tasks");
-                        // This may repeat an exit or a health status that was already reported, which is harmless.
+                        // Rechecking all containers may report an exit or a health status a second time, which is
+                        // harmless.
                         for container in runtime.list() {
                             let Some(task) = task_of(&container.labels) else { continue };
                             match (container.state.status, container.state.health.as_ref().map(|health| health.status))

@@ -99,8 +99,8 @@ fn a_paused_node_learns_about_removals_it_missed() {
         net.publish(0, id, 0);
     }
     net.until(secs(1), "known", Net::converged);
-    // Pause the node rather than crash it. It still believes that all members are alive, and it never receives the
-    // tombstone.
+    // Pause the node rather than crash it, so that it resumes with stale state. It will still believe that all members
+    // are alive, and will have missed the tombstone for endpoint `a`.
     let paused = net.nodes[2].take();
     net.run(secs(20));
     net.withdraw(0, "a");
@@ -161,9 +161,8 @@ fn nodes_that_missed_membership_updates_find_each_other() {
     net.crash(2);
     net.until(secs(10), "the first two", Net::all_up);
     net.run(secs(3));
-    // While node 1 is partitioned, node 0 uses up all its transmissions of the update about the new node, so node 1
-    // misses it. The new node doesn't hear about node 1 either, because the update about node 1 stopped circulating
-    // long ago.
+    // Make node 1 and the new node miss each other. Node 0 announces the new node a limited number of times, all while
+    // node 1 is partitioned. The announcement of node 1 stopped circulating long before the new node started.
     net.partition(&[1]);
     net.start(2);
     net.run(ms(1500));
@@ -190,8 +189,8 @@ fn a_new_node_at_the_same_address_replaces_the_old_one() {
         net.run(secs(5));
         for n in 0..4 {
             assert!(sees_all(&net, n) && net.records_on(n).is_empty(), "seed {seed}, node {n}");
-            // Packets for the old node reach the new node, including some that the new node sent itself. They must not
-            // count as malformed.
+            // The new node has the old node's address, so it receives packets meant for the old node, and even sends
+            // some of them to itself. These packets must not count as malformed.
             assert_eq!(net.node(n).stats().malformed, 0, "seed {seed}, node {n}");
         }
     }
@@ -205,8 +204,8 @@ fn a_rejoining_node_does_not_get_healthy_members_evicted() {
             net.publish(n, "a", 0);
         }
         net.until(secs(2), "known", Net::converged);
-        // The isolated node declares the others down one by one, and reconnects before it has finished. It then gossips
-        // those false reports to the members that it still knows.
+        // The isolated node wrongly declares the other nodes down, one by one. The partition heals partway through, so
+        // the node gossips those false reports to the members that it still considers alive.
         net.partition(&[1]);
         net.run(ms(3500 + 200 * seed));
         net.cut.clear();

@@ -156,8 +156,8 @@ async fn unless_stopped<T>(
                 *next = Some(command);
                 None
             }
-            // Any other command waits until `work` has finished. The agent sends no more commands until it has a
-            // response.
+            // Any other command waits until `work` has finished. No further command can arrive meanwhile, because the
+            // agent waits for a response before it sends another.
             Some(command) => {
                 let result = work.await;
                 *next = Some(command);

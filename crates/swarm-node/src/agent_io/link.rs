@@ -1,4 +1,5 @@
-//! An agent's connection to a remote manager. It carries the session and serves the manager's log requests.
+//! An agent's connection to a remote manager. The connection carries the agent's session. This module also sends task
+//! logs when the manager requests them.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -159,7 +160,7 @@ async fn send_log(stream: u64, request: TaskLogRequest, logs: Logs) {
                     Some(messages) => messages,
                     None => break,
                 },
-                // The manager never sends data on a log connection, so this only completes when the manager
+                // The manager never sends data on a log connection, so this read only completes when the manager
                 // disconnects.
                 _ = receiving.receive_bytes() => break,
             };

@@ -1,7 +1,7 @@
 //! Persists the agent's tasks across daemon restarts, in one small file each.
 //!
-//! The files contain no secrets. They aren't synced to disk: they survive a killed daemon, and after a power loss the
-//! managers send the tasks again.
+//! The files contain no secrets. They don't need to be synced to disk: unsynced files still survive if the daemon is
+//! killed, and after a power loss the managers send the tasks again.
 
 use std::borrow::Cow;
 use std::fs;

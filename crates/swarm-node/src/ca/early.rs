@@ -1,8 +1,9 @@
 //! Certificate verifiers that ignore the start of the validity period.
 //!
 //! Clocks can jump back by hours, for example when a laptop corrects its time zone offset a few minutes after booting.
-//! All nodes on that laptop would then reject each other's certificates until the clock caught up, as Docker's nodes
-//! do. No certificate is issued for future use, so skipping this check costs nothing. Expiry is still enforced.
+//! With the usual check, which Docker's nodes make, all nodes on that laptop would reject each other's certificates as
+//! not yet valid until the clock caught up. Skipping the check is safe, because a swarm never issues a certificate for
+//! future use. Expiry is still enforced.
 
 use std::sync::Arc;
 use std::time::Duration;

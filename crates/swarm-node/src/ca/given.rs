@@ -111,8 +111,8 @@ fn read_key(text: &str, public: &[u8]) -> Result<SecretString, String> {
         PrivateKeyDer::Pkcs1(key) => wrapped(key.secret_pkcs1_der()),
         _ => return Err(UNREADABLE.into()),
     };
-    // The key was wrapped with the certificate's algorithm identifier, so a parse error means that the key is of a
-    // different type.
+    // A PKCS #1 or SEC 1 key was converted above using the certificate's algorithm identifier. If the result doesn't
+    // parse, the key's algorithm differs from the certificate's.
     let mismatch = "certificate key mismatch";
     let is_wrapped = !matches!(key, PrivateKeyDer::Pkcs8(_));
     let key = KeyPair::try_from(pkcs8.as_slice()).map_err(|_| if is_wrapped { mismatch } else { UNREADABLE })?;
@@ -123,8 +123,8 @@ fn read_key(text: &str, public: &[u8]) -> Result<SecretString, String> {
 }
 
 impl Root {
-    /// Checks that `cross_signed` is this root certificate as signed by the `older` root CA, so that nodes that trust
-    /// the older CA also trust this one.
+    /// Checks that `cross_signed` is a copy of this root certificate, signed by the `older` root CA. With such a copy,
+    /// nodes that trust the older CA also trust this CA.
     pub fn is_signed_as(&self, cross_signed: &str, older: &str, now: Timestamp) -> Result<(), CaError> {
         let failed = CaError::new("check the cross-signed root certificate");
         let (root, found, older) =

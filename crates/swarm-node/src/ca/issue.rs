@@ -52,7 +52,7 @@ impl Root {
     }
 
     /// Builds the state of a CA rotation that makes this certificate the swarm's new root CA. `replaces` is the digest
-    /// of the current root certificate, and `cross_signed` is this certificate as signed by the current root CA.
+    /// of the current root certificate. `cross_signed` is a copy of the new certificate, signed by the current root CA.
     pub fn replacing(self, replaces: String, cross_signed: String) -> Result<RootRotation, CaError> {
         Ok(RootRotation {
             cross_signed,
@@ -131,8 +131,9 @@ pub fn issue_node_certificate(
     params.use_authority_key_identifier_extension = true;
     request.params = params;
     let issued = request.signed_by(&issuer).map_err(|error| failed(&error))?;
-    // rcgen keeps one value per name attribute, but the name of a user-supplied root CA may have several, such as two
-    // organizational units. Re-signing the certificate restores the exact issuer name.
+    // rcgen may have written an incomplete issuer name, because it keeps only one value per name attribute. A
+    // user-supplied root CA can have several values, such as two organizational units. Re-signing the certificate
+    // restores the exact issuer name.
     let (name, _) = subject_and_key(&pem_certificate(&root.certificate)?)?;
     let is_named = CertificateFacts::read(issued.der())?.issuer == name;
     if is_named { Ok(issued.pem()) } else { root.re_sign(&issued.pem()) }
@@ -140,8 +141,8 @@ pub fn issue_node_certificate(
 
 fn root_params(now: Timestamp) -> Result<CertificateParams, CaError> {
     let mut params = params(now, ROOT_EXPIRY)?;
-    // Encode the name as Go does. CFSSL copies the name into the certificates that it signs, and that copy must match
-    // the name in the root certificate byte for byte.
+    // Encode the CA's name as Go does, because the external CA software CFSSL is written in Go. CFSSL writes this name
+    // into each certificate that it signs, and the result must match the name in the root certificate byte for byte.
     let name = "swarm-ca".try_into().map_err(|error| CaError::new("encode the root's name")(&error))?;
     params.distinguished_name.push(DnType::CommonName, DnValue::PrintableString(name));
     params.is_ca = IsCa::Ca(BasicConstraints::Constrained(1));

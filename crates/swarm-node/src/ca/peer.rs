@@ -59,7 +59,8 @@ impl CertificateFacts {
     }
 }
 
-/// Returns the subject and public key of a root certificate, both in DER format. Nodes report these as their issuer.
+/// Returns the subject and public key of a root certificate, both in DER format. A node reports these two values to the
+/// managers to identify the CA that issued its certificate.
 pub(super) fn subject_and_key(der: &[u8]) -> Result<(Vec<u8>, Vec<u8>), CaError> {
     let (_, certificate) =
         X509Certificate::from_der(der).map_err(|_| CaError::NotANode("the root cannot be parsed"))?;

@@ -45,8 +45,9 @@ impl Credentials {
         let (subject, public_key) = subject_and_key(chain.get(1).unwrap_or(&root_der))?;
         let private = || PrivateKeyDer::from_pem_slice(key.0.as_bytes()).map_err(|error| failed(&error));
         let mut trusted = roots(root)?;
-        // Also trust the cross-signed root CA that issued this node's certificate. While this node was offline, that CA
-        // may have become the swarm's root CA, and another rotation may have started.
+        // If the chain includes a cross-signed root CA as the issuer of this node's certificate, trust that CA too.
+        // While this node was offline, the swarm may have finished rotating to that CA and even started another
+        // rotation.
         if let Some(issuer) = chain.get(1) {
             trusted.add(issuer.clone()).map_err(|error| failed(&error))?;
         }
@@ -99,7 +100,8 @@ impl Credentials {
     }
 }
 
-/// Verifies a node certificate chain in PEM format, as a node would whose root CA certificate is `root`.
+/// Verifies a node's certificate chain (in PEM format) against the root CA certificate `root`, with the same checks
+/// that other nodes make.
 pub fn check_issued(certificate: &str, root: &str, now: Timestamp) -> Result<CertificateFacts, CaError> {
     let failed = CaError::new("check the node's certificate");
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(certificate.as_bytes()).collect();
@@ -168,8 +170,8 @@ fn servers(roots: Arc<RootCertStore>) -> Result<Arc<dyn ServerCertVerifier>, CaE
 fn provider() -> Arc<CryptoProvider> {
     let mut provider = rustls::crypto::ring::default_provider();
     provider.signature_verification_algorithms.all = super::verified::algorithms();
-    // Like Go's TLS, prefer ChaCha20 on CPUs without AES instructions, such as the CPU that the online book emulates in
-    // the browser. On those CPUs, it is several times faster than AES.
+    // On CPUs without AES instructions, ChaCha20 is several times faster than AES, so prefer it there, as Go's TLS
+    // does. One such CPU is the emulated one on which the online book runs labs in the browser.
     if !has_aes() {
         provider
             .cipher_suites

@@ -60,8 +60,8 @@ pub(super) struct ActiveNode {
     activation_reply: Option<Reply<NodeId>>,
     /// When the pending init or join request times out. The join itself continues in the background.
     activation_deadline: Option<Timestamp>,
-    /// Whether to keep the swarm state if the pending init or join request fails. It is kept if it existed before the
-    /// request.
+    /// Whether to keep the swarm state if the pending init or join request fails. This is `true` if the node was
+    /// already in the swarm before the request.
     keep: bool,
     /// The Tokio tasks that read Raft messages from other managers. Dropping them closes the connections.
     pub raft_readers: JoinSet<()>,
@@ -73,8 +73,8 @@ pub(super) struct GroupJoin {
     /// When to send the next request to join the Raft group.
     pub at: Option<Timestamp>,
     pub in_flight: bool,
-    /// The address of a manager on which `docker swarm init --force-new-cluster` was run. If set, the join request is
-    /// sent to that manager.
+    /// The address of a manager on which `docker swarm init --force-new-cluster` was run. If this is set, the request
+    /// to join the Raft group goes to that manager.
     pub new_cluster_addr: Option<String>,
     /// Whether this manager failed to join the cluster that `--force-new-cluster` created. If so, it next tries to
     /// rejoin the old Raft group.
@@ -152,7 +152,8 @@ impl ActiveNode {
         self.activation_deadline = Some(until);
     }
 
-    /// Like `set_entering`, but for a node that is already in the swarm and stays in it even if the request fails.
+    /// Stores the reply channel of a request, as `set_entering` does. Use this for a node that is already in the swarm
+    /// and must stay in the swarm even if the request fails.
     pub fn set_returning(&mut self, reply: Reply<NodeId>, until: Timestamp) {
         self.set_entering(reply, until);
         self.keep = true;
@@ -212,7 +213,7 @@ impl ActiveNode {
         if self.managing.take().is_some() {
             info!("this node is no longer a manager");
         }
-        // Clear any error that stopped the manager, because it doesn't affect the node as a worker.
+        // If an error stopped the manager, clear that error. The node can still work as a worker.
         self.error = None;
         self.group_join = GroupJoin::default();
         self.listener = None;
@@ -519,13 +520,13 @@ impl ActiveNode {
         }
     }
 
-    /// Connects the agent to the leader if it is known, otherwise to the manager that the agent chose.
+    /// Connects the agent to the leader. If the leader is unknown, connects to the manager that the agent chose.
     fn connect(&mut self, now: Timestamp, chosen: ManagerPeer) {
         self.link_number += 1;
         let leader = self.managing.as_ref().and_then(|managing| {
             let members = managing.manager.members();
-            // Treat the only member of a Raft group as the leader, because it becomes the leader as soon as its first
-            // disk write completes.
+            // If the Raft group has only one member, treat that member as the leader already. It will become the leader
+            // as soon as its first disk write completes.
             managing.manager.leader().or(members.values().next().filter(|_| members.len() == 1)).cloned()
         });
         let target = leader.unwrap_or(chosen);
@@ -601,8 +602,8 @@ impl ActiveNode {
         }
     }
 
-    /// Returns the warning that makes `docker swarm leave` require `--force`, or `None` if the node may leave without
-    /// that flag.
+    /// Returns the warning with which `docker swarm leave` is refused unless `--force` is given. Returns `None` if the
+    /// node may leave without that flag.
     pub fn leave_warning(&self) -> Option<NodeError> {
         let managing = self.managing.as_ref();
         let counts = managing.filter(|managing| managing.manager.leader().is_some()).map(|managing| {

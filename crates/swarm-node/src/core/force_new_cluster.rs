@@ -1,7 +1,7 @@
 //! Implements `docker swarm init --force-new-cluster` on a manager.
 //!
-//! The manager keeps its state and becomes the only member of its Raft group. When one of the former members sends it a
-//! Raft message, the message is refused and the sender joins the new group, as in Docker Engine.
+//! The manager keeps its state and becomes the only member of a new Raft group. It refuses Raft messages from the other
+//! members of the old group. A manager whose message is refused then joins the new group, as in Docker Engine.
 
 use swarm_types::{ClusterSpec, ManagerPeer, NodeId, Timestamp};
 use tracing::{info, warn};
@@ -64,7 +64,8 @@ impl ActiveNode {
         self.listener = listener.or(self.listener.take());
         self.error = None;
         self.group_join = GroupJoin::default();
-        // Disconnect the former members. When they reconnect, they are told to rejoin.
+        // Disconnect the other managers of the old Raft group. When they reconnect, they are told to join the new
+        // group.
         self.raft_readers.abort_all();
         self.drop_session(now);
         self.manage();

@@ -60,8 +60,8 @@ impl ActiveNode {
         }
     }
 
-    /// Generates new secrets if the request needs them, which it does if it rotates a join token or key, or enables
-    /// autolock.
+    /// Generates new secrets for a request that rotates a join token or key, or that enables autolock. Other requests
+    /// are left unchanged.
     fn generate_secrets(&self, request: &mut ControlRequest) -> Result<(), NodeError> {
         if let ControlRequest::UpdateCluster { spec, rotate, fresh: fresh @ None, .. } = request
             && self.managing.is_some()
@@ -90,9 +90,9 @@ impl ActiveNode {
 
     /// Forwards a request to the leader.
     ///
-    /// A request that never reached the leader had no effect, so it is retried, as Docker's managers do. Users see an
-    /// election as a delay or as a "no leader" error. Connecting to a dead host takes long to time out, so the attempt
-    /// is abandoned as soon as the leader changes.
+    /// A request that never reached the leader had no effect, so it is retried, as in Docker. During an election, users
+    /// therefore see either a delay or a "no leader" error. An attempt is abandoned as soon as the leader changes,
+    /// because the old leader may be dead, and connecting to a dead host takes a long time to fail.
     fn forward_to_leader(&self, leader: ManagerPeer, pending_request: PendingRequest) {
         let Some(managing) = &self.managing else { return };
         let (mut leads, spare) = (managing.leader.subscribe(), managing.spare.clone());
@@ -136,8 +136,8 @@ impl ActiveNode {
         });
     }
 
-    /// Sends a request that a worker makes on its own behalf to the first manager that responds. That manager forwards
-    /// it to the leader.
+    /// Sends a worker's own request (not a user's) to the managers, trying each in turn. The first manager that
+    /// responds forwards the request to the leader.
     fn forward_to_managers(&self, request: ControlRequest, reply: Reply<ControlResponse>) {
         let config = self.credentials.borrow().client.clone();
         let managers = self.agent.managers().to_vec();

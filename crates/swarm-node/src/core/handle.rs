@@ -123,8 +123,8 @@ impl NodeHandle {
 
     /// Unlocks a locked manager with its unlock key (`SWMKEY-1-...`).
     ///
-    /// Returns once the manager knows the leader. It waits at most a few seconds, because no leader can be elected
-    /// while too many other managers are still locked.
+    /// Returns once the manager knows the leader, or after a few seconds. The wait is limited because no leader can be
+    /// elected while too many other managers are still locked.
     pub async fn swarm_unlock(&self, key: SecretString) -> Result<(), NodeError> {
         self.ask(|reply| Command::Unlock(key, reply)).await?;
         self.wait_for_leader(LEADER_TIMEOUT).await;
@@ -147,8 +147,8 @@ impl NodeHandle {
         answer.await.ok().flatten()
     }
 
-    /// Waits up to `timeout` for a restarted manager to find a leader, which it needs to serve swarm requests. Returns
-    /// immediately if the node isn't a manager.
+    /// Waits up to `timeout` for a restarted manager to find a leader. Without a leader, the manager can't serve swarm
+    /// requests. Returns immediately if the node isn't a manager.
     pub async fn wait_for_leader(&self, timeout: Duration) {
         let elected = async {
             loop {

@@ -40,15 +40,15 @@ pub(super) struct Identity {
     pub data_path: Option<IpAddr>,
     /// The last known managers.
     pub managers: Vec<ManagerPeer>,
-    /// `key` and `raft_key`, encrypted with the unlock key. With autolock, the identity file stores this field and
-    /// leaves those two empty. Otherwise it is `None`.
+    /// `key` and `raft_key`, encrypted with the unlock key. With autolock enabled, the identity file stores this field
+    /// and leaves `key` and `raft_key` empty. Without autolock, this field is `None`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     sealed: Option<SecretBytes>,
     /// The key that encrypts `sealed`. It is never written to disk.
     #[serde(skip)]
     pub unlock_key: Option<SecretBytes>,
-    /// The version of the cluster object that `unlock_key` came from. While a restarted manager replays its Raft log,
-    /// it sees older versions, and must not lock itself with their outdated unlock keys.
+    /// The version of the cluster object that `unlock_key` came from. A restarted manager sees older versions of that
+    /// object while it replays its Raft log. This field lets it ignore their outdated unlock keys.
     #[serde(default)]
     pub lock_version: Version,
 }

@@ -32,8 +32,8 @@ struct Granted {
 /// The root CA that signs a certificate.
 struct Signer {
     root: Root,
-    /// During a root CA rotation, the new root certificate as signed by the old root CA. It is appended to each node
-    /// certificate, so that nodes that only trust the old root CA accept the node certificate.
+    /// During a root CA rotation, a copy of the new root certificate, signed by the old root CA. This copy is appended
+    /// to each new node certificate, so that the node is also accepted by peers that only trust the old root CA.
     cross_signed: String,
     /// The root certificates that nodes currently trust.
     trusted: String,
@@ -118,7 +118,8 @@ impl ActiveNode {
         });
     }
 
-    /// Handles the result of signing. The certificate is only returned once it has been recorded in the store.
+    /// Handles the result of signing a node certificate. The certificate is recorded in the store before it is sent to
+    /// the node that requested it.
     pub fn signed(&mut self, now: Timestamp, signed: Signed) {
         let Signed { granted, certificate, reply } = signed;
         let checked = certificate.and_then(|certificate| check(&granted, certificate, now));
@@ -210,7 +211,8 @@ fn check(granted: &Granted, certificate: String, now: Timestamp) -> Result<(Stri
     Ok((certificate, facts.not_after))
 }
 
-/// Builds the response and the store update that must be committed before it is sent.
+/// Builds the response to a certificate request, and a store update. The update must be committed before the response
+/// is sent.
 fn record(
     managing: &RunningManager,
     granted: &Granted,
@@ -220,7 +222,7 @@ fn record(
     let Granted { peer: Peer { node, role, .. }, availability, public_key_digest, signer, .. } = granted;
     let (node, role) = (*node, *role);
     let store = managing.manager.store();
-    // The swarm may have changed while an external CA was signing.
+    // The swarm's state, such as its root CA, may have changed while an external CA was signing the certificate.
     let outdated = || {
         let message =
             "rpc error: code = Aborted desc = the swarm changed while the certificate was being signed; try again";

@@ -26,7 +26,8 @@ pub(super) const QUEUE: usize = 256;
 pub(super) struct LogBroker {
     next: u64,
     readers: BTreeMap<u64, Reader>,
-    /// The log streams that have been requested from nodes that haven't connected yet.
+    /// The log streams that the leader has requested and is still waiting for, because their nodes haven't connected
+    /// yet.
     expected: BTreeMap<u64, (NodeId, mpsc::Sender<LogMessage>)>,
     changed: bool,
 }

@@ -1,5 +1,5 @@
-//! Service and task logs. The leader requests them from the nodes that run the tasks, receives each stream over its own
-//! connection, and merges the lines for the reader.
+//! Service and task logs. The leader requests the logs from the nodes that run the tasks. Each task's log arrives over
+//! a separate connection, and the leader merges the lines for the client.
 
 use futures_util::StreamExt;
 use tokio::sync::mpsc;
@@ -70,7 +70,7 @@ impl ActiveNode {
                         Some(chunk) => chunk,
                         None => break,
                     },
-                    // The peer never sends data, so this only completes when it disconnects.
+                    // The peer never sends data, so this read only completes when the peer disconnects.
                     _ = receiving.receive_bytes() => return,
                 };
                 if sending.send(&chunk).await.is_err() {

@@ -121,8 +121,8 @@ impl RunningManager {
         })
     }
 
-    /// Announces the current leader to the requests that are being forwarded, so that they stop waiting for a former
-    /// leader.
+    /// Publishes the current leader's ID on the `leader` channel. Code that is forwarding a request watches this
+    /// channel, so that it can stop waiting for a former leader.
     pub fn publish_leader(&self) {
         let leader = self.manager.leader().map(|peer| peer.node_id);
         self.leader.send_if_modified(|published| std::mem::replace(published, leader) != leader);
@@ -170,7 +170,7 @@ impl RunningManager {
     pub fn knows(&self, peer: &Peer) -> bool {
         let store = self.manager.store();
         match store.cluster() {
-            // Nothing has been replicated yet, so rely on the certificate alone.
+            // This manager hasn't received the swarm's state yet, so rely on the peer's certificate alone.
             None => true,
             Some(cluster) => {
                 !cluster.revoked_nodes.iter().any(|(node, _)| *node == peer.node)
@@ -179,7 +179,7 @@ impl RunningManager {
         }
     }
 
-    /// Returns whether the peer presents a manager certificate although it has been demoted.
+    /// Returns whether the peer has been demoted but still presents a manager certificate.
     pub fn demoted(&self, peer: &Peer) -> bool {
         let is_worker = |node: &Arc<swarm_types::Node>| [node.role, node.spec.desired_role] == [NodeRole::Worker; 2];
         peer.role == NodeRole::Manager && self.manager.store().nodes().get(peer.node).is_some_and(is_worker)
@@ -304,7 +304,8 @@ impl RunningManager {
         }
     }
 
-    /// Forgets a closed connection. The dispatcher detects the loss through missed heartbeats.
+    /// Forgets an agent's closed connection. The dispatcher isn't notified, because it detects a lost agent through
+    /// missed heartbeats.
     pub fn agent_gone(&mut self, connection: u64, node: NodeId) {
         if self.sessions.get(&node).is_some_and(|session| session.connection == connection) {
             self.sessions.remove(&node);

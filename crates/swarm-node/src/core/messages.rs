@@ -146,8 +146,8 @@ pub fn no_state() -> NodeError {
     )
 }
 
-/// `dir` has a Raft log but not the keys to decrypt it. The request is refused, because it would replace the log with
-/// the state of an empty swarm.
+/// `dir` has a Raft log but not the keys to decrypt it. The request is refused, because carrying it out would overwrite
+/// the log with the state of an empty swarm.
 pub fn half_a_backup(dir: &Path) -> NodeError {
     NodeError::new(
         NodeErrorKind::FailedPrecondition,

@@ -431,8 +431,8 @@ fn seed() -> u64 {
     let mut bytes = [0; 8];
     match ring::rand::SecureRandom::fill(&ring::rand::SystemRandom::new(), &mut bytes) {
         Ok(()) => u64::from_le_bytes(bytes),
-        // The system's random number generator failed, so TLS will fail too. Using the clock at least gives each node a
-        // different seed.
+        // The system's random number generator failed, so fall back to the clock, which at least gives each node a
+        // different seed. A better fallback isn't needed, because TLS can't work without that generator either.
         Err(_) => u64::from_le_bytes(crate::clock::now().as_nanos().to_le_bytes()),
     }
 }

@@ -26,11 +26,11 @@ struct RootChange {
 }
 
 impl ActiveNode {
-    /// Determines the new root CA that a request asks for, before the request goes to the leader. Returns the request
-    /// itself if it doesn't affect the root CA.
+    /// Determines the new root CA that a request asks for, before the request goes to the leader.
     ///
-    /// Otherwise returns `None`. The decision may involve external CAs, so it is made in the background, and the
-    /// request is then resubmitted.
+    /// If the request doesn't affect the root CA, it is returned to the caller. Otherwise this method keeps the request
+    /// and returns `None`. The new root CA is then determined in the background, because that may involve external CAs,
+    /// and the request is resubmitted afterwards.
     pub(super) fn decide_root(&self, now: Timestamp, mut pending: PendingRequest) -> Option<PendingRequest> {
         let root_change = self.root_change(&mut pending.request);
         let Some(root_change) = root_change else { return Some(pending) };

@@ -17,8 +17,8 @@ use crate::transport::{TransportError, dial};
 /// The delay before a new manager retries joining the Raft group.
 const GROUP_RETRY: Duration = Duration::from_secs(2);
 
-/// How long a manager that isn't in the member list waits before it asks to join the Raft group. It waits because it
-/// has usually just been added, and the list is merely stale.
+/// How long a manager that isn't in the member list waits before it asks to join the Raft group. Usually the manager
+/// has just been added to the group, and the wait gives the list time to catch up.
 const GROUP_RECHECK: Duration = Duration::from_secs(5);
 
 /// The leader's response to a join request.
@@ -34,7 +34,7 @@ pub(crate) struct GroupChecked {
 
 impl ActiveNode {
     /// Checks that a manager accepts connections, and then adds it to the Raft group. Adding an unreachable member
-    /// could make the group lose its quorum.
+    /// could cost the group its quorum.
     pub fn add_to_group(&mut self, node: NodeId, addr: String, hops: u8, reply: Reply<Joined>) {
         match self.route(hops) {
             Err(refusal) => drop(reply.send(Err(refusal))),
@@ -44,8 +44,9 @@ impl ActiveNode {
             Ok(Route::Here) => {
                 let Some(managing) = &self.managing else { return };
                 let known = managing.manager.store().nodes().get(node);
-                // Don't let a node that is being demoted rejoin. It still has a manager certificate for a while after
-                // it has left the Raft group.
+                // Check the node's role in the store, so that a node that is being demoted can't rejoin the Raft group.
+                // Its certificate isn't enough, because the node keeps its manager certificate for a while after it
+                // leaves the group.
                 let is_manager = |node: &Node| [node.role, node.spec.desired_role] == [NodeRole::Manager; 2];
                 if !known.is_some_and(|node| is_manager(node)) {
                     let message = "rpc error: code = FailedPrecondition desc = the node does not have the manager role";
@@ -86,8 +87,9 @@ impl ActiveNode {
         self.role() == NodeRole::Manager && roles == Some([NodeRole::Manager; 2])
     }
 
-    /// Returns whether the managers list this node under a different Raft ID, or not at all. This happens if the node
-    /// was demoted and promoted again while it was offline. No peer would then respond to its old Raft ID.
+    /// Returns whether the managers list this node with a Raft ID other than its own, or with no Raft ID. This happens
+    /// if the node was demoted and promoted again while it was offline. The other managers then ignore messages from
+    /// its old Raft ID.
     fn has_other_raft_id(&self) -> bool {
         let (Some(facts), Some(own_raft_id)) = (&self.facts, self.identity.raft_id) else { return false };
         let raft_id = facts.node.manager_status.as_ref().map(|status| status.raft_id);

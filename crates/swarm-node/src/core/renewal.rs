@@ -38,9 +38,9 @@ impl ActiveNode {
         self.renewal.running = true;
         let key = new.key;
         let request = IssueRequest { request: new.request, token: None, availability: Default::default(), node: None };
-        // Only the leader handles its own renewal request locally. Any other manager may just have been demoted, in
-        // which case it can't forward requests and may not know the leader. It therefore sends the request to the
-        // managers as a worker would.
+        // The leader issues its own new certificate. Any other manager sends its request over the network, as a worker
+        // does. It can't rely on the usual forwarding to the leader, because a manager that has just been demoted may
+        // not forward requests and might not know the leader.
         let route = self.route(0);
         if matches!(route, Ok(Route::Here)) {
             let (reply, answer) = oneshot::channel();

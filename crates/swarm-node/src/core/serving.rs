@@ -83,8 +83,8 @@ impl ActiveNode {
     }
 }
 
-/// Returns a reply channel whose response is sent over `connection`. Afterwards, the connection is passed to `reuse`,
-/// or closed if `reuse` is `None`.
+/// Returns a reply channel. A response sent on the channel is written to `connection`. Afterwards, the connection is
+/// passed to `reuse`, or closed if `reuse` is `None`.
 fn reply_over<T: serde::Serialize + Send + Sync + 'static>(
     mut connection: Connection,
     reuse: Option<oneshot::Sender<Connection>>,

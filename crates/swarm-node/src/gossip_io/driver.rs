@@ -53,8 +53,8 @@ impl WarningLimiter {
 /// The state owned by the Tokio task that runs gossip.
 pub(super) struct Driver {
     pub gossip: Gossip,
-    /// This clock is never resynchronized with the system clock, because a member never compares its timestamps with
-    /// another member's.
+    /// The clock for gossip timers. It never needs to be resynchronized with the system clock, because members don't
+    /// compare timestamps with each other.
     pub clock: Clock,
     pub udp: UdpSocket,
     pub streams: Streams,
@@ -88,8 +88,8 @@ impl Driver {
             self.process_outputs(&random).await;
             self.reply_and_warn(&mut state);
             let wake = self.gossip.poll_timeout().map(|at| self.clock.instant(at));
-            // Read pending packets before declaring any node dead, but only up to a limit, so that a flood can't starve
-            // the timers.
+            // Handle waiting packets before overdue timers, so that a node isn't declared dead while its reply is still
+            // unread. Limit how long the timers are postponed, so that a flood of packets can't starve them.
             overdue = if wake.is_some_and(|at| at <= Instant::now()) { overdue + 1 } else { 0 };
             if overdue > MAX_OVERDUE_BATCHES {
                 self.gossip.tick(self.clock.now());
@@ -146,7 +146,8 @@ impl Driver {
                 let could_seal = self.keys.can_seal();
                 self.keys = Keyring::new(&keys);
                 if !could_seal && self.keys.can_seal() {
-                    // Contact the seed addresses again, because nothing could be sent to them before there was a key.
+                    // Contact the seed addresses again, because earlier attempts may have failed for lack of an
+                    // encryption key.
                     self.gossip.handle(self.clock.now(), Input::Seeds(state.seeds.clone()));
                 }
             }
@@ -212,8 +213,7 @@ impl Driver {
         }
     }
 
-    /// Replies to the callers that are waiting for peers to acknowledge a record, if the peers have done so. Also logs
-    /// new errors.
+    /// Replies to each waiting caller whose record the peers have now acknowledged. Also logs new errors.
     fn reply_and_warn(&self, state: &mut LoopState) {
         let settled = |network: &NetworkId, id: &String| self.gossip.acknowledged(*network, id);
         let waiting = std::mem::take(&mut state.waiting);

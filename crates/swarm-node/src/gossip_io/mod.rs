@@ -65,7 +65,8 @@ impl GossipHandle {
         keys: Vec<EncryptionKey>,
     ) -> io::Result<(Self, mpsc::UnboundedReceiver<Event>)> {
         let (udp, tcp) = bind(listen, port).await?;
-        // Forcing the buffer size requires privileges. Without them, the system's size limit applies.
+        // Exceeding the system's limit on the buffer size requires privileges. Without privileges, the buffer is capped
+        // at that limit.
         let _ = setsockopt(&udp.as_fd(), sockopt::RcvBufForce, &BUFFER)
             .or_else(|_| setsockopt(&udp.as_fd(), sockopt::RcvBuf, &BUFFER));
         if me.addr.port() == 0 {
@@ -119,8 +120,8 @@ impl GossipHandle {
         self.command(Command::Input(Input::Withdraw { network, id }));
     }
 
-    /// Replaces the seed addresses (the initial contacts for joining). Each address is contacted until a member is
-    /// known there.
+    /// Replaces the seed addresses (the initial contacts for joining). Each address is contacted repeatedly until this
+    /// node knows a live member at that address.
     pub fn seeds(&self, seeds: Vec<SocketAddr>) {
         self.command(Command::Input(Input::Seeds(seeds)));
     }

@@ -59,10 +59,12 @@ fn derive(secret: &[u8]) -> Option<(KeyId, LessSafeKey)> {
     Some((id, LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, &key).ok()?)))
 }
 
-/// Returns the keys of a subsystem, with the encryption key first. All of them are valid for decryption.
+/// Returns the keys of a subsystem. The first key in the result is used for encryption, and all of them are valid for
+/// decryption.
 ///
-/// The encryption key is the second newest, or the only one. As in SwarmKit's agents, the newest key isn't used until
-/// the next rotation, when every node has it (see `swarm-manager/src/manager/keys.rs`).
+/// The encryption key is the second newest key, unless there is only one. As in SwarmKit's agents, the newest key isn't
+/// used for encryption until the next rotation, by which time every node has received it (see
+/// `swarm-manager/src/manager/keys.rs`).
 pub(crate) fn in_use(keys: &[EncryptionKey], subsystem: &str) -> Vec<SecretBytes> {
     let mut keys: Vec<&EncryptionKey> =
         keys.iter().filter(|key| key.subsystem == subsystem && !key.key.0.is_empty()).collect();

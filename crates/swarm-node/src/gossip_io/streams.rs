@@ -24,7 +24,8 @@ const MAX_CONNECTIONS_PER_PEER: usize = 2;
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The timeout for transferring a whole payload.
 const TRANSFER_TIMEOUT: Duration = Duration::from_secs(20);
-/// Payloads are read in chunks of this size, so that a declared length uses no memory until the bytes arrive.
+/// Payloads are read in chunks of this size. Memory is therefore allocated as the bytes arrive, not up front for the
+/// length that the sender declares.
 const CHUNK: u64 = 64 << 10;
 /// The delay after a failed `accept`, for example when file descriptors run out.
 const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
@@ -88,13 +89,14 @@ pub(super) struct Streams {
 }
 
 impl Streams {
-    /// Creates a sender whose connections use the source address `from`, unless it is the unspecified address.
+    /// Creates a sender whose connections use `from` as their source address. If `from` is the unspecified address, the
+    /// kernel chooses the source address.
     pub(super) fn new(from: std::net::IpAddr) -> Self {
         Self { from, busy: Arc::default() }
     }
 
-    /// Sends a payload in the background. It is dropped if a connection limit is reached or the peer doesn't respond,
-    /// and gossip retransmits it.
+    /// Sends a payload in the background. If a connection limit is reached or the peer doesn't respond, the payload is
+    /// dropped, and gossip retransmits it later.
     pub(super) fn send(&self, to: SocketAddr, sealed: Vec<u8>) {
         {
             let mut busy = self.busy.lock().unwrap_or_else(PoisonError::into_inner);

@@ -40,13 +40,13 @@ const RESTART_GRACE: Duration = Duration::from_secs(2);
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
 
 /// The maximum time that a stopping swarm task waits for the other nodes to acknowledge its removal from the load
-/// balancer. Docker always waits this long. The acknowledgements usually take milliseconds, unless a node is busy or
-/// dead.
+/// balancer. Docker always waits for the full time. Here the wait ends as soon as all nodes have acknowledged, which
+/// takes milliseconds unless a node is busy or dead.
 const ACK_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// How long a stopping swarm task waits after the other nodes have acknowledged its removal, so that all nodes
-/// (including this one) can update their kernel state. The task must keep serving while connections can still be routed
-/// to it.
+/// How long a stopping swarm task keeps serving after the other nodes have acknowledged its removal from the load
+/// balancer. Connections can still be routed to the task until all nodes, including this one, have updated their kernel
+/// state.
 const DRAIN_DELAY: Duration = Duration::from_millis(500);
 
 /// A request to the reconciler.
@@ -398,8 +398,8 @@ impl NetworkReconciler {
             self.dirty.insert(record.network);
             publish(&self.gossip, &mut self.records, facts.node, record);
         }
-        // Only a stopping task has to wait for the other nodes. A starting task can serve whichever nodes already know
-        // about it.
+        // Only a stopping task has to wait until the other nodes have acknowledged the change. A starting task doesn't,
+        // because each node simply begins routing to the task once it learns about it.
         if let Some(gossip) = self.gossip.clone().filter(|_| !serving && !published.is_empty()) {
             tokio::spawn(async move {
                 for (network, id) in published {

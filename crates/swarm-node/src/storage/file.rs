@@ -56,8 +56,8 @@ impl CheckedFile {
             Err(None) if !previous.exists() => Ok((None, Vec::new())),
             Err(found) => {
                 let reason = found.as_deref().unwrap_or("is missing");
-                // Leave the corrupt file in place unless the backup is usable. If the file were missing, the next start
-                // would find no state and delete the other files.
+                // Only move the corrupt file aside if its backup is usable. Otherwise the daemon's next start would
+                // find neither file, conclude that there is no swarm state, and delete the rest of the directory.
                 let Ok(content) = self.read_one(&previous)? else {
                     let reason = format!(
                         "{reason}, and there is no usable backup: restore the whole directory, or leave the swarm"

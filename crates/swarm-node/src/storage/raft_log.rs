@@ -288,8 +288,8 @@ impl Replay {
         }
     }
 
-    /// Returns the entries, or an empty list if they conflict with the snapshot. A snapshot from the leader invalidates
-    /// the log, but a crash may have left the old entries in place.
+    /// Returns the log entries, or an empty list if they conflict with the snapshot. A conflict arises if the node
+    /// crashed after storing a snapshot from the leader, but before discarding the entries that the snapshot replaces.
     fn matching_entries(&mut self) -> Vec<PersistedEntry> {
         let (index, term) = self.snapshot;
         let differs = |entry: &PersistedEntry| entry.index == index && entry.term != term;

@@ -22,7 +22,8 @@ use crate::ca::MANAGER_NAME;
 /// The size of the length prefix, in bytes.
 const PREFIX: usize = 4;
 
-/// The maximum initial allocation for a frame. Beyond this, a declared length uses no memory until the bytes arrive.
+/// The maximum amount of memory allocated up front for an incoming frame. If the sender declares a greater length, the
+/// rest is allocated as the bytes arrive.
 const CHUNK: usize = 64 * 1024;
 
 /// How long sent data may remain unacknowledged before the peer is considered dead.
@@ -31,10 +32,11 @@ const DEAD_AFTER: Duration = Duration::from_secs(10);
 /// The timeout for connecting and completing the TLS handshake.
 pub(super) const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The timeout for a manager's response. A write waits for a quorum, and at worst for an election.
+/// The timeout for a manager's response. It allows for a write request, which has to wait for a quorum and, at worst,
+/// for a leader election.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// The maximum frame size between authenticated nodes, which fits the Raft snapshot of a large swarm.
+/// The maximum frame size between authenticated nodes. It is large enough for the Raft snapshot of a large swarm.
 pub(super) const MAX_FRAME: usize = 256 * 1024 * 1024;
 
 /// A connection that carries requests and responses.
@@ -200,7 +202,7 @@ pub(super) fn tune(stream: &TcpStream) {
 
 fn encode<T: Serialize>(message: &T) -> Result<Vec<u8>, TransportError> {
     let mut frame = vec![0; PREFIX];
-    // Encode field names, because fields with default values may be omitted.
+    // Encode fields by name rather than by position, because fields with default values may be omitted.
     rmp_serde::encode::write_named(&mut frame, message)
         .map_err(|error| TransportError::Malformed(error.to_string()))?;
     let prefix = prefix(frame.len() - PREFIX)?;

@@ -18,8 +18,8 @@ use super::connection::{Connection, HANDSHAKE_TIMEOUT, MAX_FRAME, tune};
 use super::wire::{Answer, Hello, MAX_HOPS, Request, VERSION};
 use crate::ca::{CertificateFacts, Credentials, Peer};
 
-/// The maximum number of connections that haven't sent their first request yet. A client that opens more connections
-/// can delay other clients, but only until its handshakes time out.
+/// The maximum number of connections that haven't sent their first request yet. A client that uses up this limit can
+/// delay other clients, but only until its own handshakes time out.
 const MAX_HANDSHAKES: usize = 128;
 
 /// The maximum request size from an unauthenticated client. A token and a CSR take about one kilobyte.
@@ -29,8 +29,8 @@ const MAX_ANONYMOUS_REQUEST: usize = 16 * 1024;
 /// when it is encoded.
 const MAX_NODE_REQUEST: usize = 8 * 1024 * 1024;
 
-/// How long a connection can be reused after its handshake. The peer must then reconnect, which verifies its
-/// certificate again.
+/// How long a connection can be reused after its handshake. After that, the peer must reconnect, so that its
+/// certificate is verified again.
 const MAX_REUSE: Duration = Duration::from_secs(60);
 
 /// An authorized request and its connection.

@@ -14,8 +14,8 @@ use super::wire::{Answer, Request};
 use super::{Sending, TransportError};
 use crate::ca::Credentials;
 
-/// The maximum number of messages queued for one peer. Raft retransmits dropped messages, so this safely bounds the
-/// memory used by a slow peer.
+/// The maximum number of messages queued for one peer. The limit bounds the memory that a slow peer can tie up.
+/// Dropping further messages is safe, because Raft retransmits them.
 const QUEUE: usize = 256;
 
 /// The initial delay between connection attempts.

@@ -12,8 +12,8 @@ use crate::runner::TaskLogRequest;
 /// The protocol version, which must match on both sides.
 pub const VERSION: u32 = 4;
 
-/// The maximum number of times that a request is forwarded. More hops mean that two managers each think the other is
-/// the leader.
+/// The maximum number of times that a request is forwarded. A request only exceeds this limit if two managers each
+/// think that the other is the leader.
 pub const MAX_HOPS: u8 = 2;
 
 /// The first message on a connection.
@@ -41,7 +41,8 @@ pub enum Request {
         /// If a manager is forwarding the request, the node that made it. `None` if the request is the sender's own.
         node: Option<NodeId>,
     },
-    /// Opens a stream of Raft messages, one per frame. There is no response unless it is refused with an `Answer<()>`.
+    /// Opens a stream of Raft messages, one per frame. The receiver only responds if it refuses the stream, in which
+    /// case it sends an `Answer<()>`.
     Raft {
         /// The sender's Raft ID.
         from: u64,

@@ -93,8 +93,8 @@ async fn a_backup_without_its_keys_does_not_become_an_empty_swarm() {
     let backup = only(&backup_of_a_new_swarm().await, |path| !path.starts_with("identity"));
     let message = refusal(&backup).await;
     assert!(message.contains("swarm/identity is missing"), "{message}");
-    // A crash during `swarm init` leaves the same files as this incomplete backup, and they must not block the next
-    // init.
+    // `swarm init` must succeed despite the incomplete backup, because a crash during an earlier `swarm init` would
+    // leave the same files behind.
     restored(&backup).init().await;
 }
 
@@ -122,8 +122,8 @@ async fn the_log_of_one_swarm_with_the_keys_of_another_is_refused() {
 
 #[tokio::test]
 async fn a_manager_restored_from_a_stale_backup_reports_it_and_recovers_by_demotion() {
-    // Use a long election timeout to keep the same leader. A new leader wouldn't know what the third manager had
-    // acknowledged, and would simply send the entries again.
+    // Use a long election timeout to keep the same leader. This test needs a leader that remembers which entries the
+    // third manager acknowledged before losing them. A new leader would simply send those entries again.
     let mut options = init_options();
     options.spec.raft.election_tick = 50;
     let mut managers = three_managers_with(options).await;

@@ -131,8 +131,8 @@ async fn a_demoted_manager_becomes_a_worker_immediately() {
             tokio::time::sleep(Duration::from_millis(50)).await;
         }
     };
-    // The node must become a worker promptly. It must not take the 30 seconds after which a manager is considered
-    // missing from the Raft group.
+    // The node must become a worker promptly, without first waiting 30 seconds to conclude that it is missing from the
+    // Raft group.
     timeout(Duration::from_secs(10), is_worker).await.unwrap();
 }
 

@@ -69,8 +69,8 @@ fn own_ip() -> IpAddr {
     IpAddr::V4(Ipv4Addr::new(127, digit(62_500), digit(250), digit(1)))
 }
 
-/// Returns the swarm port, or the next free port if another process (such as Docker in swarm mode) has bound it on all
-/// addresses.
+/// Returns the swarm port for a test node. This is the default port, unless another process (such as Docker in swarm
+/// mode) has bound that port on all addresses. In that case, it is the next free port.
 fn own_port(ip: IpAddr) -> u16 {
     (SWARM_PORT..).find(|port| std::net::TcpListener::bind((ip, *port)).is_ok()).unwrap()
 }
