@@ -1,5 +1,5 @@
-//! The network attachments that a container requests, and the endpoints that it gets for them. Both are stored in the
-//! container's record.
+//! An attachment is a container's request to join a network. An endpoint is the connection that results from the
+//! request. Both are stored in the container's record.
 
 use std::net::IpAddr;
 
@@ -94,8 +94,8 @@ impl Endpoint {
         self.info.is_some() && self.network != "bridge" && self.is_own_address()
     }
 
-    /// Returns whether this endpoint gives the container an embedded DNS server. This is true on the ingress network
-    /// and on every network that provides DNS names.
+    /// Returns whether a container with this endpoint needs an embedded DNS server. The server is needed on the ingress
+    /// network, and on every network where containers can look each other up by name.
     pub fn has_server(&self) -> bool {
         self.has_names() || self.is_swarm()
     }

@@ -46,8 +46,8 @@ fn changed(settings: &mut Settings, changes: &[String]) -> Result<()> {
 }
 
 impl Engine {
-    /// Creates an image that consists of a container's writable layer on top of the container's original image. With
-    /// `pause`, a running container is paused during the commit, so that its files are consistent.
+    /// Creates an image by adding a container's writable layer to the container's image. If `pause` is set, a running
+    /// container is paused during the commit, so that its files don't change while they are copied.
     pub async fn commit(&self, id: &ContainerId, naming: Naming, pause: bool) -> Result<String> {
         let (inspect, record, _) = self.inspect(id)?;
         let runtime = &self.inner.runtime;

@@ -91,12 +91,12 @@ impl Engine {
         Ok(self.inner.runtime.create_with(request.config, Arc::new(Entry::new(record))).await?.id)
     }
 
-    /// Validates the network mode and attachments. Whether the networks exist is only checked when the container
-    /// starts.
+    /// Validates the network mode and the requested network attachments. A missing network isn't an error until the
+    /// container starts.
     fn check_mode(&self, request: &mut CreateContainer) -> Result<()> {
         if let Some(other) = request.network.strip_prefix("container:") {
-            // Resolve the name now, because it may refer to another container later. As in Docker, an unknown name only
-            // causes an error when the container is started.
+            // Replace the other container's name with its ID now, because names can be reassigned. As in Docker, an
+            // unknown name isn't an error until the new container is started.
             if let Ok(other) = self.resolve(other) {
                 request.network = format!("container:{other}");
                 if !request.host_json.is_null() {

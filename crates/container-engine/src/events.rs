@@ -28,8 +28,8 @@ pub struct DockerEvent {
     pub attributes: BTreeMap<String, String>,
     /// The scope: `local` or `swarm`.
     pub scope: &'static str,
-    /// The container runtime's event that caused this Docker event, if any. Subscribers use it to detect container
-    /// exits and health changes.
+    /// The container runtime event that this Docker event was converted from, if any. Subscribers use this field to
+    /// detect container exits and health changes.
     pub cause: Option<EventKind>,
 }
 
@@ -145,7 +145,7 @@ impl EventHub {
         (self.published.load(Ordering::Relaxed), self.sender.receiver_count())
     }
 
-    /// Returns the buffered events and a receiver for new events. No event is lost between the buffer and the receiver.
+    /// Returns the recent events and a receiver for all later events, with no gap between the two.
     pub fn subscribe(&self) -> (Vec<Arc<DockerEvent>>, broadcast::Receiver<Arc<DockerEvent>>) {
         let recent = lock(&self.recent);
         (recent.iter().cloned().collect(), self.sender.subscribe())

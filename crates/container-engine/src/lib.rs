@@ -95,7 +95,7 @@ struct Inner {
     in_progress: Mutex<BTreeMap<String, usize>>,
     /// The images kept from builds in which a command failed.
     unfinished: Mutex<BTreeSet<String>>,
-    /// The callback that is told how long it took to create, start or remove a container.
+    /// The callback that receives the duration of container actions, such as create, start and remove.
     clock: OnceLock<ActionClock>,
 }
 
@@ -126,7 +126,7 @@ pub struct Entry {
     restarting: Mutex<Option<Arc<Notify>>>,
     /// The clients that attached before the container was started.
     waiting: Mutex<Vec<PendingAttach>>,
-    /// Set during a user-requested restart, so that the exit doesn't trigger `--rm`.
+    /// Set during a user-requested restart, so that a container run with `--rm` isn't removed when it stops.
     skip_auto_remove: AtomicBool,
     /// Set once the container has been removed.
     gone: watch::Sender<bool>,
@@ -177,9 +177,9 @@ impl<'de> Deserialize<'de> for Entry {
     }
 }
 
-/// Opens the parts of the engine that don't depend on a swarm: the runtime and the local networks.
+/// Opens the container runtime and the local networks, which are the parts of the engine that don't depend on a swarm.
 ///
-/// Pass them to [`Engine::open`]. This function must be called from within a Tokio runtime.
+/// Pass both to [`Engine::open`]. This function must be called from within a Tokio runtime.
 pub async fn open_local(state_dir: &Path, options: Options) -> Result<(Runtime, Arc<Networks>)> {
     let events = Arc::<EventHub>::default();
     let hub = events.clone();
@@ -193,7 +193,8 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 }
 
 impl Engine {
-    /// Takes over the containers that the runtime found, and starts those whose restart policy requires it.
+    /// Opens the engine and takes over the existing containers in the container runtime. Stopped containers are started
+    /// if their restart policy requires it.
     ///
     /// `networks` provides the node's local networks, and `swarm` provides the swarm's networks. This function must be
     /// called from within a Tokio runtime.
@@ -310,8 +311,8 @@ impl Engine {
         self.inner.runtime.list().into_iter().map(state).collect()
     }
 
-    /// Returns whether the node was started by a user other than root. A node that the root user started enforces
-    /// resource limits, even if it runs in a user namespace.
+    /// Returns whether the node was started by a user other than root. Running in a user namespace doesn't prove this,
+    /// because nodes started by root can use one too. The difference is that only those nodes enforce resource limits.
     pub fn rootless(&self) -> bool {
         self.inner.runtime.is_confined() && !self.inner.runtime.enforces_limits()
     }
@@ -346,7 +347,8 @@ impl Engine {
                 None
             });
             if let Err(error) = self.inner.runtime.set_metadata(id, Arc::new(Entry::new(record.unwrap_or_default()))) {
-                // Keep the directory, so that the migration is retried at the next start.
+                // Return without deleting the old records, so that the migration is retried when the daemon next
+                // starts.
                 tracing::error!(container = %id, "{error}");
                 return;
             }

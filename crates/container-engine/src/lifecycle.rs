@@ -106,8 +106,8 @@ impl Engine {
         Ok(())
     }
 
-    /// Sends a signal to a container. As in Docker, SIGKILL waits for the exit, so that later calls see a stopped
-    /// container.
+    /// Sends a signal to a container. For SIGKILL, this function also waits for the container to exit, as Docker does,
+    /// so that later calls see a stopped container.
     pub async fn kill(&self, id: &ContainerId, signal: i32) -> Result<()> {
         let entry = self.entry(id)?;
         let inspect = self.inner.runtime.inspect(id)?;
@@ -185,8 +185,8 @@ impl Engine {
             let _ = self.inner.runtime.kill(id, 9).await;
             let _ = self.inner.runtime.wait(id, false).await;
         }
-        // Detach the networks while the record still exists. If the daemon crashes here, it leaves a container without
-        // endpoints rather than endpoints without a container.
+        // Disconnect the container's networks before removing its record. Otherwise, a daemon crash between the two
+        // steps would leave network endpoints that belong to no container.
         match running {
             true => self.unplug(id, &entry).await,
             false => self.release(id, &entry).await,

@@ -64,15 +64,14 @@ fn resolve_addr(word: &str) -> String {
     found.map_or_else(|| word.to_owned(), |found| format!("addr={}", found.ip()))
 }
 
-/// Mounts a volume at the path `to`. The caller must be in the mount namespace that the node's users see (see
-/// `on_host`).
+/// Mounts a volume at the path `to`. Call this inside `on_host`, so that the node's users can see the mount.
 fn mount_volume(options: &Options, to: &Path) -> Result<()> {
     let option = |name: &str| options.get(name).map_or("", String::as_str);
     let (kind, device) = (option("type"), option("device"));
     let (flags, data) = parse_mount_options(option("o"));
     let done = if flags.contains(MsFlags::MS_BIND) {
-        // Always bind recursively. The kernel refuses a non-recursive bind that would expose files hidden under mounts
-        // inherited from a parent namespace.
+        // Always include submounts. Leaving one out would expose the files beneath it, which the kernel refuses if the
+        // submount was inherited from a parent namespace.
         let bind = MsFlags::MS_BIND | MsFlags::MS_REC;
         let remount_flags = flags - bind;
         mount(Some(device), to, None::<&str>, bind, None::<&str>).and_then(|()| match remount_flags.is_empty() {
@@ -105,8 +104,8 @@ fn mount_volume(options: &Options, to: &Path) -> Result<()> {
     })
 }
 
-/// Unmounts everything that is mounted at the path `from`. The caller must be in the mount namespace that the node's
-/// users see (see `on_host`).
+/// Unmounts everything that is mounted at the path `from`. Call this inside `on_host`, because volumes are mounted in
+/// the mount namespace of the node's users.
 pub(super) fn unmount_all(from: &Path) {
     while umount2(from, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW).is_ok() {}
 }

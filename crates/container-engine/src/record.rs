@@ -48,8 +48,8 @@ pub struct Record {
     pub task: Option<String>,
     /// The container's attachments to swarm networks.
     pub swarm: Vec<SwarmAttachment>,
-    /// For a standalone container, the IDs of its attachment tasks. These are placeholder tasks through which the
-    /// managers reserve the container's addresses.
+    /// For a standalone container, the IDs of the placeholder tasks that reserve its addresses on swarm networks. The
+    /// managers create one such task per network.
     pub swarm_attachments: Vec<String>,
 }
 

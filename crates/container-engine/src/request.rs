@@ -13,8 +13,8 @@ use super::ports::DesiredPorts;
 /// A request to create a container.
 #[derive(Debug, Clone, Default)]
 pub struct CreateContainer {
-    /// The configuration for the container runtime. Initially, `config.mounts` lists only files that the engine itself
-    /// supplies. The other mounts are added to it later, from the `mounts` field below.
+    /// The configuration for the container runtime. At first, `config.mounts` holds only the files that the engine
+    /// supplies. The user's mounts, from the `mounts` field below, are added when the container is created.
     pub config: ContainerConfig,
     /// Volumes, bind mounts and tmpfs mounts.
     pub mounts: Vec<Mount>,

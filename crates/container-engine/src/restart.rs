@@ -79,7 +79,7 @@ impl Engine {
     }
 
     /// Releases an exited container's networks and volumes, unless they have already been released. Returns `false` if
-    /// the container is no longer in the exited state, for example because it has been restarted.
+    /// the container has left the exited state, for example because of a restart.
     pub(super) async fn unplug_ended(&self, id: &ContainerId, entry: &Entry) -> bool {
         let _busy = entry.busy.lock().await;
         let ended = self.status(id).is_ok_and(|status| status == Status::Exited);

@@ -22,8 +22,8 @@ pub struct Volume {
     pub options: BTreeMap<String, String>,
 }
 
-/// The volumes of a node. Users on the node can modify a volume's contents and create symlinks there, so every path is
-/// resolved in those users' mount namespace instead of the daemon's.
+/// The volumes of a node. The node's users can create symlinks in a volume. To keep those symlinks from reaching the
+/// daemon's files, every path is resolved in the users' mount namespace.
 #[derive(Debug)]
 pub struct Volumes {
     dir: PathBuf,
@@ -97,7 +97,8 @@ impl Volumes {
             if self.read(name)?.options.is_empty() {
                 return std::fs::remove_dir_all(&dir).map_err(|error| failed("removing", &dir, &error));
             }
-            // Don't delete recursively, because anything still mounted here doesn't belong to the volume.
+            // Delete the data directory only if it is empty after unmounting. Any files still visible in it belong to
+            // another filesystem, not to the volume.
             let data = self.data(name);
             mounted::unmount_all(&data);
             std::fs::remove_dir(&data)

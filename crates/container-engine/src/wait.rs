@@ -64,14 +64,15 @@ impl Wait {
         let ended = async {
             let code = state.wait_for(reached).await.map(|state| state.exit_code).ok();
             if code.is_none() {
-                // The runtime has removed the container, so wait for the engine to finish the removal.
+                // The container runtime has removed the container. Block here, so that the `removed` future ends the
+                // wait once the engine has finished its own cleanup.
                 std::future::pending::<()>().await;
             }
             code
         };
         let code = tokio::select! {
-            // A forced removal kills the container first. Check for that exit before the removal, so that its exit code
-            // is returned.
+            // A forced removal kills the container, so both futures can be ready at once. Poll `ended` first, so that
+            // the container's exit code is returned.
             biased;
             code = ended => code,
             () = removed => None,

@@ -83,8 +83,8 @@ impl Caps {
         number(name).is_some_and(|number| self.0 & (1 << number) != 0)
     }
 
-    /// Restricts the process's bounding set to the capabilities in `self`. The bounding set limits this process and its
-    /// children, whichever user they run as.
+    /// Restricts the process's bounding set to the capabilities in `self`. Neither this process nor its children can
+    /// gain a capability outside the bounding set, whichever user they run as.
     pub(crate) fn limit_bounding_set(self) -> nix::Result<()> {
         for number in 0..u64::BITS {
             // SAFETY: neither call takes a pointer.
@@ -105,7 +105,8 @@ impl Caps {
         const VERSION_3: u32 = 0x2008_0522;
         let (low, high) = (self.0 as u32, (self.0 >> 32) as u32);
         let header = [VERSION_3, 0];
-        // The order is effective, permitted, inheritable, with the low 32 bits first.
+        // The kernel expects the low 32 bits of the effective, permitted and inheritable sets, and then the high 32
+        // bits of each.
         let sets = [low, low, 0, high, high, 0];
         // SAFETY: the kernel reads a two-word header and, for version 3, six words of data.
         Errno::result(unsafe { libc::syscall(libc::SYS_capset, header.as_ptr(), sets.as_ptr()) }).map(drop)
@@ -143,7 +144,7 @@ fn number(name: &str) -> Option<usize> {
     ALL.iter().position(|n| *n == bare)
 }
 
-/// Returns this process's bounding set. Requesting a capability outside it would fail.
+/// Returns this process's bounding set, which is the upper limit on the capabilities that the process can request.
 fn bounding() -> u64 {
     std::fs::read_to_string("/proc/self/status")
         .ok()

@@ -106,7 +106,8 @@ pub struct Mount {
 pub enum MountSource {
     /// A file or directory on the node. It must exist.
     Bind(PathBuf),
-    /// A file that belongs to the daemon and doesn't have to be visible to users on the node.
+    /// A file that the daemon supplies. Unlike the source of a `Bind`, the file doesn't have to be visible to users on
+    /// the node.
     Own(PathBuf),
     /// A volume, mounted like a bind mount. Unless `no_copy` is set, an empty volume is first populated with the
     /// image's content at the target path.
@@ -210,7 +211,7 @@ pub struct LogLimits {
 }
 
 impl Default for LogLimits {
-    // Five files of 20 MiB limit a runaway container to 100 MiB, so it can't fill the disk.
+    // The default is five log files of 20 MiB each, so that a container with endless output can't fill the disk.
     fn default() -> Self {
         LogLimits { max_size: 20 << 20, max_files: 5 }
     }

@@ -9,9 +9,9 @@ use nix::fcntl::{OFlag, OpenHow, ResolveFlag, openat2};
 use nix::sys::stat::Mode;
 use nix::sys::statfs::fstatfs;
 
-/// The maximum number of retries after `EAGAIN`. openat2(2) returns that error if a rename or mount happens anywhere on
-/// the machine while the kernel resolves `..`, because the kernel then can't be sure that the path stayed inside the
-/// root directory. Each attempt takes microseconds.
+/// The maximum number of retries when openat2(2) returns `EAGAIN`. This happens if anything on the machine is renamed
+/// or mounted while the kernel resolves `..`, because the kernel can no longer guarantee that the path stays inside the
+/// root directory. The limit can be high because each attempt takes only microseconds.
 const MAX_RETRIES: u32 = 10_000;
 
 /// Opens `path` as if `root` were `/`. `mode` applies to newly created files.
@@ -48,9 +48,9 @@ const PSEUDO_FILESYSTEMS: [i64; 15] = [
     0x1cd1,      // devpts
 ];
 
-/// Returns whether a directory holds ordinary data, as opposed to being on a kernel pseudo-filesystem such as `/proc`.
-/// Files on a pseudo-filesystem must not be copied, because the copy would access them with the daemon's privileges
-/// instead of the privileges of the user who bind-mounted them into a container.
+/// Returns `false` if a directory is on a kernel pseudo-filesystem such as `/proc`. A user can bind-mount such a
+/// directory into a container. Its files must not be copied, because the copy would give that user access to them with
+/// the daemon's privileges.
 pub(crate) fn has_data(folder: impl AsFd) -> bool {
     #[allow(clippy::unnecessary_cast)] // the type's size depends on the target
     fstatfs(folder).is_ok_and(|stat| !PSEUDO_FILESYSTEMS.contains(&(stat.filesystem_type().0 as i64)))

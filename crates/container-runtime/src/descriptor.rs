@@ -14,8 +14,8 @@ pub(crate) fn from_syscall(ret: c_long) -> nix::Result<OwnedFd> {
     Ok(unsafe { OwnedFd::from_raw_fd(number) })
 }
 
-/// Closes all file descriptors except `keep`. Call this in a forked child. Otherwise, the descriptors that it inherited
-/// could leak, or another process could be left waiting for them to close.
+/// Closes all file descriptors except those in `keep`. Call this in a forked child, so that inherited descriptors don't
+/// leak. An inherited pipe, for example, would keep its reader from seeing EOF.
 pub fn close_all_but(keep: &[RawFd]) {
     let mut keep: Vec<u32> = keep.iter().filter_map(|fd| u32::try_from(*fd).ok()).collect();
     keep.sort_unstable();

@@ -18,8 +18,9 @@ const MAX_BYTES: u64 = 64 << 20;
 
 /// Writes `value` atomically, so that a process crash leaves either the old or the new content.
 ///
-/// The file isn't synced, so a power failure can corrupt it, which [`read`] detects. Container state is useless once
-/// the machine has stopped, and syncing would double a container's startup time.
+/// The file isn't synced to disk, because that would double a container's startup time. A power failure can therefore
+/// corrupt the file, and [`read`] detects such corruption. The risk is acceptable because container state is useless
+/// once the machine has stopped.
 pub fn write<T: Serialize>(path: &Path, value: &T) -> Result<()> {
     replace(path, value, false)
 }

@@ -80,8 +80,8 @@ impl From<ReferenceError> for Error {
     }
 }
 
-/// Adds context to an I/O error. Disk-full and out-of-memory errors get an extra hint, because the user has to act on
-/// them regardless of which operation failed.
+/// Adds context to an I/O error. If the disk is full or memory has run out, the message also gets a hint, because only
+/// the user can fix those problems.
 pub(crate) trait Context<T> {
     /// Prefixes the error with the operation that failed.
     fn context(self, what: impl FnOnce() -> String) -> Result<T>;

@@ -1,8 +1,8 @@
-//! The node's host: the namespaces in which the node's users and containers run. The daemon is isolated from the host.
+//! The namespaces in which a node's users and containers run. This module calls these namespaces the "host".
 //!
 //! The host's user, mount and PID namespaces are nested inside the daemon's, so that processes on the host can't reach
-//! the daemon. The daemon and the host share a network namespace. The process that creates the host identifies it to
-//! the daemon through the [`HOST`] variable.
+//! the daemon. The daemon and the host share a network namespace. The daemon finds the host through the [`HOST`]
+//! environment variable, which is set by the process that creates the host.
 //!
 //! User-supplied paths, such as bind mount sources and volumes, are resolved on the host, so that symlinks can't lead
 //! out of the host's filesystem.
@@ -47,8 +47,8 @@ impl Host {
         format!("/proc/{}/ns/user", self.first).into()
     }
 
-    /// Opens a pidfd of the init process of these namespaces, for `setns`. The PID can't have been reused, because the
-    /// whole node stops when that process exits.
+    /// Opens a pidfd for the init process of this `Host`, to pass to `setns`. The stored PID can't belong to another
+    /// process by now, because the whole node stops when the init process exits.
     pub(crate) fn open(self) -> nix::Result<OwnedFd> {
         open_process(self.first)
     }
@@ -86,16 +86,18 @@ impl Host {
     }
 
     /// Joins the user, PID and IPC namespaces of this `Host`. Call this in a forked process, whose children will then
-    /// run in those namespaces. The forked process can still see the daemon's files, so it is made non-dumpable, which
-    /// stops other processes in those namespaces from inspecting it.
+    /// run in those namespaces.
+    ///
+    /// The caller keeps its access to the daemon's files. It is therefore made non-dumpable, so that other processes in
+    /// the joined namespaces can't inspect it to reach those files.
     pub(crate) fn enter(self) -> nix::Result<()> {
         nix::sys::prctl::set_dumpable(false)?;
         setns(self.open()?, CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWIPC)
     }
 
-    /// Creates a mount namespace, and mounts a `/proc` in it for the PID namespace of the `Host`. The kernel locks
-    /// these mounts for any process that inherits them, so that process can't unmount them. Call this in a child
-    /// process created after `enter`.
+    /// Creates a mount namespace with a `/proc` that shows the processes of the `Host`. Call this in a child process
+    /// created after `enter`. Processes that inherit these mounts can't unmount them, because the kernel locks the
+    /// mounts.
     pub(crate) fn set_up_mounts() -> nix::Result<()> {
         unshare(CloneFlags::CLONE_NEWNS)?;
         let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;

@@ -5,8 +5,8 @@
 //! while it is being read. Each run of the container starts a new file, so a record truncated by a crash is always the
 //! last in its file.
 //!
-//! The reader in this module doesn't wait for new data. Instead, the shim notifies clients that follow the log when it
-//! grows.
+//! The reader in this module doesn't wait for new data. A client that follows the log waits for a notification from the
+//! shim instead.
 
 use std::collections::VecDeque;
 use std::fs::{self, File};

@@ -1,10 +1,10 @@
-//! Releases memory that a process only needed during startup. Every container has a shim and every node has three
-//! processes, so retained memory adds up.
+//! Releases memory that a process only needed during startup. The savings add up, because a lab runs one shim process
+//! per container and three more processes per node.
 
 use nix::libc;
 
-/// How many bytes of unused stack to release. The next constant is how many bytes to keep just below the caller's stack
-/// frame.
+/// `STACK_RANGE` is the number of bytes of unused stack to release. `STACK_MARGIN` is the number of bytes to keep just
+/// below the caller's stack frame.
 const STACK_RANGE: usize = 512 << 10;
 const STACK_MARGIN: usize = 16 << 10;
 
@@ -43,8 +43,8 @@ mod tests {
         line.split_whitespace().nth(1).unwrap().parse().unwrap()
     }
 
-    /// The test runs in a forked child, because the harness runs tests on other threads and only the main thread's
-    /// stack is released.
+    /// Only the main thread's stack is released, but the test harness runs tests on other threads. This test therefore
+    /// forks, which makes its thread the main thread of the child process.
     #[test]
     fn startup_memory_is_released() {
         #[inline(never)]

@@ -34,7 +34,8 @@ impl Tree {
         let fresh =
             descriptor::from_syscall(unsafe { libc::syscall(libc::SYS_fsopen, kind.as_ptr(), libc::FSOPEN_CLOEXEC) })?;
         let configure = |command: libc::fsconfig_command, name: *const c_char, value: *const c_char| {
-            // SAFETY: each pointer is null or a C string that outlives the call, as the command requires.
+            // SAFETY: each pointer is either null or a C string that outlives the call. Callers pass null only where
+            // the `fsconfig` command expects it.
             let result = unsafe { libc::syscall(libc::SYS_fsconfig, fresh.as_raw_fd(), command, name, value, 0) };
             Errno::result(result).map(drop)
         };

@@ -1,5 +1,5 @@
-//! A stub for the `seccomp` module on 32-bit x86, where seccomp filters can't be built. That target is only used by the
-//! emulated machines that run in the browser in the online book.
+//! A stub for the `seccomp` module on 32-bit x86, where seccomp filters can't be built. Only the online book uses that
+//! target, to run swarmlab on an emulated machine in the browser.
 
 use std::convert::Infallible;
 

@@ -135,8 +135,8 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
         NameService::Embedded => {
             kind = " (internal resolver)";
             let servers = std::mem::replace(&mut settings.servers, vec![EMBEDDED]);
-            // If 127.0.0.11 is given with `--dns`, it refers to the embedded server itself and can't be an upstream
-            // server. In the node's `resolv.conf`, the same address is an ordinary server.
+            // In `--dns`, 127.0.0.11 means the container's embedded DNS server, which must not forward queries to
+            // itself. If the address comes from the node's `resolv.conf` instead, it is a valid upstream server.
             let usable = |address: &IpAddr| *address != EMBEDDED || given.servers.is_empty();
             upstream = servers.iter().copied().filter(usable).map(|address| SocketAddr::new(address, 53)).collect();
             if servers.is_empty() {
@@ -185,8 +185,8 @@ pub fn resolution(machine: &str, given: &Dns, service: NameService) -> Resolutio
     Resolution { resolv_conf: text, upstream }
 }
 
-/// Returns the `/etc/hosts` entries for a container's own addresses. Each entry has the container's full hostname and,
-/// if that contains dots, also the part before the first dot.
+/// Returns the `/etc/hosts` entries for a container's own addresses. Each entry lists the container's full hostname
+/// (`web.example.com`) and, if different, its short hostname (`web`).
 ///
 /// To match Docker, the caller must omit addresses on the ingress network and `docker_gwbridge`.
 pub fn own_hosts(hostname: &str, domain: &str, addresses: &[IpAddr]) -> Vec<HostEntry> {

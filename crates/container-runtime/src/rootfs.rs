@@ -27,8 +27,8 @@ use crate::privilege::Privilege;
 /// container, so it never has to be unmounted.
 pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
     unshare(CloneFlags::CLONE_NEWNS).context(|| "failed to create a mount namespace".into())?;
-    // Use slave rather than private propagation, so that a secret's tmpfs is released here too when the node unmounts
-    // it.
+    // Use slave propagation, so that unmounts on the node also take effect in this namespace. With private propagation,
+    // this namespace would keep a secret's tmpfs alive after the node had unmounted it.
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_SLAVE, None::<&str>)
         .context(|| "failed to set mount propagation".into())?;
     let rootfs = dir.join(Paths::ROOTFS);
@@ -38,17 +38,16 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
     // The root directory of the overlay takes its mode from the upper directory.
     fs::set_permissions(dir.join("upper"), fs::Permissions::from_mode(0o755))
         .context(|| "failed to set the permissions of the writable layer".into())?;
-    // Use relative layer names, and refer to the container's directory by file descriptor. This keeps the mount options
-    // within their size limit of one memory page, and avoids having to escape commas or colons in the state directory's
-    // path.
+    // Keep paths out of the mount options: use relative layer names, and refer to the container's directory by file
+    // descriptor. The options must fit in one memory page, and commas or colons in a path would need escaping.
     let dir_file = File::open(dir).context(|| format!("failed to open {}", dir.display()))?;
     std::env::set_current_dir(&plan.layers_dir).context(|| format!("failed to enter {}", plan.layers_dir.display()))?;
     let fd = dir_file.as_raw_fd();
     let mut options =
         format!("lowerdir={},upperdir=/proc/self/fd/{fd}/upper,workdir=/proc/self/fd/{fd}/work", plan.layers.join(":"));
-    // Turn off overlayfs's directory redirects. Image layers are built from the upper layer alone, so a renamed
-    // directory must be copied into that layer in full. Some kernels enable redirects by default, but never in a user
-    // namespace.
+    // Turn off directory redirects, with which overlayfs renames a directory without copying its contents to the upper
+    // layer. The contents must be copied, because new image layers are built from the upper layer alone. In a user
+    // namespace, redirects are already off.
     options.push_str(if plan.privilege.is_confined() { ",userxattr" } else { ",redirect_dir=off,metacopy=off" });
     let mounted = mount(Some("overlay"), &rootfs, Some("overlay"), MsFlags::empty(), Some(options.as_str()));
     std::env::set_current_dir("/").context(|| "failed to leave the layer directory".into())?;
@@ -76,9 +75,9 @@ pub(crate) fn no_such_source(path: &Path) -> Error {
     Error::invalid(format!("invalid mount config for type \"bind\": bind source path does not exist: {path}"))
 }
 
-/// Mounts the source of each bind mount and volume under `dir/host`, resolving its path as the node's users see it.
-/// Then rewrites `plan` to use these mounts. The original paths would resolve differently in the shim's namespace,
-/// where their symlinks could reach the daemon's files.
+/// Makes the sources of bind mounts and volumes available to the shim. Each source is resolved in the mount namespace
+/// of the node's users and mounted under `dir/host`, and `plan` is updated with the new path. The shim must not resolve
+/// the original paths in its own namespace, because a symlink could lead to the daemon's files.
 pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let Some(host) = plan.host else { return Ok(()) };
     let paths = plan.mounts.iter_mut().filter_map(|mount| match &mut mount.source {
@@ -178,7 +177,8 @@ impl Root {
         }
         let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
         let folder = self.mkdir_all(parent, 0o755)?;
-        // The path may be a symlink whose target is only created at boot, as `/etc/resolv.conf` often is.
+        // The path may be a dangling symlink, as `/etc/resolv.conf` often is in images. If so, create the parent
+        // directory of the symlink's target.
         if let Ok(target) = readlinkat(&folder, name) {
             let target = target.to_string_lossy();
             let target = if target.starts_with('/') { target.into_owned() } else { format!("{parent}/{target}") };
@@ -306,8 +306,8 @@ pub(crate) fn fill_volumes(plan: &Plan, root: &Root) -> Result<()> {
             continue;
         }
         if let Ok(source) = root.open_at(&m.target, OFlag::O_RDONLY | OFlag::O_DIRECTORY) {
-            // Use the descriptor from here on, so that the copy walks real directory entries and never follows a
-            // symlink.
+            // Refer to the source directory by its open descriptor, so that its path isn't resolved again and no
+            // symlink is followed.
             let from = PathBuf::from(format!("/proc/self/fd/{}", source.as_raw_fd()));
             File::open(path)
                 .and_then(|to| copy_tree(&from, &to, 0))
@@ -317,8 +317,8 @@ pub(crate) fn fill_volumes(plan: &Plan, root: &Root) -> Result<()> {
     Ok(())
 }
 
-/// Recursively copies a directory's contents. The destination may be modified concurrently, so its symlinks are never
-/// followed.
+/// Recursively copies a directory's contents. Symlinks in the destination are never followed, because another process
+/// may be modifying the destination.
 fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
     if depth > 256 {
         return Err(std::io::Error::other("directories are nested more than 256 levels deep"));

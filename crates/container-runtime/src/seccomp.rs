@@ -1,10 +1,10 @@
-//! The default seccomp filter. It blocks the same system calls as
-//! [Docker's default profile](https://docs.docker.com/engine/security/seccomp/). Most importantly, it blocks the
-//! creation of user namespaces, which would expose much of the kernel to unprivileged code.
+//! The default seccomp filter. It blocks the same system calls as [Docker's default
+//! profile](https://docs.docker.com/engine/security/seccomp/). Most importantly, it blocks the creation of user
+//! namespaces, which would expose much of the kernel to unprivileged code.
 //!
-//! Docker uses an allowlist and this filter is a denylist, so a system call that is on neither list is allowed here.
-//! Custom profiles are not supported. Programs built for a different architecture than the node's can't run under the
-//! filter.
+//! Docker's profile lists the allowed system calls, whereas this filter lists the blocked ones. A system call that
+//! neither list mentions is therefore blocked by Docker but allowed here. Custom profiles are not supported. Programs
+//! built for a different architecture than the node's can't run under the filter.
 
 use std::collections::BTreeMap;
 
@@ -81,8 +81,8 @@ const NAMESPACES: [i32; 7] = [
 /// Installs the filter for this process and its descendants. Call this last, because the filter also blocks system
 /// calls that are needed to set up the container.
 ///
-/// Without `CAP_SYS_ADMIN`, installing a filter requires `no_new_privs`. Privileged containers and those with
-/// `no-new-privileges=false` therefore run unfiltered.
+/// Without `CAP_SYS_ADMIN`, installing a filter requires the `no_new_privs` flag. Privileged containers and those with
+/// `no-new-privileges=false` don't have that flag, so they run without a filter.
 pub(crate) fn confine(caps: Caps) -> Result<(), Error> {
     filters(caps)?.iter().try_for_each(|filter| seccompiler::apply_filter(filter))
 }

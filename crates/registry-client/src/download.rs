@@ -22,7 +22,7 @@ const MAX_ATTEMPTS: u32 = 4;
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 impl Repository {
-    /// Downloads a blob to a new file, reporting the bytes received to the callback.
+    /// Downloads a blob to a new file. `progress` is called with the number of bytes received so far.
     ///
     /// A broken download is resumed if the registry supports range requests.
     ///

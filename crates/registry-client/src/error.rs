@@ -5,8 +5,8 @@ use http::StatusCode;
 /// The result type of this crate.
 pub type Result<T> = std::result::Result<T, Error>;
 
-/// A failed registry operation. The error never contains credentials. It also omits the query strings of URLs, because
-/// they may hold credentials.
+/// A failed registry operation. The error never contains credentials, so any URL in it is shown without its query
+/// string.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
     /// The registry rejected the request. `code` and `message` are empty if it only sent a status.

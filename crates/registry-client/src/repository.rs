@@ -129,7 +129,7 @@ impl Repository {
         Ok(false)
     }
 
-    /// Uploads a file as a blob, reporting the bytes sent to the callback.
+    /// Uploads a file as a blob. During the upload, `progress` is called with the number of bytes sent so far.
     pub async fn upload(&self, blob: &Descriptor, file: &Path, progress: ProgressFn) -> Result<()> {
         self.put_blob(&blob.digest, Body::File(file.into(), blob.size, progress)).await
     }

@@ -24,8 +24,8 @@ pub struct Server {
     pub(crate) authority: String,
     /// Whether to use plain HTTP.
     plain: bool,
-    /// The TLS configuration, or `None` if there are no trusted CA certificates. Even a plain HTTP registry may need
-    /// it, because the registry can redirect to HTTPS.
+    /// The TLS configuration, or `None` if there are no trusted CA certificates. TLS may be needed even for a plain
+    /// HTTP registry, because the registry can redirect to an HTTPS URL.
     pub(crate) tls: Option<Arc<ClientConfig>>,
 }
 

@@ -41,7 +41,7 @@ impl Secret {
     }
 }
 
-/// Hashes a step's inputs, apart from the parent layers, into a cache key.
+/// Computes a build step's cache key by hashing the step's inputs. The layers of earlier steps aren't part of the key.
 pub(super) fn key_of(parts: &[&str]) -> String {
     let mut digest = Sha256::new();
     for part in parts {
@@ -63,14 +63,16 @@ impl Cache {
         Self { images: all.iter().map(|one| Draft::based_on(&one.image)).collect(), secret }
     }
 
-    /// Computes the seal: a keyed hash which proves that the step `key` produced `layer` (or no layer) on this node.
+    /// Computes the seal of a build step. The seal is a keyed hash which proves that this node ran the step with cache
+    /// key `key`, and that the result was `layer` (`None` if the step added no layer).
     pub fn seal(&self, key: &str, layer: Option<&str>) -> String {
         let inner = key_of(&[&self.secret.0, key, layer.unwrap_or_default()]);
         key_of(&[&self.secret.0, &inner])
     }
 
-    /// Finds a local image that has the same history and layers as `draft`, followed by the step whose cache key is
-    /// `key`. Returns that step's creation time and its layer, if any.
+    /// Looks for a cached result of the next build step, whose cache key is `key`. A local image matches if it starts
+    /// with the history and layers of `draft`, and continues with that step. Returns the step's creation time and
+    /// layer, if any.
     pub fn find(&self, draft: &Draft, key: &str) -> Option<(String, Option<String>)> {
         let (steps, layers) = (draft.history.len(), draft.layers.len());
         self.images.iter().find_map(|image| {
@@ -116,8 +118,7 @@ mod tests {
         assert_eq!(cache.find(&Draft { layers: vec!["other".into()], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&Draft { history: vec![json!({})], ..base.clone() }, "b"), None);
         assert_eq!(cache.find(&image, "d"), None);
-        // A cache entry must stop matching if its layer is replaced, even though the keyed hash stored in the entry is
-        // unchanged.
+        // Replace the layer but keep the cache entry's keyed hash. The entry must no longer match.
         cache.images[0].layers[1] = "forged".into();
         assert_eq!(cache.find(&base, "b"), None);
     }

@@ -29,8 +29,8 @@ use super::{Engine, lock};
 use cache::Cache;
 pub(super) use cache::Secret;
 
-/// The label on a build's temporary containers. It is used to find the containers that are left behind if the daemon
-/// stops during a build.
+/// The label on a build's temporary containers. If the daemon stops during a build, it later uses this label to find
+/// the leftover containers.
 const LABEL: &str = "org.swarmlab.build";
 
 /// The parameters of a build.
@@ -328,7 +328,7 @@ impl Build {
         self.store_with(import, draft)
     }
 
-    /// Like `store`, but for a draft whose new layers are still in `import` and not yet in the image store.
+    /// Like `store`, but also moves the draft image's new layers from `import` into the image store.
     fn store_with(&mut self, import: ImageImport, draft: &Draft) -> Result<String> {
         let id = draft.id();
         let mut in_progress = lock(&self.engine.inner.in_progress);
@@ -366,8 +366,8 @@ impl Engine {
         self.is_used_by_build(image)
     }
 
-    /// Removes the images left over from failed builds that are now superseded. A leftover image is superseded if one
-    /// of `images` starts with the same steps.
+    /// Removes images that failed builds left behind, once a successful build has replaced them. A leftover image is
+    /// replaced if its steps are the first steps of one of `images`.
     fn remove_superseded_images(&self, images: &[String]) {
         let store = self.inner.runtime.images();
         let newer = images.iter().filter_map(|id| store.resolve(id).ok());

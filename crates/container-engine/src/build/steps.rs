@@ -64,8 +64,8 @@ impl Build {
         Ok(())
     }
 
-    /// Appends a step to the draft image, with a keyed hash (the seal) that lets later builds on this node reuse the
-    /// step.
+    /// Appends a step to the draft image. The step's history entry gets a keyed hash, which lets later builds on this
+    /// node trust and reuse the step.
     fn record_step(&self, draft: &mut Draft, created: String, by: &str, key: &str, layer: Option<String>) {
         let seal = json!(self.cache.seal(key, layer.as_deref()));
         draft.step(created, by, "", layer, Some((SEAL, seal)));
@@ -87,7 +87,7 @@ impl Build {
         let import: ImageImport = self.engine.runtime().images().begin_import()?;
         let (import, layer) = self.engine.runtime().add_layer(id, import, latest).await?;
         self.record_step(draft, now(), by, key, layer.map(|layer| layer.diff_id));
-        // Store an image now, because the image store only keeps layers that belong to an image.
+        // The image store only keeps layers that belong to an image, so store the new layer as part of an image now.
         self.store_with(import, draft).map(drop).map_err(Into::into)
     }
 
@@ -268,8 +268,8 @@ impl Build {
     }
 }
 
-/// Returns the absolute destination path of a copy. The result ends with a slash if `to` ends with one, or if `to` can
-/// only refer to a directory.
+/// Resolves the copy destination `to` against the working directory `folder`. The result ends with a slash if `to` must
+/// be a directory, as with `dir/` or `.`.
 fn absolute(folder: &str, to: &str) -> String {
     let path = dockerfile::joined(folder, to);
     let is_folder = to.is_empty() || to.ends_with('/') || matches!(to.rsplit('/').next(), Some("." | ".."));

@@ -43,8 +43,8 @@ impl Engine {
             let endpoints = entry.record().endpoints.clone();
             for endpoint in endpoints.iter().filter(|endpoint| endpoint.driver == "bridge") {
                 let Some(info) = &endpoint.info else { continue };
-                // Reserve the endpoint's addresses again, in case the bridge driver has lost its record of them.
-                // Otherwise, this has no effect.
+                // Reserve the endpoint's addresses again, in case the bridge driver has lost track of them. Repeating
+                // an existing reservation is harmless.
                 if let Err(error) = driver.reserve(&endpoint.network_id, id.as_str(), &request_for(info)) {
                     tracing::warn!(container = %id, "failed to reserve the container's address on {}: {error}", endpoint.network);
                 }

@@ -126,7 +126,8 @@ impl Definition {
         Ok(network)
     }
 
-    /// Restores the IPAM configuration exactly as it was requested, because that is what `inspect` shows.
+    /// Puts the user's original IPAM settings back into `network`, because `inspect` must show them without any
+    /// defaults filled in.
     pub(super) fn with_requested_ipam(mut network: LocalNetwork, requested: &[IpamConfig]) -> LocalNetwork {
         for shown in &mut network.ipam {
             if let Some(requested) = requested.iter().find(|requested| requested.subnet == shown.subnet) {

@@ -42,7 +42,8 @@ impl Networks {
         }
     }
 
-    /// Returns the ingress namespace's link to `docker_gwbridge`, normally at 172.18.0.2.
+    /// Returns the settings that connect the ingress network's namespace to the `docker_gwbridge` bridge. The
+    /// namespace's address is normally 172.18.0.2.
     ///
     /// The bridge is created if necessary, and can't be removed while the ingress network uses it.
     pub async fn ingress_link(&self) -> Result<IngressLink> {
@@ -64,9 +65,9 @@ impl Networks {
         self.has_ingress.store(false, Ordering::Relaxed);
     }
 
-    /// Forwards the ports in `rules` from the node to the ingress network. `None` forwards no ports.
+    /// Forwards the node ports listed in `rules` to the ingress network. If `rules` is `None`, no ports are forwarded.
     ///
-    /// The ports are reserved like container ports. If a port is already in use, it can't be reserved, and a warning is
+    /// Each port is also reserved, so that no container can publish it. If a port is already in use, a warning is
     /// logged.
     pub async fn hand_over(&self, rules: Option<IngressRules>) -> Result<()> {
         let mut driver = self.driver.lock().await;

@@ -76,8 +76,8 @@ impl Engine {
         let (wanted, network_id) = (new.0.clone(), new.1.id());
         let mut all = vec![new];
         if matches!(all[0].1, ResolvedNetwork::Swarm(_)) {
-            // To join one more swarm network, the container must also list all the swarm networks that it is already
-            // on.
+            // A request to join a swarm network must list all of the container's swarm networks, so add the existing
+            // ones.
             for endpoint in before.endpoints.iter().filter(|one| one.is_swarm()) {
                 let attachment = before.attachments().into_iter().find(|one| one.network_id == endpoint.network_id);
                 let attachment = attachment.unwrap_or_else(|| Attachment::to(&endpoint.network_id));

@@ -50,8 +50,9 @@ use registry::Registry;
 
 /// The node's local networks. The engine shares them with the swarm networking code, which needs `docker_gwbridge`.
 pub struct Networks {
-    /// The bridge driver, or the reason why this machine can't create bridges. That reason is reported when a container
-    /// needs a bridge. This lock guards all changes to networks and endpoints, and must be taken before any other lock.
+    /// The bridge driver, or an error message if this machine can't create bridges. The message is reported when a
+    /// container needs a bridge. This lock guards all changes to networks and endpoints, and must be taken before any
+    /// other lock.
     driver: tokio::sync::Mutex<std::result::Result<BridgeDriver, String>>,
     registry: Mutex<Registry>,
     ports: PortAllocator,
@@ -60,7 +61,7 @@ pub struct Networks {
     /// The containers' embedded DNS servers.
     dns: DnsServers,
     events: Arc<EventHub>,
-    /// Whether the ingress network has an endpoint on `docker_gwbridge`, which it does while the node is in a swarm.
+    /// Whether the ingress network is connected to `docker_gwbridge`. This is true while the node is in a swarm.
     has_ingress: AtomicBool,
 }
 

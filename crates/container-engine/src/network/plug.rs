@@ -95,8 +95,8 @@ impl Engine {
         Ok(ResolvedNetwork::Swarm(found))
     }
 
-    /// Finds the network for each of a container's attachments. This is the first step in starting a container, so that
-    /// there is nothing to clean up if a network is missing.
+    /// Finds the network for each of a container's attachments. Starting a container does this first, so that a missing
+    /// network causes an error before anything has been set up.
     pub(in super::super) async fn find_networks(
         &self,
         id: &ContainerId,
@@ -147,8 +147,9 @@ impl Engine {
         Ok(())
     }
 
-    /// Creates an interface on each network, plus one on `docker_gwbridge` if an overlay needs external connectivity
-    /// and no other network provides it. Returns the endpoints in the same order.
+    /// Creates an interface for the container on each network in `wanted`, and returns the endpoints in the same order.
+    /// If the container is on an overlay and needs a route to the outside, an interface on `docker_gwbridge` is added
+    /// too.
     pub(super) async fn join_all(
         &self,
         id: &ContainerId,
@@ -208,8 +209,8 @@ impl Engine {
         Ok(endpoints)
     }
 
-    /// Sets the container's default route, and forwards its published ports to the endpoint that has that route. Call
-    /// this whenever the endpoints change.
+    /// Chooses the endpoint for the container's default route, and forwards the container's published ports to that
+    /// endpoint. Call this whenever the endpoints change.
     pub(super) async fn update_default_route(&self, id: &ContainerId, entry: &Entry, pid: u32) -> Result<()> {
         let endpoints = entry.record().endpoints.clone();
         let gateway_endpoint = gateway_endpoint(&endpoints);

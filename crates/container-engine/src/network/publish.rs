@@ -19,8 +19,8 @@ impl Engine {
         &self.inner.networks.ports
     }
 
-    /// Reserves the node ports that the container requests, keeping any that it already has. The ports are forwarded to
-    /// the endpoint that provides the container's default route.
+    /// Reserves the node ports that a container wants to publish. Ports that are already reserved for the container are
+    /// kept. Traffic to the ports is forwarded to the endpoint that provides the container's default route.
     pub(super) async fn publish(
         &self,
         id: &ContainerId,
@@ -142,8 +142,8 @@ impl Networks {
         filter.apply().await
     }
 
-    /// Applies the firewall rules, logging errors instead of returning them. Without nftables, the userspace proxy
-    /// still forwards as much of the traffic as it can.
+    /// Applies the firewall rules, and only logs any error. If nftables is unavailable, published ports fall back to
+    /// the userspace proxy.
     pub(super) async fn apply_rules(&self, driver: &BridgeDriver) {
         if let Err(error) = self.sync_rules(driver).await {
             tracing::warn!("failed to update the node's firewall rules: {error}");

@@ -15,8 +15,8 @@ use super::super::{Engine, Entry};
 
 /// The engine's interface to the swarm's networks.
 pub trait SwarmNetworks: Send + Sync + 'static {
-    /// Reserves addresses on the network that has the given name or ID. If `addresses` is empty, free addresses are
-    /// chosen.
+    /// Reserves addresses for a container on a swarm network, given by name or ID. If `addresses` is empty, free
+    /// addresses are chosen.
     ///
     /// Returns the attachment and a reservation to pass to `release`. Fails with `NotFound` if the network doesn't
     /// exist or the node isn't in a swarm.
@@ -27,8 +27,8 @@ pub trait SwarmNetworks: Send + Sync + 'static {
         addresses: Vec<String>,
     ) -> SwarmFuture<'a, Result<(SwarmAttachment, String)>>;
 
-    /// Releases reserved addresses. This doesn't wait for the managers to confirm, because they may be unreachable for
-    /// a long time.
+    /// Releases reserved addresses. This doesn't wait for confirmation, because the managers may be unreachable for a
+    /// long time.
     fn release(&self, container: &str, reservations: Vec<String>);
 
     /// Connects a container to its networks. This call is idempotent, so it also works for a running container after a
@@ -44,8 +44,8 @@ pub trait SwarmNetworks: Send + Sync + 'static {
 pub type SwarmFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
 
 impl Engine {
-    /// Returns a container's attachment to the swarm network that has the given name or ID. Reserves addresses if the
-    /// container has none on that network yet.
+    /// Returns a container's attachment to a swarm network, given by name or ID. If the container has no addresses on
+    /// that network yet, this reserves them.
     pub(super) async fn swarm_attachment(
         &self,
         id: &ContainerId,

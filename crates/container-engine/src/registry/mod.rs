@@ -1,8 +1,8 @@
 //! Pulls and pushes images, for `docker pull`, `docker push` and swarm tasks. This module ties together the registry
 //! client, the image store and the node's settings.
 //!
-//! Names without a registry refer to Docker Hub, which lab nodes can't reach, so those images must already be present
-//! locally.
+//! An image name without a registry refers to Docker Hub. Lab nodes can't reach Docker Hub, so such an image must
+//! already be on the node.
 
 mod progress;
 mod pull;

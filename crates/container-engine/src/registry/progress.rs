@@ -22,7 +22,8 @@ impl Progress {
 
     pub(super) async fn line(&self, line: Value) {
         if let Some(lines) = &self.0 {
-            // Ignore the error if the client has disconnected. The transfer doesn't need to be stopped here.
+            // Sending fails if the client has disconnected. Ignore that error, because stopping the transfer isn't this
+            // function's job.
             let _ = lines.send(line).await;
         }
     }

@@ -165,8 +165,8 @@ impl Engine {
     }
 }
 
-/// Returns the gzip blobs of the pulled layers. The registry is now known to have these blobs, so a later push can
-/// refer to them instead of uploading them.
+/// Lists the gzip-compressed blobs of the pulled layers, by diff ID. The image store remembers that the registry has
+/// these blobs, so that a later push doesn't have to upload them.
 fn seen(image: &ImageReference, layers: &[Descriptor], diff_ids: &[String]) -> Vec<(String, Blob)> {
     let repository = image.repository();
     let packed = layers.iter().zip(diff_ids).filter(|(layer, _)| layer.media_type.ends_with("gzip"));

@@ -152,8 +152,8 @@ impl Push<'_> {
     }
 }
 
-/// Converts a registry error into an engine error. For a push, unlike a pull, Docker's error about missing credentials
-/// doesn't include the URL.
+/// Converts a registry error from a push into an engine error. If credentials are missing, the message omits the URL,
+/// as Docker's does for a push.
 fn refused(error: registry_client::Error) -> Error {
     match error {
         registry_client::Error::NoLogin { .. } => Error::new(Kind::Internal, "no basic auth credentials"),

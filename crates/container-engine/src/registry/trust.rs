@@ -2,7 +2,7 @@
 //!
 //! Trusted CA certificates come from the system's CA bundle and `/etc/docker/certs.d`. Insecure registries are listed
 //! in the daemon's options and in `/etc/docker/daemon.json`. These files are read from the filesystem that the node's
-//! users see. They are read again on every use, because users who edit them can't restart the daemon.
+//! users see. Those users can't restart the daemon to apply an edit, so the files are read again on every use.
 
 use std::fs::OpenOptions;
 use std::io::Read;

@@ -1,5 +1,5 @@
-//! The daemon that the test kills. It prints the containers that it finds, and then a line before and after each
-//! action.
+//! The daemon that the test kills. At startup, the daemon prints the existing containers. It then prints a line before
+//! and after each action that it performs.
 
 use std::io::Write;
 use std::path::Path;
@@ -98,8 +98,8 @@ async fn work(engine: Engine, lane: u64, mut random: Random) -> Result<()> {
     }
 }
 
-/// Builds a request to create a container. The name is also used as the swarm task ID, so that the name appears in the
-/// engine's record.
+/// Builds a request to create a container. `name` is stored as the swarm task ID, so that the test can find it in the
+/// engine's record of the container.
 pub fn container(name: &str) -> CreateContainer {
     CreateContainer {
         config: ContainerConfig {

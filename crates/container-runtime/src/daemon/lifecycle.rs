@@ -148,8 +148,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         result
     }
 
-    /// Returns the container whose network namespace this container (`entry`) will join, and the PID of that other
-    /// container's init process. The errors match Docker's.
+    /// Finds the container `name`, whose network namespace `entry` will join. Returns the container that was found and
+    /// the PID of its init process. The errors match Docker's.
     fn donor(&self, entry: &Arc<Entry<K>>, name: &str) -> Result<(Arc<Entry<K>>, i32)> {
         let donor = self
             .resolve(name)
@@ -193,8 +193,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         let mut state = entry.state.subscribe();
         match client::call(&entry.dir, &Request::Start).await {
             Ok(_) => {
-                // The shim reports the start over a separate connection, which the `monitor` Tokio task reads. Wait
-                // until that task has updated the state, so that callers see changes in a consistent order.
+                // The `monitor` Tokio task learns of the start separately, over its own connection to the shim. Wait
+                // until that task has updated the container's state, so that callers see changes in a consistent order.
                 let _ = state.wait_for(|s| s.status != Status::SetUp).await;
                 Ok(())
             }
@@ -291,8 +291,8 @@ impl<K: ContainerMetadata> Runtime<K> {
             let _ = client::call(&entry.dir, &Request::Signal { signal: 9 }).await;
         }
         let _ = entry.shim_gone.subscribe().wait_for(|gone| *gone).await;
-        // Rename the directory before deleting it. If the daemon crashes halfway, it finds leftovers to delete when it
-        // restarts, rather than a partial container.
+        // Rename the directory before deleting it. If the daemon crashes during the deletion, the new name tells the
+        // restarted daemon that the directory is garbage and not a container.
         let trash = self.inner.setup.containers_dir.join(format!(".removed-{id}"));
         std::fs::rename(&entry.dir, &trash).context(|| format!("failed to remove container {id}"))?;
         if self.entries().remove(id).is_none() {
@@ -333,7 +333,7 @@ impl<K: ContainerMetadata> Runtime<K> {
 
     /// Maps the container's hostname to `addresses` in its `/etc/hosts`.
     ///
-    /// As in Docker, these should be the addresses of all its endpoints except those on the ingress network and
+    /// To match Docker, pass all of the container's addresses, except those on the ingress network and
     /// `docker_gwbridge`.
     pub fn set_own_addresses(&self, id: &ContainerId, addresses: &[IpAddr]) -> Result<()> {
         let entry = self.entry(id)?;
@@ -344,7 +344,7 @@ impl<K: ContainerMetadata> Runtime<K> {
         self.set_hosts(id, &own_hosts(&hostname, &domain, addresses))
     }
 
-    /// Returns the DNS configuration that the container would have with `service`, without applying it.
+    /// Computes the container's DNS configuration for the given kind of name service, without applying it.
     ///
     /// A restarted daemon uses this to restart the embedded DNS server of a running container.
     pub fn resolution(&self, id: &ContainerId, service: NameService) -> Result<Resolution> {
@@ -388,7 +388,8 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
-/// If the container's command can't be executed, adds the prefixes that Docker 28 puts in front of that error.
+/// Adds Docker 28's message prefixes to a "command not found" or "not executable" error. Other errors are returned
+/// unchanged.
 fn with_docker_context(error: Error) -> Error {
     match error.kind {
         Kind::CommandNotFound | Kind::CommandNotExecutable => Error::new(
@@ -452,8 +453,8 @@ fn hosts(record: &Record, entries: &[HostEntry]) -> String {
 
 /// Returns the contents of the node's `resolv.conf`, or an empty string if there is no such file.
 ///
-/// A container can't reach systemd-resolved's local stub server. If that is the only server listed, this returns
-/// systemd-resolved's other `resolv.conf`, which lists the upstream servers. Docker does the same.
+/// The file may list only systemd-resolved's local stub server, which a container can't reach. In that case, this
+/// function does what Docker does: it reads the file in which systemd-resolved lists its upstream servers.
 fn host_resolv_conf(service: NameService) -> String {
     const MAX_BYTES: u64 = 64 * 1024;
     let read = |path: &str| {

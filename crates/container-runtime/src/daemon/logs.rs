@@ -41,7 +41,8 @@ impl<K: ContainerMetadata> Runtime<K> {
     pub async fn logs(&self, id: &ContainerId, options: LogOptions) -> Result<mpsc::Receiver<Result<LogLine>>> {
         let dir = self.entry(id)?.dir.clone();
         let (send, receive) = mpsc::channel(64);
-        // Subscribe before reading, so that no write is missed. If there is no shim, the log can't grow.
+        // Subscribe to log updates before reading the log, so that no write is missed. Subscribing fails if the
+        // container has no shim, but then nothing is writing to the log.
         let growth = match options.follow {
             true => client::stream(&dir, &Request::Follow).await.ok().map(|(s, _)| s),
             false => None,

@@ -39,8 +39,9 @@ use record::{Inspect, Record, State, Status, StoredRef};
 /// Options for opening a [`Runtime`].
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// The swarmlab binary, which is run as `EXE shim DIR` and bind-mounted into the built-in images. `/proc/self/exe`
-    /// is resolved when the runtime opens. The file must be visible in the daemon's mount namespace.
+    /// The path of the swarmlab binary. The binary is run as each container's shim (`EXE shim DIR`), and is
+    /// bind-mounted into containers of the built-in images. It must be visible in the daemon's mount namespace. The
+    /// path `/proc/self/exe` is resolved when the runtime is opened.
     pub shim_exe: PathBuf,
     /// Whether to enforce resource limits.
     pub cgroups: CgroupMode,
@@ -83,8 +84,8 @@ impl Setup {
 
 /// Metadata that the runtime's caller stores with each container.
 ///
-/// The metadata is stored in the same table entry and the same file as the container's record, so neither can exist
-/// without the other.
+/// The metadata is stored together with the runtime's own record of the container, both in memory and on disk. The two
+/// are therefore always created and removed together.
 pub trait ContainerMetadata: Clone + Serialize + DeserializeOwned + Send + Sync + 'static {}
 
 impl<K: Clone + Serialize + DeserializeOwned + Send + Sync + 'static> ContainerMetadata for K {}

@@ -143,8 +143,8 @@ impl<K: ContainerMetadata> Runtime<K> {
         };
         entry.state.send_modify(|s| s.started_at = run.started_at);
         if run.shim.alive() {
-            // Open the watch stream before requesting the status, so that no change is missed. A change in between
-            // shows up either on the stream or in the status.
+            // Subscribe to the shim's notifications before requesting its status, so that no change between the two
+            // requests is missed.
             if let Ok((stream, pid)) = client::stream(&entry.dir, &Request::Watch).await {
                 let started = match client::call(&entry.dir, &Request::Status).await {
                     Ok(Reply::Status { started, .. }) => started,
@@ -181,8 +181,8 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
-/// Returns the exit state of a container whose shim is gone. A missing exit state means that the shim was killed and
-/// the container died with it.
+/// Returns the exit state of a container whose shim is gone. If the shim didn't write an exit state file, this assumes
+/// that the shim was killed, which also kills the container.
 fn recover_exit_state(dir: &Path) -> ExitState {
     if let Ok(Some(exit)) = durable::read::<ExitState>(&dir.join(Paths::EXIT)) {
         return exit;

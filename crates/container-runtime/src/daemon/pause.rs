@@ -1,7 +1,8 @@
 //! Pauses containers and updates the resource limits of running containers.
 //!
-//! Pausing uses the cgroup v2 freezer if it is available, and SIGSTOP otherwise. The cgroup v1 freezer isn't used:
-//! processes that it has frozen can't be killed, so they would prevent a lab from shutting down.
+//! Pausing uses the cgroup v2 freezer if it is available, and SIGSTOP otherwise. The cgroup v1 freezer isn't used,
+//! because it makes processes unkillable while they are frozen. A paused container would then prevent a lab from
+//! shutting down.
 
 use std::time::{Duration, Instant};
 
@@ -112,7 +113,8 @@ fn state_of(pid: i32) -> Option<char> {
 }
 
 /// Suspends all processes in a container with SIGSTOP. Parents are stopped first so that they don't see their children
-/// stop. A stopped process can't fork, so the loop eventually finds no more processes to stop.
+/// stop. This repeats until no process is running, to catch newly forked ones. The loop ends because stopped processes
+/// can't fork.
 async fn stop_all(init: i32) -> Result<()> {
     let deadline = Instant::now() + PAUSE_TIMEOUT;
     loop {

@@ -254,7 +254,8 @@ impl Record {
     }
 }
 
-// As in Docker, a container with its own network namespace can bind low ports and ping without privileges.
+// Returns the container's sysctls, including Docker's defaults. The defaults let unprivileged processes bind ports
+// below 1024 and use `ping`, if the container has its own network namespace.
 fn sysctls(config: &ContainerConfig, privilege: Privilege) -> BTreeMap<String, String> {
     let mut all = config.sysctls.clone();
     if config.network == Network::New {

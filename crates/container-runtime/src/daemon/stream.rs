@@ -39,8 +39,8 @@ pub enum Output {
 
 /// A connection to the standard streams of a running process.
 ///
-/// Both channels are bounded, so a slow reader applies backpressure to an exec instance. Dropping `input` leaves
-/// `output` open. Dropping `output` disconnects, but the process keeps running.
+/// Both channels are bounded, so an exec process blocks if its output is read too slowly. Dropping `input` leaves
+/// `output` open. Dropping `output` closes the connection, but the process keeps running.
 #[derive(Debug)]
 pub struct Attached {
     /// Sends input to the process.

@@ -74,8 +74,8 @@ pub(super) fn pack<W: Write>(upper: &Root, changes: &[Change], packer: &mut Pack
     Ok(())
 }
 
-/// Returns whether `path` is one of the mount points that the engine creates in the writable layer when the image
-/// doesn't have them.
+/// Returns whether `path` is one of the engine's own mount points, such as `/proc`. If the image lacks such a path, the
+/// engine creates it in the writable layer.
 fn is_engine_mount_point(path: &Path) -> bool {
     const MOUNT_POINTS: [&str; 6] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"];
     MOUNT_POINTS.iter().any(|mount_point| path == Path::new(mount_point)) || path.starts_with(builtin::OWN)
@@ -119,8 +119,8 @@ impl Comparison<'_> {
                 content.has_mount_point = true;
                 continue;
             }
-            // List a directory before its contents. If the directory turns out to be unchanged, it is taken off the
-            // list again below.
+            // Add the directory to the list now, so that it comes before its contents. The code below removes that
+            // entry if the directory turns out to be unchanged.
             let at = self.changes.len();
             let changed_as = if before.is_some() { ChangeKind::Modified } else { ChangeKind::Added };
             self.changes.push(Change { path: path.clone(), kind: changed_as });
@@ -145,7 +145,7 @@ impl Comparison<'_> {
     }
 
     fn before(&self, path: &Path) -> Option<FileStat> {
-        // Opening the parent can fail, because in the image that path might not be a directory.
+        // Opening `parent` fails if the image has no directory at that path.
         let parent = path.parent()?.to_str()?;
         let folder = self.below.open_at(parent, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW).ok()?;
         fstatat(&folder, path.file_name()?, AtFlags::AT_SYMLINK_NOFOLLOW).ok()

@@ -241,8 +241,8 @@ fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
         let mut block = [0; 512];
         decompress(file).ok()?.read_exact(&mut block).ok()?;
         let header = tar::Header::from_byte_slice(&block);
-        // An all-zero block marks the end of a tar archive, but many other kinds of file contain such blocks too. It
-        // therefore doesn't count as a tar header.
+        // Require a valid checksum, and reject an all-zero block. Such a block is valid in an empty tar archive, but
+        // many other kinds of file also start with zeros.
         let sum: u32 = block
             .iter()
             .enumerate()
@@ -255,8 +255,8 @@ fn archive(root: &Root, item: &Item) -> Result<Option<File>> {
     Ok(is_archive.then_some(file))
 }
 
-/// Expands the source patterns in order. Symlinks in a source path are followed, but those inside a copied directory
-/// are not.
+/// Expands the source patterns into the list of files to copy, in order. Symlinks in a source path are followed.
+/// Symlinks inside a copied directory are not.
 fn choose(root: &Root, sources: &[String]) -> Result<Vec<Item>> {
     let mut items = Vec::new();
     for source in sources {

@@ -83,8 +83,8 @@ impl<K: ContainerMetadata> Runtime<K> {
                 packer.finish().map(drop)
             });
             if let Err(error) = done.await {
-                // If the failure came before the path's metadata was sent, `found` has been dropped. The code below
-                // then returns this error instead of the metadata.
+                // If the path's metadata hasn't been sent yet, `read_path` receives this error below and returns it.
+                // Otherwise, the error ends the archive stream.
                 let _ = sender.send(Err(error)).await;
             }
         });

@@ -62,7 +62,8 @@ pub(super) fn enter(folder: impl AsFd, name: &OsStr) -> nix::Result<OwnedFd> {
 pub(super) struct Packer<W> {
     out: W,
     entries: usize,
-    /// The first path seen for each hard-linked file, by device and inode. Only that entry stores the content.
+    /// The archive path at which each hard-linked file first appeared, keyed by device and inode. The file's content is
+    /// only stored at that path.
     linked: BTreeMap<(u64, u64), Vec<u8>>,
     /// The latest mtime to write to the archive, in seconds since the Unix epoch. Later mtimes are clamped to this
     /// value.
@@ -210,8 +211,8 @@ impl<W: Write> Packer<W> {
         header.set_cksum();
         self.put(header.as_bytes())?;
         let Some((file, size)) = content else { return Ok(()) };
-        // The file may change while it is read. The header already has its size, so truncate or zero-pad the content to
-        // match.
+        // The file's size may change while it is read. The size in the tar header is already fixed, so truncate or
+        // zero-pad the content to match it.
         let mut content = file.take(size).chain(std::io::repeat(0)).take(size.next_multiple_of(512));
         std::io::copy(&mut content, &mut self.out).map(drop).context(|| "failed to write the archive".into())
     }

@@ -28,9 +28,9 @@ pub(crate) enum Scope {
     Layers,
 }
 
-/// Builds the mount tree. `shim` is the process that has the container's overlay mounted, if any. The shim's mount must
-/// be reused, because overlayfs doesn't support mounting the same upper layer twice: the two mounts would show
-/// inconsistent contents.
+/// Builds a container's mount tree. If the container has a shim, pass it as `shim`, so that the shim's overlay mount is
+/// reused. Overlayfs doesn't support mounting the same upper layer twice: the two mounts would show inconsistent
+/// contents.
 pub(crate) fn open(plan: &Plan, dir: &Path, shim: Option<i32>, scope: Scope) -> Result<Root> {
     let submounts = match scope {
         Scope::Mounted => mounts(plan, dir)?,
@@ -85,8 +85,8 @@ fn assemble(plan: &Plan, dir: &Path, shim: Option<i32>, submounts: Vec<(String, 
         }
     };
     let tree = attach_submounts(&mount_point, &submounts, plan.read_only);
-    // Unmount explicitly instead of waiting for the thread to exit. This guarantees that the overlay is gone once the
-    // mount tree's file descriptor is closed.
+    // Unmount the overlay now instead of when the thread exits. The returned tree is then the only reference that this
+    // function leaves, so closing the tree releases the overlay.
     drop(submounts);
     let _ = umount2(&mount_point, MntFlags::MNT_DETACH);
     Ok(Root::at(OwnedFd::from(tree?)))

@@ -1,5 +1,5 @@
-//! Extracts the tar archive given to `docker load` into a scratch directory. The archive may be compressed, and the
-//! layer archives inside it stay packed. Entry names are only used as lookup keys, never as paths on disk.
+//! Extracts the tar archive given to `docker load` into a scratch directory. The archive may be compressed. The layer
+//! archives inside it aren't extracted here. Entry names are only used as lookup keys, never as paths on disk.
 
 use std::collections::BTreeMap;
 use std::fs::File;

@@ -35,10 +35,11 @@ const MAX_RECORD_LEN: u32 = 1 << 20;
 pub(super) struct Recorder {
     path: PathBuf,
     out: RefCell<Out>,
-    /// Set while reading a file's content, which is stored in the layer and doesn't need to be recorded.
+    /// Set while a file's content is being read. That content isn't recorded, because the extracted file already holds
+    /// it.
     content: Cell<bool>,
-    /// Whether file contents are recorded too, in addition to headers and padding. This is set once an archive entry
-    /// has replaced a file that was extracted earlier.
+    /// Whether file contents are recorded too, in addition to headers and padding. This becomes necessary when the
+    /// archive overwrites one of its own files, because the earlier content is then lost from the layer.
     whole: Cell<bool>,
 }
 
@@ -59,8 +60,8 @@ impl Recorder {
         Recorded { archive, recorder: self }
     }
 
-    /// Runs `copy`, which extracts one file. The bytes that it reads aren't recorded. Instead, this records a reference
-    /// to the extracted file at `path` in the layer.
+    /// Runs the closure `copy`, which extracts one file to `path` in the layer. Only the file's path and length are
+    /// recorded, not its content.
     pub(super) fn file<T>(&self, path: &str, length: u64, copy: impl FnOnce() -> T) -> io::Result<T> {
         if self.whole.get() {
             return Ok(copy());
@@ -77,9 +78,9 @@ impl Recorder {
         Ok(copied)
     }
 
-    /// Switches to storing file contents in the framing file itself, including the contents of files that were already
-    /// read. Call this before removing a file that was extracted from the same archive. This is rarely needed, because
-    /// few archives have duplicate entries.
+    /// Makes the recorder store full file contents instead of references to the extracted files. References that were
+    /// already recorded are replaced too. Call this before overwriting an extracted file, which only happens in the
+    /// rare archives that have duplicate entries.
     pub(super) fn keep_contents(&self, layer: &OwnedFd) -> io::Result<()> {
         if self.whole.replace(true) {
             return Ok(());

@@ -128,8 +128,8 @@ impl ImageImport {
         let image = Image {
             id: id.clone(),
             config_json: text,
-            // An image needs the machine's `/usr` if it was built from a built-in image. Detect that from the image's
-            // base layer rather than from its metadata, which could be forged.
+            // An image needs the machine's `/usr` if it was built from a built-in image. Check the base layer to find
+            // out, because an image's metadata could be forged.
             machine_userland: config.diff_ids.first().is_some_and(|lowest| builtin::is_skeleton(lowest)),
             config,
             layers: Vec::new(),
@@ -240,8 +240,8 @@ impl Store {
         Archive::open(&self.framing_path(&layer.dir), files.into(), Some(check_digest(diff_id)?)).context(what)
     }
 
-    /// Finds a layer. Layers stored by earlier versions of swarmlab are treated as missing, because they lack the
-    /// framing file that is needed to reconstruct their archive.
+    /// Finds a layer in the store. A layer without a framing file counts as missing, because its archive can't be
+    /// reconstructed. Earlier versions of swarmlab didn't write framing files.
     fn layer_of(&self, index: &super::Index, diff_id: &str) -> Option<Layer> {
         let mut layers = index.images.values().flat_map(|image| &image.layers);
         layers.find(|layer| layer.diff_id == diff_id).filter(|layer| self.framing_path(&layer.dir).exists()).cloned()

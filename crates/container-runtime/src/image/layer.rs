@@ -195,8 +195,9 @@ impl<'a> Unpacker<'a> {
                         self.max_bytes
                     )));
                 }
-                // The archive omits the holes of a sparse file, so the archived bytes can't be recovered from the
-                // extracted file. For a sparse file, record those bytes along with the archive's headers.
+                // A tar archive stores a sparse file without its holes, so the archived bytes differ from the extracted
+                // file. To reconstruct the archive later, those bytes must be recorded in full, not as a reference to
+                // the file.
                 let n = match &self.purpose {
                     Purpose::Layer(recorder) if kind != tar::EntryType::GNUSparse => {
                         recorder.file(&path, size, || std::io::copy(e, &mut file)).context(what)?
@@ -259,7 +260,8 @@ impl<'a> Unpacker<'a> {
                     Ok(()) | Err(Errno::EEXIST) => {}
                     Err(e) => return Err(e).context(|| format!("failed to create {dir}")),
                 }
-                // If a dangling symlink is in the way, the lookup fails again. Report that instead of looping.
+                // Opening the directory can still fail, for example if its path is a dangling symlink. Report the error
+                // instead of retrying.
                 self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY)
                     .map_err(|e| Error::invalid(format!("invalid layer: {dir} is not a directory: {e}")))
             }

@@ -89,7 +89,8 @@ impl Loader<'_> {
         }
         for m in manifests {
             let config = self.contents.json(&m.config)?;
-            // The file is named after its digest, so a mismatch means corruption or tampering.
+            // If the configuration file is named after a digest, verify its content against that digest to detect
+            // corruption or tampering.
             let stem = m.config.rsplit('/').next().unwrap_or("").trim_end_matches(".json");
             if stem.len() == 64 {
                 verify(&m.config, &format!("sha256:{stem}"), &config)?;
@@ -111,8 +112,8 @@ impl Loader<'_> {
                 .get("io.containerd.image.name")
                 .or(d.annotations.get("org.opencontainers.image.ref.name"));
             let names = match name {
-                // skopeo writes only a tag in this annotation. Skip such a value, because a tag without a repository
-                // isn't an image name.
+                // The `skopeo` tool writes a bare tag, such as `latest`, in this annotation. Ignore such a value,
+                // because an image name needs a repository.
                 Some(n) if n.contains('/') || n.contains(':') => vec![ImageReference::tagged(n)?],
                 _ => Vec::new(),
             };

@@ -291,8 +291,8 @@ pub(crate) fn check_digest(digest: &str) -> Result<&str> {
     }
 }
 
-/// Returns a layer's directory name. The name uses only 96 bits of the digest, so that 127 names fit in overlayfs's
-/// mount options, which are limited to the size of one memory page.
+/// Returns a layer's directory name, which is the first 96 bits of its digest. Names must be short because overlayfs's
+/// mount options have to list up to 127 layers within one memory page.
 pub(crate) fn layer_dir(diff_id: &str) -> Result<String> {
     Ok(check_digest(diff_id)?[..24].to_owned())
 }

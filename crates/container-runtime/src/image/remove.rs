@@ -22,8 +22,8 @@ pub enum Removed {
 impl Store {
     /// Removes a name from an image, and deletes the image if that was its last name.
     ///
-    /// `used` maps the ID of each image in use to a container that uses it. Deleting such an image fails unless `force`
-    /// is set. With `force`, only the image's names are removed, and the containers keep their files.
+    /// `used` lists the images that are in use, as a map from image ID to container. Deleting such an image fails
+    /// unless `force` is set. With `force`, only the image's names are removed, and the containers keep their files.
     pub fn remove(&self, name: &str, force: bool, used: &BTreeMap<String, String>) -> Result<Vec<Removed>> {
         let _files = lock(&self.files);
         let mut index = lock(&self.index);

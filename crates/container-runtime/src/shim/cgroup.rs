@@ -16,8 +16,8 @@ const ROOT: &str = "/sys/fs/cgroup";
 /// The CFS period in microseconds, the same as Docker's.
 const PERIOD: i64 = 100_000;
 
-/// The cgroup controllers that are used for limits and accounting. Other controllers are left out, because each extra
-/// cgroup hierarchy slows down every process that joins it.
+/// The cgroup controllers that are used for limits and accounting. Other controllers are left out, because joining
+/// additional cgroup hierarchies would slow down the container's processes.
 const CONTROLLERS: [&str; 5] = ["cpu", "cpuacct", "cpuset", "memory", "pids"];
 
 /// Returns the cgroup v1 hierarchies that have one of the [`CONTROLLERS`], such as `memory` and `cpu,cpuacct`.
@@ -56,8 +56,8 @@ pub(crate) fn create(path: &str) -> Result<()> {
                 }
                 _ => {}
             }
-            // In cgroup v1, a new cpuset has no CPUs or memory nodes until they are assigned. Check even if the cgroup
-            // already existed, because the process that created it may not have assigned them yet.
+            // In cgroup v1, a new cpuset starts with no CPUs or memory nodes, so copy them from its parent. Do this for
+            // an existing cgroup too, because another process may have only just created it.
             for name in ["cpuset.cpus", "cpuset.mems"].into_iter().filter(|_| !unified) {
                 let (file, source) = (dir.join(name), above.join(name));
                 if fs::read_to_string(&file).is_ok_and(|all| all.trim().is_empty()) {
@@ -110,7 +110,8 @@ pub(crate) fn limit(path: &str, resources: &Resources) -> Result<()> {
         set("memory", [("memory.soft_limit_in_bytes", one), ("memory.low", two)])?;
     }
     if let Some(nano) = positive(resources.nano_cpus) {
-        // The kernel rejects quotas below 1 ms. `PERIOD` is also the kernel's default period.
+        // The kernel rejects CPU quotas below 1 ms. With cgroup v1, the period doesn't need to be set, because `PERIOD`
+        // is the kernel's default.
         let quota = (nano / (1_000_000_000 / PERIOD)).max(1000);
         set("CPUs", [("cpu.cfs_quota_us", quota.to_string()), ("cpu.max", format!("{quota} {PERIOD}"))])?;
     }
@@ -157,8 +158,8 @@ pub(crate) fn read_number(path: &str, files: &[&str]) -> Option<u64> {
         .find_map(|d| files.iter().find_map(|f| fs::read_to_string(d.join(f)).ok()?.trim().parse().ok()))
 }
 
-/// How long to wait for a cgroup to empty. Killed processes must be scheduled once more to exit, which takes time on a
-/// busy machine.
+/// How long to wait for all processes in a cgroup to exit. Even a killed process needs CPU time to exit, so this can be
+/// slow on a busy machine.
 const REMOVE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Removes a cgroup's directories once its last process has exited.

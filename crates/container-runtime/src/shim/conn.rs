@@ -8,9 +8,9 @@ use serde::Serialize;
 
 use super::wire::{self, Kind};
 
-/// The maximum amount of output buffered for one client. Above this limit, an exec process is blocked until its client
-/// catches up. The container's main process is never blocked, because a suspended terminal must not stall the
-/// container. Instead, an attached client that lags far behind is disconnected.
+/// The maximum amount of output buffered for one client. If the output comes from an exec process, that process is
+/// blocked until the client catches up. If it comes from the container's main process, a client that lags far behind is
+/// disconnected instead, so that a suspended terminal can't stall the container.
 pub(super) const BACKLOG: usize = 1 << 20;
 
 /// The role of a connection, which is set by its first frame.

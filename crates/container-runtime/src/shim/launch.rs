@@ -62,8 +62,8 @@ pub(super) fn exec(plan: &Plan, first: i32, program: &Program, streams: Streams)
     })
 }
 
-/// Runs `work` in a fork and reports any failure to the shim. `work` receives the cgroups that the final process must
-/// join.
+/// Runs `work` in a forked process and reports any failure to the shim. `work` receives the open cgroup files that the
+/// container process needs to join its cgroups.
 fn fork_and_run(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Infallible>) -> Result<ToChild> {
     let (child_link, shim) = link::pair()?;
     // SAFETY: the shim is single-threaded, so the child can safely run arbitrary code after the fork.
@@ -95,7 +95,8 @@ fn fork_and_run(plan: &Plan, work: impl FnOnce(&ToShim, Vec<File>) -> Result<Inf
     unsafe { libc::_exit(code) }
 }
 
-/// Continues in a new sibling process that has new namespaces of the given kinds. The current process exits.
+/// Clones the current process into new namespaces of the given kinds. The clone has the same parent as the current
+/// process. This function returns in the clone, and the original process exits.
 fn continue_in_child(spaces: CloneFlags) -> nix::Result<()> {
     let flags = spaces.bits() | libc::CLONE_PARENT | libc::SIGCHLD;
     // SAFETY: no new stack or pointers are passed, so the child continues with a copy of the process, as after `fork`.

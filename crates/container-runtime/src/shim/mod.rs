@@ -65,8 +65,8 @@ fn run(dir: &Path) -> Result<()> {
         Ok(c) => serde_json::to_vec(&Ok::<i32, Error>(c.init.pid)),
         Err(e) => serde_json::to_vec(&Err::<i32, Error>(e.clone())),
     };
-    // End the message with a newline. The daemon can't wait for EOF, because the shim's intermediate child processes
-    // may still have this pipe open.
+    // End the message with a newline, so that the daemon knows where to stop reading. EOF may come late, because
+    // processes forked by the shim may still have this pipe open.
     let mut line = line.unwrap_or_default();
     line.push(b'\n');
     ready.write_all(&line).context(|| "failed to report the container's status to the daemon".into())?;
@@ -177,8 +177,8 @@ fn listen(dir: &Path, name: &str) -> Result<UnixListener> {
         .context(|| format!("failed to listen on {}", dir.join(name).display()))
 }
 
-/// The shim reports to the daemon through a pipe on stdout. This function moves that pipe to another descriptor, so
-/// that no container process inherits it.
+/// Moves the pipe that the shim uses to report to the daemon from stdout to another descriptor, so that no container
+/// process inherits the pipe.
 fn detach_stdio() -> Result<File> {
     let ready = std::io::stdout()
         .as_fd()

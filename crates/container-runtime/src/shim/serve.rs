@@ -42,8 +42,8 @@ pub(super) struct Shim {
     conns: BTreeMap<u64, Conn>,
     execs: BTreeMap<u64, Exec>,
     next: u64,
-    /// The exit codes of reaped children that haven't been matched to an exec process yet. An exec process may exit
-    /// before the shim learns its PID.
+    /// The exit codes of reaped children, by PID. They are kept because an exec process may exit before the shim has
+    /// learned which PID belongs to it.
     reaped: BTreeMap<i32, i32>,
     ended: Option<Instant>,
     log_failed: bool,
@@ -140,7 +140,7 @@ impl Shim {
         for (n, e) in &self.execs {
             if let Some(child_link) = &e.starting {
                 add(Token::ExecStarting(*n), child_link.as_fd(), PollFlags::POLLIN);
-                // Don't read any output yet, because the acknowledgement must reach the client first.
+                // Don't read this exec's output yet. The client must first be told that the exec has started.
                 continue;
             }
             // Exec output must not be lost, so stop reading while the client lags. The full pipe then blocks the
@@ -244,9 +244,9 @@ impl Shim {
         self.reap();
     }
 
-    /// Reaps exited children. While an exec process is starting, the shim doesn't know its PID yet, so only children
-    /// with known PIDs are reaped. The exec process may already have exited, and leaving it unreaped keeps its PID from
-    /// being reused.
+    /// Reaps exited children. While an exec process is starting, the shim doesn't know its PID yet. If that process
+    /// were reaped now, its PID could be reused before the shim learns it. During that time, only children with known
+    /// PIDs are reaped.
     fn reap(&mut self) {
         let mut known: Vec<Option<Pid>> = vec![None];
         if self.execs.values().any(|exec| exec.starting.is_some()) {
@@ -294,8 +294,8 @@ impl Shim {
                         c.send(kind, &buf[..n]);
                         c.dead |= c.backlog() > 4 * BACKLOG;
                     }
-                    // One pending notification is enough, because a client that follows the log always reads to the end
-                    // of the log.
+                    // Don't queue a second notification. After each one, the client reads everything up to the end of
+                    // the log.
                     Role::Follow if stored && c.backlog() == 0 => c.send_json(&Reply::Notice(Notice::LogGrew)),
                     _ => {}
                 }
@@ -441,7 +441,7 @@ impl Shim {
             return Err(Error::conflict("the container has already been started"));
         };
         child_link.start()?;
-        // The socket closes on a successful `exec`. Otherwise, the process sends an error.
+        // If `exec` succeeds, the socket closes without a message. If `exec` fails, the process sends an error.
         child_link.receive()?;
         let at = durable::now_nanos();
         self.run.started_at = Some(at);

@@ -75,7 +75,7 @@ fn root() {
     let tmpfs = |at: &Path| mount(Some("tmpfs"), at, Some("tmpfs"), MsFlags::empty(), none).unwrap();
     let bind = |from: &Path, to: &Path| mount(Some(from), to, none, MsFlags::MS_BIND | MsFlags::MS_REC, none).unwrap();
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_PRIVATE, none).unwrap();
-    // The state directory and the binary are on a real filesystem, so open them before the tmpfs covers them.
+    // Open the state directory and the test binary now, because the tmpfs that is mounted below will hide their paths.
     let state = std::env::var_os("RUNTIME_TEST_STATE").map(std::path::PathBuf::from).unwrap();
     let exe = fs::File::open(std::env::current_exe().unwrap()).unwrap();
     let state_fd = fs::File::open(&state).unwrap();

@@ -1,5 +1,6 @@
-//! Runs the swarmlab binary in ordinary images, which may have a different C library or none. The dynamic linker and
-//! libraries of the current process are mounted into the container, and the linker is invoked explicitly.
+//! Lets the swarmlab binary run in containers whose image has a different C library, or none. To do so, the current
+//! process's dynamic linker and libraries are mounted into the container, and the binary is started through that
+//! linker.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -135,8 +135,9 @@ pub(crate) fn images() -> Result<Vec<(Image, &'static str)>> {
 
 /// Returns whether a layer is the base layer of the built-in images.
 ///
-/// Any image built on that layer needs the machine's `/usr` too, even after being pushed to a registry and pulled
-/// again. An untrusted image gains no extra access by including the layer, because every node already has it.
+/// Every image with this base layer runs with the machine's `/usr` mounted, even if the image was pulled from a
+/// registry. This is safe for untrusted images, because they only get the access that the built-in images on every node
+/// already have.
 pub(crate) fn is_skeleton(diff_id: &str) -> bool {
     diff_id == skeleton_id()
 }
@@ -153,7 +154,8 @@ pub fn names() -> impl Iterator<Item = &'static str> {
 
 /// Returns the name and configuration file of each built-in image, for loading into another engine.
 ///
-/// `diff_id` identifies a layer, built by the caller, that contains a userland and the swarmlab binary at [`EXE`].
+/// The caller builds the images' layer and passes its ID as `diff_id`. That layer must contain the basic system
+/// programs, and the swarmlab binary at [`EXE`].
 pub fn exported(diff_id: &str) -> Result<Vec<(&'static str, String)>> {
     let layer = Layer { dir: layer_dir(diff_id)?, diff_id: diff_id.to_owned(), size: 0 };
     Ok(ALL.iter().map(|b| (b.name, image(b, &layer).config_json)).collect())
@@ -181,10 +183,10 @@ fn image(b: &Builtin, layer: &Layer) -> Image {
         config["Volumes"] = json!({ "/var/lib/registry": {} });
     }
     if let Some(test) = b.healthy {
-        // Short health check intervals keep labs fast: a container becomes healthy immediately, or unhealthy after
-        // about three seconds. Versions 1.0 and 2.0 of the web image are probed less often, because they never become
-        // unhealthy and most labs run many replicas of them. Probing those replicas every second would use more CPU
-        // than the rest of the lab.
+        // Probe often, so that learners don't wait: a container becomes healthy immediately, or unhealthy after about
+        // three seconds. Versions 1.0 and 2.0 of the web image never become unhealthy, so they are probed less often.
+        // Most labs run many replicas of these versions, and probing each replica every second would use more CPU than
+        // the rest of the lab.
         let (period, interval, later) = match b.name.rsplit_once(':') {
             Some((_, "1.0" | "2.0")) => (10_000, 100, 10_000),
             Some((_, "slow")) => (10_000, 500, 1000),

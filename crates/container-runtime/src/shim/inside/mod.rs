@@ -32,8 +32,8 @@ use crate::program::Program;
 use crate::rootfs::Root;
 use terminal::Terminal;
 
-/// The child process's ends of its standard streams. All are `None` if the process has a terminal. Otherwise, if
-/// `stdin` is `None`, the process inherits `/dev/null` from the shim.
+/// The standard streams to give to the child process. All three are `None` if the process uses a terminal. If only
+/// `stdin` is `None`, the process inherits `/dev/null` from the shim as its standard input.
 #[derive(Default)]
 pub(super) struct Streams {
     pub stdin: Option<OwnedFd>,
@@ -94,8 +94,8 @@ fn detach_from_shim(plan: &Plan, streams: &Streams, shim: &ToShim) -> Result<()>
     plan.ulimits.iter().try_for_each(limit)
 }
 
-/// Asks the kernel to kill this process if the shim dies, because nothing else would reap the process, log its output
-/// or report its exit. The kernel resets this setting when the process changes user.
+/// Asks the kernel to kill this process if the shim dies. Without the shim, nothing would reap the process, log its
+/// output or report its exit. Call this again after changing user, because that change resets the setting.
 fn die_with_shim() {
     let _ = prctl::set_pdeathsig(Signal::SIGKILL);
 }
@@ -169,7 +169,8 @@ fn prepare_exec(
             Some(terminal.master)
         }
         None => {
-            // Only change the owner of pipes, because `/dev/null` is shared with the whole machine.
+            // Skip streams that aren't pipes. Such a stream is `/dev/null`, whose owner must not change because the
+            // whole machine shares it.
             let is_pipe =
                 |stream: &&OwnedFd| fstat(stream).is_ok_and(|stat| stat.st_mode & libc::S_IFMT == libc::S_IFIFO);
             [&streams.stdin, &streams.stdout, &streams.stderr]

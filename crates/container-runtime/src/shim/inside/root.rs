@@ -59,8 +59,8 @@ const DATA: u64 = MOUNT_ATTR_NOSUID | MOUNT_ATTR_NODEV | MOUNT_ATTR_NOEXEC;
 pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
     let what = || "failed to set up the container's root filesystem".to_owned();
     let mount_point = dir.join(Paths::ROOTFS);
-    // Bind-mount the container's root directory onto itself, because pivot_root(2) rejects a mount that was inherited
-    // from the parent mount namespace.
+    // pivot_root(2) rejects a mount that was inherited from the parent mount namespace. Create a new mount by
+    // bind-mounting the container's root directory onto itself.
     let tree = Tree::copy(&mount_point).context(what)?;
     restrict(&tree, no_devices(plan), Reach::Below).context(what)?;
     tree.attach(File::open(&mount_point).context(what)?).context(what)?;
@@ -128,8 +128,8 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
     fresh("/dev/pts", c"devpts", &terminals, MOUNT_ATTR_NOSUID | MOUNT_ATTR_NOEXEC)?;
     let sys = if plan.privileged { DATA } else { DATA | MOUNT_ATTR_RDONLY };
     if plan.network == Network::Host && plan.privilege.is_confined() {
-        // Only the owner of a network namespace may mount a new sysfs for it, so bind-mount the existing `/sys`
-        // instead.
+        // The kernel only allows a new sysfs mount if the process's user namespace owns its network namespace. That
+        // isn't the case here, so bind-mount the existing `/sys` instead.
         let host_sys = Tree::copy(Path::new("/sys"));
         let restricted =
             host_sys.and_then(|tree| restrict(&tree, sys | MOUNT_ATTR_RDONLY, Reach::Below).map(|()| tree));
@@ -186,7 +186,7 @@ fn builtin_mounts(plan: &Plan, root: &Root) -> Result<()> {
     Ok(())
 }
 
-/// Mounts `/etc/hosts`, `/etc/hostname` and `/etc/resolv.conf`. As in Docker, they are mounted even on top of a volume
+/// Mounts `/etc/hosts`, `/etc/hostname` and `/etc/resolv.conf`. As in Docker, this is done even if a volume is mounted
 /// at `/etc`.
 fn etc_files(plan: &Plan, dir: &Path, root: &Root) -> Result<()> {
     for name in ["hosts", "hostname", "resolv.conf"] {

@@ -33,8 +33,9 @@ pub(super) fn exec_program(plan: &Plan, program: &Program, path: &CString) -> Re
     Err(exec_error(program.args.first().map_or("", |name| name), errno))
 }
 
-// Resets all signals to their default action. This uses the raw system call, because the C library refuses to change
-// the two signals that it reserves, and a parent process may have set those to be ignored too.
+// Resets all signals to their default action. This includes the two signals that the C library reserves, because a
+// parent process may have set them to be ignored. The C library refuses to change those two, so this uses the raw
+// system call.
 fn default_signals() {
     let default_action = [0usize; 4];
     for n in 1..=64 {

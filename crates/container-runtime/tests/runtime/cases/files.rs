@@ -58,7 +58,7 @@ pub async fn files_are_copied_in_and_out_whether_a_container_runs_or_not(lab: La
     lab
 }
 
-/// The container knows the path of one of the daemon's files and tries to reach it through links.
+/// The container creates links to one of the daemon's files. Copying through these links must not reach that file.
 pub async fn copies_cannot_escape_the_container(lab: Lab) -> Lab {
     let secret = lab.dir.join("secret");
     std::fs::write(&secret, "daemon's").unwrap();

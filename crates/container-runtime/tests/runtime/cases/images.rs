@@ -253,8 +253,8 @@ pub async fn a_loaded_image_is_saved_with_its_layers_byte_for_byte(lab: Lab) -> 
     lab
 }
 
-/// An image built on top of a built-in image must still run too. The runtime recognises such an image by its content
-/// alone, not by its labels, name or author.
+/// A built-in image must still run after it is saved and loaded, and so must an image built on top of it. The runtime
+/// must recognise such images by their content, not by their labels, name or author.
 pub async fn a_built_in_image_still_runs_after_save_and_load(lab: Lab) -> Lab {
     let archive = save(&lab, &["swarmlab/tools:1.0"]);
     let tools = lab.runtime.images().resolve("swarmlab/tools:1.0").unwrap();

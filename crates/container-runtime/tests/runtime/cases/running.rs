@@ -50,7 +50,8 @@ pub async fn between_set_up_and_start_the_network_namespace_exists_and_nothing_r
     let ns = |p: String| std::fs::read_link(format!("/proc/{p}/ns/net")).unwrap();
     assert_ne!(ns(pid.to_string()), ns("self".into()));
     assert_eq!(lab.log(&id).await, "");
-    // A container that is set up survives a daemon restart, and can be stopped without being started.
+    // A container that is set up but not yet started must survive a daemon restart. It must also be possible to stop it
+    // in that state.
     let lab = lab.restart().await;
     assert_eq!(lab.runtime.inspect(&id).unwrap().state.status, Status::SetUp);
     lab.runtime.stop(&id, None, None).await.unwrap();

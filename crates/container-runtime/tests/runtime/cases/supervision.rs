@@ -150,7 +150,7 @@ pub async fn the_small_init_reaps_orphans_and_passes_signals_on(lab: Lab) -> Lab
     let id = lab.create(c).await;
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "ready").await;
-    // The orphan exits now, but it stays in `/proc` as a zombie until it is reaped.
+    // The orphaned `echo` process stays in `/proc` as a zombie after it exits. Wait until it has been reaped.
     let orphans = "cat /proc/[0-9]*/stat 2>/dev/null | grep -c '(echo)'";
     within(async { while lab.exec(&id, orphans).await.1.trim() != "0" {} }).await;
     lab.runtime.stop(&id, None, None).await.unwrap();
@@ -232,8 +232,8 @@ pub async fn measure(lab: Lab) -> Lab {
 }
 
 pub async fn many_containers_start_and_exit_concurrently(lab: Lab) -> Lab {
-    // A node's first containers race to create the parent cgroup. Simulate a parent cgroup that has just been created
-    // and has no CPUs assigned yet.
+    // On a new node, several containers may try to create the parent cgroup at once. Simulate losing that race: the
+    // parent cgroup already exists, but has no CPUs assigned yet.
     let _ = std::fs::create_dir_all(std::path::Path::new("/sys/fs/cgroup/cpuset").join(group_of(&lab.dir)));
     let mut all = tokio::task::JoinSet::new();
     for i in 0..15 {
@@ -284,7 +284,7 @@ pub async fn a_paused_container_uses_no_cpu_until_resumed_or_stopped(lab: Lab) -
     let before = spent();
     let began = Instant::now();
     while began.elapsed() < Duration::from_millis(100) {
-        // Yield, so that the container would get CPU time if it weren't paused.
+        // Give the container a chance to run, in case pausing it didn't work.
         std::thread::yield_now();
     }
     assert_eq!(spent(), before);
