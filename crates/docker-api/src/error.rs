@@ -22,7 +22,8 @@ impl ErrorBody {
         json
     }
 
-    /// Parses an error response. Proxies and old engines send plain text, which is used as the message.
+    /// Parses an error response. If the body is plain text, as sent by proxies and old engines, the whole text becomes
+    /// the message.
     pub fn parse(body: &[u8]) -> Self {
         serde_json::from_slice(body).unwrap_or_else(|_| {
             let text = String::from_utf8_lossy(body);

@@ -36,8 +36,8 @@ impl Filters {
                         entry.insert(value);
                     }
                 }
-                // The filter format from before API 1.22, which the Docker CLI still sends. It maps each value to a
-                // boolean, which is ignored.
+                // Before API 1.22, a filter was a JSON object that mapped each filter value to a boolean. The Docker
+                // CLI still sends this format. The booleans are ignored.
                 Value::Object(values) => {
                     for (value, set) in values {
                         if !set.is_boolean() {
@@ -56,7 +56,7 @@ impl Filters {
         Ok(filters)
     }
 
-    /// Serializes the filters in the format that the Docker CLI sends and every engine since API 1.22 accepts.
+    /// Serializes the filters in the same format as the Docker CLI. Every engine since API 1.22 accepts this format.
     pub fn to_json(&self) -> String {
         let map: serde_json::Map<String, Value> = self
             .0
@@ -102,7 +102,7 @@ impl Filters {
         }
     }
 
-    /// Returns `true` if `key` has no values or one of them equals `candidate`.
+    /// Returns `true` if one of the filter values for `key` equals `candidate`, or if there is no filter for `key`.
     pub fn matches_exactly(&self, key: &str, candidate: &str) -> bool {
         self.0.get(key).is_none_or(|values| values.is_empty() || values.contains(candidate))
     }

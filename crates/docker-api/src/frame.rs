@@ -13,7 +13,7 @@ pub const HEADER_LEN: usize = 8;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]
 #[repr(u8)]
 pub enum Stream {
-    /// Standard input, which an engine echoes in an attach stream. Clients treat these frames as standard output.
+    /// Standard input that the engine echoes back to an attached client. Clients treat these frames as standard output.
     Stdin = 0,
     /// Standard output.
     Stdout = 1,
@@ -54,7 +54,8 @@ impl Decoder {
 
     /// Decodes the next chunk, calling `emit` for each piece of payload.
     ///
-    /// [`Piece::starts`] marks frame boundaries, which log readers need in order to parse each message's prefix.
+    /// [`Piece::starts`] marks the first piece of a frame. Code that parses logs uses it to find the prefix at the
+    /// start of each log message.
     pub fn decode(&mut self, mut input: &[u8], mut emit: impl FnMut(Piece<'_>)) -> Result<(), FrameError> {
         loop {
             match self.current {

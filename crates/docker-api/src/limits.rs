@@ -4,8 +4,8 @@
 /// The maximum size of a JSON request body.
 ///
 /// Docker has no explicit limit for most routes. A service spec that uses every field is under 64 KiB, and a 500 KiB
-/// secret or config is 667 KiB in base64. 4 MiB leaves room for both and is also the largest message that the swarm
-/// store accepts.
+/// secret or config is 667 KiB in base64, so 4 MiB is enough for either request. 4 MiB is also the size of the largest
+/// message that the swarm store accepts.
 pub const MAX_JSON_BODY: usize = 4 * 1024 * 1024;
 
 /// The maximum size of a `docker load` archive. The archive is streamed to disk, so this limits disk use, not memory.

@@ -61,8 +61,10 @@ pub fn encode(text: &str) -> String {
     utf8_percent_encode(text, RESERVED).to_string()
 }
 
-/// Decodes a path segment, the inverse of [`encode`]. Like Go, and unlike browsers, it rejects a `%` that isn't followed
-/// by two hexadecimal digits. Also returns `None` if the result isn't UTF-8.
+/// Decodes a percent-encoded path segment. This is the inverse of [`encode`].
+///
+/// Returns `None` if the result isn't UTF-8, or if a `%` isn't followed by two hexadecimal digits. Go also rejects such
+/// a `%`, although browsers accept it.
 pub fn decode_segment(text: &str) -> Option<String> {
     let is_escape =
         |rest: &str| rest.as_bytes().first_chunk::<2>().is_some_and(|two| two.iter().all(u8::is_ascii_hexdigit));
@@ -103,7 +105,7 @@ pub trait QueryValue: Sized {
     fn write(&self, key: &str, query: &mut Query);
 }
 
-/// As in Docker, every value means true except the empty string, `0`, `no`, `false` and `none`.
+/// As in Docker, the empty string, `0`, `no`, `false` and `none` are read as false. Any other value is read as true.
 impl QueryValue for bool {
     fn read(query: &Query, key: &str) -> Result<Self, QueryError> {
         let value = query.get(key).unwrap_or("").trim().to_ascii_lowercase();

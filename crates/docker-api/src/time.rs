@@ -5,7 +5,7 @@
 use jiff::Timestamp;
 use std::fmt;
 
-/// Go's zero time, which the Engine API uses for "never" in fields that are not optional.
+/// The zero value of Go's time type. In a required timestamp field, the Engine API uses this value to mean "never".
 pub const ZERO: &str = "0001-01-01T00:00:00Z";
 
 /// A point in time, in seconds and nanoseconds since the Unix epoch.

@@ -1,7 +1,7 @@
 //! API versions, the `/v1.24/` path prefix, and version negotiation.
 //!
-//! Fields are not tracked per version. Every client gets responses in the newest format, because clients ignore unknown
-//! fields.
+//! This crate doesn't track which JSON fields belong to which API version. Every client gets responses in the newest
+//! format, which is safe because clients ignore unknown fields.
 
 use std::fmt;
 use std::str::FromStr;
@@ -36,7 +36,7 @@ impl ApiVersion {
         }
     }
 
-    /// Checks that the engine supports this API version, which a client has requested.
+    /// Checks that the engine supports the API version (`self`) that a client requested.
     pub fn check_supported(self) -> Result<Self, VersionError> {
         if self < Self::MIN {
             Err(VersionError::TooOld { client: self })

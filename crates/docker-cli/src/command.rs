@@ -86,8 +86,8 @@ crate::flags! {
 }
 
 impl Command {
-    /// Returns the usage error for a flag that names a file. Such a flag can turn out to be invalid after parsing, when
-    /// the file is read.
+    /// Returns the usage error for an invalid flag value. This is needed for flags whose value is a file path, because
+    /// problems with the file are only found after the command line has been parsed.
     pub(crate) fn invalid_flag(&self, path: &str, flag: &str, value: &str, reason: &str) -> CliError {
         usage_error(EXIT_USAGE, &flags::invalid_value_message(flag, value, reason), self, path)
     }
@@ -318,8 +318,8 @@ fn check_arity(command: &Command, path: &str, count: usize) -> Result {
 mod tests {
     use std::collections::BTreeSet;
 
-    /// Defaults appear on help pages and are parsed like user input, so they must be valid values. `[]` and `map[]` are
-    /// how Go prints empty defaults.
+    /// A flag's default value is parsed like user input as well as shown on the help page, so it must be valid. The
+    /// test skips the defaults `[]` and `map[]`, which are how Go prints an empty list and an empty map.
     #[test]
     fn flags_have_unique_names_and_valid_defaults() {
         let mut commands = vec![crate::commands::root()];

@@ -85,7 +85,8 @@ fn clean(path: &str) -> String {
 /// The label that identifies the objects of a stack.
 pub const STACK: &str = "com.docker.stack.namespace";
 
-/// Returns an object's name in the swarm: its explicit `name` field if it has one, otherwise `{stack}_{name}`.
+/// Returns the name that an object from the Compose file gets in the swarm. This is the object's `name` field if that
+/// field is set, and `{stack}_{name}` otherwise.
 fn scoped(stack: &str, name: &str, definition: &Value) -> String {
     match definition["name"].as_str() {
         Some(explicit) if !explicit.is_empty() => explicit.to_owned(),

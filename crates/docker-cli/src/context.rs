@@ -35,7 +35,7 @@ pub enum FileKind {
 pub enum Choice {
     /// Include the path.
     Packed,
-    /// Exclude the path, but descend into it because its contents may be included.
+    /// Exclude the directory itself, but search it, because some of the files in it may be included.
     Searched,
     /// Exclude the path and everything in it.
     LeftOut,
@@ -50,7 +50,7 @@ pub struct Packing {
     pub path: String,
     /// Whether to follow `path` if it is a symlink.
     pub follow: bool,
-    /// The name that `path` gets in the archive, or `.` to archive only a directory's contents.
+    /// The name that `path` gets in the archive. If this is `.`, only the directory's contents are archived.
     pub name: String,
     /// Filters the directory's contents. If `None`, everything is included.
     pub chooser: Option<Chooser>,
@@ -81,8 +81,8 @@ pub trait Host {
     fn now(&self) -> UnixTime;
     /// Sleeps for `duration`.
     fn sleep(&self, duration: Duration) -> Local<'_, ()>;
-    /// Completes on the next interrupt (Ctrl-C). After the first call to this method, an interrupt that arrives between
-    /// calls is remembered and makes the next call complete immediately.
+    /// Waits for the next interrupt (Ctrl-C). The first call starts listening for interrupts. From then on, an
+    /// interrupt that arrives while no call is waiting makes the next call complete immediately.
     fn interrupted(&self) -> Local<'_, ()>;
     /// Returns the value of an environment variable.
     fn env(&self, name: &str) -> Option<String>;
@@ -104,7 +104,7 @@ pub trait Host {
     fn pack(&self, _packing: Packing) -> std::result::Result<ByteStream, String> {
         Err("files are not supported in this environment".into())
     }
-    /// Extracts a tar archive into a directory, without writing anything outside it.
+    /// Extracts a tar archive into a directory. Nothing is written outside that directory.
     fn unpack<'a>(
         &'a self,
         _archive: ByteStream,

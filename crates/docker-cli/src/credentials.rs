@@ -38,13 +38,14 @@ pub fn without(mut settings: Value, registry: &str) -> Option<Value> {
     Some(settings)
 }
 
-/// Returns the `X-Registry-Auth` value for a registry. It encodes an empty object if there are no credentials.
+/// Returns the value of the `X-Registry-Auth` header for a registry. If no credentials are stored for the registry, the
+/// value is an encoded empty JSON object.
 pub fn header(settings: &Value, registry: &str) -> String {
     encoded(&login(settings, registry))
 }
 
-/// Returns the value of the `X-Registry-Config` header, which holds the credentials for all registries. It is sent with
-/// requests that may pull several images.
+/// Returns the value of the `X-Registry-Config` header, which holds the credentials for all registries. The CLI sends
+/// this header when a request may make the engine pull several images.
 pub fn headers(settings: &Value) -> String {
     let registries = settings.get("auths").and_then(Value::as_object).into_iter().flat_map(|auths| auths.keys());
     encoded(&Value::Object(registries.map(|registry| (registry.clone(), login(settings, registry))).collect()))

@@ -36,7 +36,8 @@ pub struct Flag {
 }
 
 impl Flag {
-    /// Creates the description of the flag that sets a struct field. `name` is the field's name or an alias.
+    /// Creates the description of a flag. `field` is the struct field that stores the flag's value. `name` is either
+    /// the same as `field` or an alias for the flag.
     #[doc(hidden)]
     pub fn new<K: Kind>(
         field: &'static str,

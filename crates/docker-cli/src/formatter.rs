@@ -79,9 +79,10 @@ pub fn labels(value: Option<&Value>, sorted: bool) -> String {
     pairs.join(",")
 }
 
-/// Returns the nanoseconds elapsed since an engine timestamp, or 0 if it is invalid.
+/// Returns the nanoseconds elapsed since a timestamp from the engine, or 0 if the timestamp is invalid.
 ///
-/// Like a Go duration, the result saturates at about 292 years, which is the age shown for Go's zero time.
+/// The result is capped at about 292 years, the maximum of a Go duration. Go's zero time (the year 1) is therefore
+/// shown as 292 years ago.
 pub fn age(time: &str, now: UnixTime) -> i128 {
     let age = UnixTime::parse_rfc3339(time).map_or(0, |then| now.as_nanos() - then.as_nanos());
     age.clamp(i64::MIN.into(), i64::MAX.into())
@@ -93,10 +94,12 @@ pub fn go_time(time: UnixTime) -> String {
     text.replace('T', " ").replace('Z', " +0000 UTC")
 }
 
-/// The key under which a row stores the labels for the `.Label` template method.
+/// The JSON key under which a list row stores an object's labels. A template such as `{{.Label "name"}}` looks up the
+/// label under this key.
 pub const LABEL_METHOD: &str = "\0Label";
 
-/// Builds a list row from the field names that templates use, such as `ID`, and their values.
+/// Builds a list row from pairs of field name and value. The names are the ones that `--format` templates use, such as
+/// `ID`.
 pub fn row<const N: usize>(fields: [(&str, Value); N]) -> Value {
     Value::Object(fields.into_iter().map(|(k, v)| (k.to_owned(), v)).collect::<Map<_, _>>())
 }

@@ -28,6 +28,7 @@ pub use native::main;
 /// The environment variable that overrides how long tasks must run, in milliseconds, before `docker service create`
 /// considers them stable. Docker has no such variable.
 ///
-/// It saves time when swarmlab runs the solutions to exercises automatically. The default wait of five seconds adds up
-/// over hundreds of solutions, and the exercises' checks observe the service for longer anyway.
+/// swarmlab sets this variable to save time when it runs the solutions to exercises automatically. With hundreds of
+/// solutions, the default wait of five seconds would add up. A shorter wait is safe, because the exercises have their
+/// own checks that the tasks keep running.
 pub const MONITOR: &str = "SWARMLAB_MONITOR_MS";

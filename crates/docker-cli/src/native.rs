@@ -50,8 +50,8 @@ fn run(args: &[String]) -> Result {
         Action::Run { job, path } => (job, path),
     };
     let endpoint = match engine(&global) {
-        // The `docker context` commands must work even if the current context is broken, because users need them to
-        // repair it.
+        // Don't let a broken current context stop the `docker context` commands, because users need those commands to
+        // repair the context.
         Err(_) if path.starts_with("docker context ") => Endpoint::open(Address::parse("").map_err(CliError::new)?),
         found => found?,
     };
@@ -71,7 +71,7 @@ fn run(args: &[String]) -> Result {
     let host = Native { endpoint, settings, named, interrupts: RefCell::default() };
     let context = Context { client: Client::new(Box::new(host), version), path };
     let result = runtime.block_on(job(&context));
-    // A thread may still be blocked reading standard input, so don't wait for it.
+    // Shut down without waiting for other threads, because one of them may still be blocked reading standard input.
     runtime.shutdown_background();
     result
 }
@@ -102,8 +102,8 @@ struct Native {
     settings: Option<String>,
     /// The values of `--context` and `--host`.
     named: (String, String),
-    /// The SIGINT listener, created by the first call to `interrupted`. An interrupt between two calls makes the next
-    /// call resolve immediately.
+    /// The SIGINT listener, which is created by the first call to `interrupted`. If an interrupt arrives while no call
+    /// is waiting, the listener remembers it, and the next call completes immediately.
     interrupts: RefCell<Option<Signal>>,
 }
 

@@ -11,7 +11,7 @@ use crate::spec::json::{at, int, text};
 use serde_json::Value;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// One line of progress. Later messages with the same id replace earlier ones on a terminal.
+/// One line of progress output. On a terminal, a message overwrites the previous message that has the same `id`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Message {
     /// Identifies the line.
@@ -170,8 +170,8 @@ impl Tasks {
         (out, running == wanted)
     }
 
-    /// Picks one task per replica slot, or per node for a global service. During a restart, both the old and the new
-    /// task are listed, so the task that is earliest in its lifecycle is picked.
+    /// Picks one task per replica slot, or one task per node for a global service. During a restart, a slot has both an
+    /// old task and a new task. This picks the new task, recognizing it by its earlier lifecycle state.
     fn choose<'a>(&self, tasks: &'a [Value], active: &BTreeSet<String>) -> BTreeMap<(i64, &'a str), &'a Value> {
         let mut chosen: BTreeMap<(i64, &str), &Value> = BTreeMap::new();
         for task in tasks.iter().filter(|task| desired(task) != 0 && observed(task) != 0) {
@@ -284,8 +284,8 @@ mod tests {
         assert_eq!((texts(&messages), done), (vec!["overall progress: 0 out of 1 tasks".to_owned()], false));
     }
 
-    /// If a service's tasks exit and aren't restarted (`--restart-condition none`), this CLI waits forever, and so does
-    /// the Docker 28.2 CLI. Users should run one-off work as a job instead.
+    /// If a service's tasks exit and aren't restarted (`--restart-condition none`), this CLI waits forever for the
+    /// service to converge. The Docker 28.2 CLI does the same. Users should run one-off work as a job instead.
     #[test]
     fn a_completed_task_does_not_count_as_running() {
         let service = json!({"Spec": {"Mode": {"Replicated": {"Replicas": 1}}}});

@@ -1,8 +1,8 @@
 //! Converts flags to Engine API request bodies. This module does no I/O: callers pass in file contents and the IDs of
 //! networks, secrets and configs.
 //!
-//! Specs are built and edited as JSON rather than typed structs, because `service update` reads a spec, changes a few
-//! fields and sends it back, and must preserve fields that this crate doesn't know.
+//! Specs are built and edited as JSON rather than as typed structs. `service update` reads a spec, changes a few fields
+//! and sends the spec back, and a typed struct would lose any fields that this crate doesn't know about.
 
 pub mod addresses;
 pub mod authority;

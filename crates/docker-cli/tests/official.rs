@@ -15,8 +15,8 @@ type Result<T = ()> = std::result::Result<T, String>;
 fn main() -> ExitCode {
     let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
     if has_flag("--list") {
-        // `cargo nextest` passes `--ignored` to list only the ignored tests. This test isn't ignored, so leave it out
-        // of that list.
+        // `cargo nextest` passes `--ignored` to get a list of the ignored tests. This test isn't ignored, so print its
+        // name only if that flag is absent.
         if !has_flag("--ignored") {
             println!("official: test");
         }
@@ -234,8 +234,8 @@ impl Engine {
         let (create, update) = line.split_once('#').unwrap_or((line, ""));
         let mut results = Vec::new();
         for program in ["docker".to_owned(), self.ours.display().to_string()] {
-            // The engine modifies a new service when it allocates the service's ports. With either client, a `service
-            // update` at that moment fails with "out of sequence", so retry the update.
+            // The engine modifies a new service when it allocates the service's ports. A `service update` that runs at
+            // the same moment fails with "out of sequence", whichever CLI sends it, so retry the update.
             let script = format!(
                 "{program} service create -d --no-resolve-image --name compared {create} >/dev/null; \
                  docker service inspect -f '{{{{json .Spec}}}}' compared; \
@@ -254,8 +254,8 @@ impl Engine {
     fn compare_script(&self, script: &str) -> Result<String> {
         let run = |program: &str| -> Result<Vec<String>> {
             let run_line = |line: &str| {
-                // Protect the `--docker` flag of `docker context` from being replaced along with the command name
-                // `docker`.
+                // Replace the command name `docker` with the CLI under test. The `--docker` flag of `docker context` is
+                // temporarily masked, so that it isn't replaced too.
                 let words = line.replace("--docker ", "--\0 ").replace("docker ", &format!("{program} "));
                 let output = self.shell(&words.replace('\0', "docker"))?;
                 let (out, err) = (text(&output.stdout), text(&output.stderr));

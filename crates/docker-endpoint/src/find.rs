@@ -95,7 +95,8 @@ fn from_host(
     Ok(Endpoint { address, tls: Some(tls::config(&files, verify)?) })
 }
 
-/// Loads a context. Docker stores it in directories named after the SHA-256 digest of the context name.
+/// Loads a Docker context. The context's files are in directories whose name is the SHA-256 digest of the context's
+/// name.
 fn from_context(folder: &Path, name: &str) -> Result<Endpoint, String> {
     let digest = format!("{:x}", Sha256::digest(name));
     let folder = folder.join("contexts");

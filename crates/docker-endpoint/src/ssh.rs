@@ -20,7 +20,7 @@ pub(crate) struct Session {
     stream: Join<ChildStdout, ChildStdin>,
     /// A future that owns the ssh process and resolves to an error message when the process exits.
     end: Pin<Box<dyn Future<Output = String> + Send>>,
-    /// `true` once any data has arrived from ssh, or once a read has returned the error that explains why ssh exited.
+    /// Whether a read has returned a result yet: either data from ssh, or the error that explains why ssh exited.
     received: bool,
 }
 
@@ -91,7 +91,8 @@ impl AsyncRead for Session {
 impl AsyncWrite for Session {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         match ready!(Pin::new(&mut self.stream).poll_write(cx, buf)) {
-            // Ignore the broken pipe, because the next read reports why ssh exited.
+            // A broken pipe means that ssh has exited. Ignore this write error, because the next read reports the
+            // reason for the exit.
             Err(error) if error.kind() == io::ErrorKind::BrokenPipe => Poll::Ready(Ok(buf.len())),
             written => Poll::Ready(written),
         }

@@ -79,7 +79,8 @@ pub fn reason(error: &(dyn Error + 'static)) -> String {
     let unverified = "tls: failed to verify certificate: x509:";
     match find_tls_error(error) {
         Some(rustls::Error::InvalidMessage(_)) => "tls: first record does not look like a TLS handshake".into(),
-        // `BadSignature` occurs when the trusted CA has the issuer's name but a different key.
+        // `BadSignature` means that the server's certificate was signed by another CA, which has the same name as the
+        // trusted CA but a different key.
         Some(rustls::Error::InvalidCertificate(CertificateError::UnknownIssuer | CertificateError::BadSignature)) => {
             format!("{unverified} certificate signed by unknown authority")
         }

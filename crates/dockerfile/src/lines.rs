@@ -38,8 +38,8 @@ pub(crate) fn read(text: &str) -> Result<(Vec<Line>, char), Error> {
     Ok((lines, escape))
 }
 
-/// Returns the Dockerfile's escape character. An `# escape=` line only takes effect if it is one of the parser
-/// directives at the top of the file.
+/// Returns the Dockerfile's escape character, which an `# escape=` line can change. That line only takes effect among
+/// the parser directives at the top of the file.
 fn escape(text: &str) -> Result<char, Error> {
     for (at, line) in text.lines().enumerate() {
         let directive = line.trim().strip_prefix('#').and_then(|line| line.split_once('='));

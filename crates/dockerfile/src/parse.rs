@@ -151,7 +151,8 @@ pub fn trigger(text: &str) -> Result<Command, String> {
     single(text)
 }
 
-/// Checks that an instruction is allowed after `ONBUILD`. As in Docker, other errors surface when the trigger runs.
+/// Checks that this kind of instruction is allowed after `ONBUILD`. As in Docker, any other errors in the instruction
+/// are only reported when a later build runs it.
 fn on_build(text: &str) -> Result<Command, String> {
     match text.split_whitespace().next().unwrap_or_default().to_ascii_uppercase().as_str() {
         "" => Err("ONBUILD requires at least one argument".into()),

@@ -25,7 +25,7 @@ struct Expansion<'a> {
 }
 
 impl Expansion<'_> {
-    /// Expands up to the end of the input, or up to and including the `end` character.
+    /// Reads from `chars` and expands variables until the input ends or the `end` character has been consumed.
     fn text(&mut self, chars: &mut Peekable<Chars<'_>>, end: Option<char>) -> Result<String, String> {
         let mut out = String::new();
         while let Some(char) = chars.next() {

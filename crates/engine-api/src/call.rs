@@ -139,9 +139,9 @@ impl Call {
         }
     }
 
-    /// Returns the content type of a container's output stream. Clients before API 1.42 only know the raw-stream
-    /// content type. To find out whether the stream is multiplexed, they inspect the container and check whether it has
-    /// a TTY.
+    /// Returns the content type of a container's output stream. Clients older than API 1.42 always get `raw-stream`,
+    /// because they don't know the `multiplexed-stream` type. Those clients assume that the stream is multiplexed
+    /// unless the container has a TTY.
     pub fn stream_content_type(&self, tty: bool) -> &'static str {
         const MULTIPLEXED_SINCE: ApiVersion = ApiVersion { major: 1, minor: 42 };
         if tty || self.version < MULTIPLEXED_SINCE {
@@ -172,7 +172,8 @@ pub(crate) fn unexpected(response: &ControlResponse) -> ApiError {
     ApiError::new(http::StatusCode::INTERNAL_SERVER_ERROR, "the managers returned an unexpected response")
 }
 
-/// Returns the object version that an update must specify, or Docker's error if it is missing.
+/// Returns the object version given in an update request. The version is required, so this fails with Docker's error
+/// message if the request has none.
 pub(crate) fn required_version(version: Option<u64>, raw: &str, noun: &str) -> Result<Version> {
     match version {
         Some(version) => Ok(Version(version)),

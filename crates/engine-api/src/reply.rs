@@ -74,7 +74,8 @@ impl ApiError {
 impl From<ControlError> for ApiError {
     fn from(error: ControlError) -> Self {
         let status = match error.kind {
-            // SwarmKit assigns no gRPC code to the "no leader" error, so Docker reports it as an internal error.
+            // Docker reports the "no leader" error as an internal server error, because SwarmKit gives that error no
+            // gRPC status code.
             ControlErrorKind::Unavailable if error.message == NO_LEADER => StatusCode::INTERNAL_SERVER_ERROR,
             ControlErrorKind::InvalidArgument | ControlErrorKind::FailedPrecondition => StatusCode::BAD_REQUEST,
             ControlErrorKind::NotFound => StatusCode::NOT_FOUND,
@@ -95,7 +96,8 @@ impl From<container_runtime::Error> for ApiError {
             Kind::NotFound => StatusCode::NOT_FOUND,
             Kind::Conflict => StatusCode::CONFLICT,
             Kind::Forbidden => StatusCode::FORBIDDEN,
-            // A command that can't be run is a client error. Clients derive exit code 126 or 127 from the message.
+            // If a container's command can't be run, respond with status 400. Clients choose exit code 126 or 127 based
+            // on the error message.
             Kind::InvalidArgument | Kind::CommandNotFound | Kind::CommandNotExecutable => StatusCode::BAD_REQUEST,
             Kind::Unsupported => StatusCode::NOT_IMPLEMENTED,
             Kind::Corrupt | Kind::Internal => StatusCode::INTERNAL_SERVER_ERROR,

@@ -27,8 +27,9 @@ pub fn answer(
     request: Request<impl HttpBody<Data = Bytes, Error: Into<BoxError>> + Send + 'static>,
 ) -> BoxFuture<'static, Answer> {
     let (parts, body) = request.into_parts();
-    // Box the future, because it holds the combined state of all handlers. Without the box, the future's type would
-    // exceed the compiler's limits, and idle connections would reserve memory for that state.
+    // Box the future, because it is very large: it holds the combined state of all handlers. Without the box, the
+    // future's type would exceed the compiler's limits, and even idle connections would reserve memory for the whole
+    // future.
     respond(api, parts, Body::new(body)).boxed()
 }
 

@@ -272,7 +272,8 @@ async fn unknown_filters_and_values_are_named() {
 async fn events_are_filtered_by_since_and_until() {
     let node = Node::start().await;
     let id = node.create("told", tools()).await;
-    // The engine relays the runtime's events asynchronously, so the second query waits until the next full second.
+    // Events from the container runtime reach the engine after a short delay. To give them time to arrive, the second
+    // query sets `until` to the next full second.
     let path = "/events?since=1&until=2&filters={%22container%22:[%22told%22]}";
     assert_eq!(node.get(path).await.body, "");
     let until = container_runtime::now_nanos() / 1_000_000_000 + 1;

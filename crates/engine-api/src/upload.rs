@@ -16,8 +16,8 @@ const STALL_TIMEOUT: Duration = Duration::from_secs(300);
 /// The maximum number of bytes to read and discard from a rejected upload.
 const MAX_DRAIN_BYTES: u64 = 16 << 20;
 
-/// Returns a reader for a request body of at most `limit` bytes. A truncated, stalled or oversized upload results in a
-/// read error, never in a short read.
+/// Returns a reader for a request body of at most `limit` bytes. If the upload is cut off, stalls or exceeds the limit,
+/// the reader returns an error, so a partial body is never mistaken for a complete body.
 pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
     let (send, pieces) = mpsc::channel(8);
     if let Some(mut body) = call.body.take() {
@@ -39,8 +39,8 @@ pub(super) fn upload(call: &Call, limit: u64) -> ChannelReader {
                     let _ = send.send(piece).await;
                     return;
                 }
-                // Read and discard part of a rejected upload. If clients can't finish sending, many of them report a
-                // broken pipe instead of showing the error response.
+                // If the upload has been rejected, keep reading and discard up to `MAX_DRAIN_BYTES` more. Many clients
+                // that can't finish sending report a broken pipe instead of showing the error response.
                 if send.send(piece).await.is_err() {
                     left = left.min(MAX_DRAIN_BYTES);
                 }

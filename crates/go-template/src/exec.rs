@@ -18,15 +18,15 @@ pub enum Absent {
     Error(&'static str),
     /// Print `<no value>`.
     NoValue,
-    /// Fail with the message that this function builds from the name of the parent object (`None` for the top-level
-    /// object) and the name of the field.
+    /// Fail with an error message that the given function builds. The function receives the name of the parent object
+    /// (`None` for the top-level object) and the name of the missing field.
     Fails(fn(Option<&str>, &str) -> String),
-    /// Use the zero value for fields that the engine omits when empty, and fail for any other field. Used for engine
-    /// objects.
+    /// If the engine omits this field when it is empty, use the field's zero value. Fail for any other missing field.
+    /// Used for objects that the Engine API returns.
     Zero {
         /// Returns the zero value of a field, or `None` if the field is unknown.
         zero: fn(&str) -> Option<Value>,
-        /// The object's Go type name, if Docker knows it.
+        /// The name of the Go type that the Docker CLI uses for the object, if there is such a type.
         type_name: Option<&'static str>,
     },
 }
@@ -245,8 +245,8 @@ impl State<'_> {
         }
     }
 
-    /// Calls a method such as `.Label "key"` if the data has that method. In a table header, `.Label` returns the last
-    /// component of the key instead.
+    /// Calls a method such as `.Label "key"` if the data has that method. In a table header, `.Label` returns a column
+    /// title instead, made from the part of the key after the last dot.
     fn method(&mut self, command: &Command, dot: &Maybe, piped: &Option<Maybe>) -> Result<Option<Value>, String> {
         let first = &command.args[0];
         let Some((name, [])) = first.fields.split_first().filter(|_| matches!(first.kind, ArgKind::Dot)) else {
@@ -340,7 +340,7 @@ impl State<'_> {
             }
             Absent::Error(type_name) => fail(&arg.position, format!("can't evaluate field {name} in type {type_name}")),
             Absent::Zero { zero, type_name } => {
-                // The keys of these maps are user-defined, so a missing key is not an error.
+                // A missing key is not an error in a map with user-defined keys, such as `Labels`.
                 let parent = depth.checked_sub(1).map(|at| arg.fields[at].as_str());
                 if parent.is_some_and(is_user_map) {
                     return Ok(None);

@@ -65,7 +65,8 @@ pub fn lex(text: &str) -> Result<Vec<Token>, String> {
         } else {
             tokens.push(Token { kind: Kind::Open, pos: open });
             let end = action(text, inside, &mut tokens)?;
-            // The delimiter is `}}`, or `-}}` if the following text is trimmed.
+            // The closing delimiter is either `}}` or `-}}`. The second form trims whitespace from the text that
+            // follows.
             tokens.push(Token { kind: Kind::Close, pos: end.0 - if end.1 { 3 } else { 2 } });
             end
         };
@@ -99,7 +100,8 @@ fn comment(text: &str, at: usize) -> Result<(usize, bool), String> {
     }
 }
 
-/// Lexes up to the closing delimiter. Returns the offset after it and whether to trim the following text.
+/// Lexes the inside of `{{ }}`, up to the closing delimiter. Returns the offset just after that delimiter, and whether
+/// to trim whitespace from the text that follows.
 fn action(text: &str, mut at: usize, tokens: &mut Vec<Token>) -> Result<(usize, bool), String> {
     let mut depth = 0usize;
     loop {

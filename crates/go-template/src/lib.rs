@@ -17,8 +17,8 @@ pub use exec::Absent;
 
 use serde_json::Value;
 
-/// The key prefix that makes a JSON map act as a template method with one argument. For the data `{"\0Label": {"a":
-/// "b"}}`, the template `{{.Label "a"}}` prints `b`.
+/// A prefix for JSON keys. A map stored under a key with this prefix acts as a template method that looks up its
+/// argument in the map. For the data `{"\0Label": {"a": "b"}}`, the template `{{.Label "a"}}` prints `b`.
 pub const METHOD: char = '\0';
 
 /// The maximum length of a template in bytes. This is larger than the maximum size of a swarm config, because a config

@@ -151,8 +151,8 @@ fn check_path(path: &str) -> Result<(), ReferenceError> {
     if path.split('/').all(component_ok) { Ok(()) } else { Err(ReferenceError::Format) }
 }
 
-/// Checks that a path component is lowercase letters and digits, separated by one dot, one or two underscores, or any
-/// number of dashes.
+/// Checks that a path component consists of groups of lowercase letters and digits. The allowed separators between
+/// groups are `.`, `_`, `__` and any number of dashes.
 fn component_ok(component: &str) -> bool {
     let bytes = component.as_bytes();
     let is_word = |b: u8| b.is_ascii_lowercase() || b.is_ascii_digit();

@@ -218,8 +218,8 @@ endpoint! {
     StatsContainer {
         /// Streams samples continuously. Defaults to true.
         stream: Option<bool> = "stream",
-        /// With `stream=false`, responds with the first sample of resource usage instead of waiting for a second
-        /// sample.
+        /// Responds as soon as one sample of resource usage is available, instead of waiting for two samples. Applies
+        /// only with `stream=false`.
         one_shot: bool = "one-shot",
     }
 }
@@ -250,7 +250,7 @@ endpoint! {
     LoadImages {
         /// Omits progress messages from the response.
         quiet: bool = "quiet",
-        /// The platforms to load, each an OCI platform in JSON.
+        /// The platforms to load. Each value is a JSON object in the OCI platform format.
         platform: Vec<String> = "platform",
     }
 }
@@ -259,7 +259,7 @@ endpoint! {
     SaveImages {
         /// The names or IDs of the images.
         names: Vec<String> = "names",
-        /// The platforms to save, each an OCI platform in JSON.
+        /// The platforms to save. Each value is a JSON object in the OCI platform format.
         platform: Vec<String> = "platform",
     }
 }

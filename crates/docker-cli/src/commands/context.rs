@@ -18,8 +18,7 @@ use sha2::{Digest, Sha256};
 const DEFAULT: &str = "default";
 const DEFAULT_DESCRIPTION: &str = "Current DOCKER_HOST based configuration";
 const DEFAULT_HOST: &str = "unix:///var/run/docker.sock";
-/// The keys of the `--docker` flag that name TLS certificates and keys, each with the name under which the file is
-/// stored.
+/// Maps each TLS option of the `--docker` flag to the file name under which that certificate or private key is stored.
 const TLS_FILES: [(&str, &str); 3] = [("ca", "ca.pem"), ("cert", "cert.pem"), ("key", "key.pem")];
 
 crate::flags! { struct LsFlags;
@@ -179,7 +178,8 @@ fn endpoint_config(context: &Context, wanted: &Pairs) -> Result<EndpointConfig> 
     Ok(EndpointConfig { engine, files: TLS_FILES.into_iter().filter_map(read).collect::<Result<_>>()? })
 }
 
-/// Saves a context. The TLS files are written first so that the context is never visible without them.
+/// Saves a Docker context. Its TLS files are written before its metadata, so that other commands never see a context
+/// whose TLS files are missing.
 async fn store(context: &Context, metadata: &Value, files: Option<&[(&str, Vec<u8>)]>) -> Result {
     let (folder, tls_dir) = folders(context, text(metadata, "Name"));
     let store = async {

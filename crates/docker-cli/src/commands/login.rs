@@ -30,7 +30,8 @@ pub fn login_for(context: &Context, image: &ImageReference) -> String {
     credentials::header(&settings_or_empty(context), credentials::registry(image))
 }
 
-/// Returns the `X-Registry-Config` header value. It holds all credentials, because a build may pull several images.
+/// Returns the value of the `X-Registry-Config` header. The header holds the credentials for all registries, because a
+/// build may pull images from several registries.
 pub fn all_logins(context: &Context) -> String {
     credentials::headers(&settings_or_empty(context))
 }

@@ -19,8 +19,8 @@ pub async fn node_reference(client: &Client, name: &str) -> Result<String> {
     }
     let info = client.get("/info").await?;
     match text(&info, "Swarm.NodeID") {
-        // The node has no node ID. Try to list the swarm's nodes, because the engine's error for that request explains
-        // why the ID is missing.
+        // The engine reported no node ID. Request the list of nodes, because that request should fail with an error
+        // that tells the user why, for example that the node isn't in a swarm.
         "" => match client.get("/nodes").await {
             Err(error) => Err(error.into()),
             Ok(_) => Err(CliError::new("node ID not found in /info")),

@@ -19,9 +19,9 @@ pub struct Screen<'a> {
 impl<'a> Screen<'a> {
     /// Creates a progress display on standard output. If `quiet` is set, the display prints nothing.
     ///
-    /// This also installs the interrupt handler, so that Ctrl-C only stops the wait. Otherwise an interrupt before the
-    /// first call to `pause` would kill the process silently, or be lost if the process was started with SIGINT
-    /// ignored.
+    /// This also installs the Ctrl-C handler, so that Ctrl-C ends the wait instead of killing the process. If the
+    /// handler weren't installed until the first call to `pause`, an earlier Ctrl-C would kill the process silently (or
+    /// be lost, in a process that was started with SIGINT ignored).
     pub async fn new(context: &'a Context, quiet: bool) -> Self {
         let host = context.host();
         let columns = host.stdout_is_terminal().then(|| host.terminal_size().map_or(80, |(_, columns)| columns));

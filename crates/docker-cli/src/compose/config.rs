@@ -97,9 +97,9 @@ fn parse(text: &str) -> Result<Value, String> {
     if value.is_object() { Ok(value) } else { Err("top-level object must be a mapping".into()) }
 }
 
-/// Formats a YAML error. Recursive anchors and excessive aliasing are reported with Docker's messages, because the YAML
-/// parser's messages for them describe parser internals. For other errors, the parser's messages are clearer than
-/// Docker's.
+/// Formats a YAML error. Most errors keep the YAML parser's message, which is clearer than Docker's. Errors about
+/// recursive anchors or too many aliases use Docker's message instead, because in those cases the parser's message
+/// describes its own internals.
 fn yaml_error(text: &str, error: &serde_saphyr::Error) -> String {
     use serde_saphyr::Error;
     let in_alias = matches!(error.without_snippet(), Error::AliasError { .. });
@@ -198,7 +198,8 @@ fn section(
     };
     let mut out = Map::new();
     for (key, value) in map.iter().filter(|(key, _)| !key.starts_with("x-")) {
-        // A key without a value, such as `front:`, is a valid definition of a network, but not of a service.
+        // A YAML key without a value, such as `front:`, is enough to define a network. A service can't be defined this
+        // way.
         let empty = Value::Object(Map::new());
         let value = if value.is_null() && name != "services" { &empty } else { value };
         out.insert(key.clone(), Value::Object(shape::known(fields, value, &format!("{name}.{key}"), env)?));
@@ -235,8 +236,8 @@ fn environment(
     Ok(())
 }
 
-/// Validates an object that is marked `external`. If the object has no name, its key in the Compose file becomes its
-/// name.
+/// Validates a Compose object, such as a network or volume, that is marked `external`. If the definition has no `name`
+/// field, the name defaults to the YAML key under which the object is defined.
 fn resolve_external(definition: &mut Value, name: &str, what: &str) -> Result<(), String> {
     let legacy_name = definition["external"]["name"].as_str().map(str::to_owned);
     if legacy_name.is_none() && !is_external(definition) {
@@ -279,8 +280,8 @@ pub fn show(file: &File) -> Result<String, String> {
     serde_saphyr::to_string_with_options(&out, options).map_err(|error| error.to_string())
 }
 
-/// The fields whose values are mappings with user-defined keys. The entries of these mappings are kept even if they are
-/// empty.
+/// The Compose fields that hold a mapping with user-defined keys. When the configuration is printed, entries with empty
+/// values are kept in these mappings, although they are omitted elsewhere.
 const PAIRS: [&str; 7] = ["args", "labels", "environment", "driver_opts", "options", "sysctls", "networks"];
 
 /// Sorts keys like Go's YAML encoder: letters come last, and numbers sort by value.

@@ -1,10 +1,11 @@
-//! Merges Compose files. Values in the later file override those in the earlier one. A service's lists are
-//! concatenated, except that an entry replaces an earlier one with the same key.
+//! Merges Compose files. Values in a later file override those in an earlier file. Lists in a service definition are
+//! concatenated, but if two entries have the same identifying field, the later entry replaces the earlier entry.
 
 use super::File;
 use serde_json::{Map, Value};
 
-/// The lists in a service whose entries are merged by key, each with the name of the field that serves as the key.
+/// Pairs of a list in a service definition and the field that identifies the list's entries. During a merge, an entry
+/// replaces an earlier entry that has the same value in that field.
 const KEYED: [(&str, &str); 4] =
     [("ports", "published"), ("volumes", "target"), ("secrets", "source"), ("configs", "source")];
 /// The lists that are replaced rather than concatenated.

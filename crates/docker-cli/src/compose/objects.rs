@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 /// The name of the network that a service joins if it lists no networks.
 pub(super) const DEFAULT: &str = "default";
 
-/// Returns the networks that the services use: the names of the external networks, and the names and specs of the
-/// networks to create.
+/// Returns the networks that the stack's services use, in two groups: the external networks (names only), and the
+/// networks that must be created (names and specs).
 pub fn networks(stack: &str, file: &File) -> (Vec<String>, Vec<(String, Value)>) {
     let (mut external, mut created) = (Vec::new(), Vec::new());
     let mut used: Vec<&str> = Vec::new();

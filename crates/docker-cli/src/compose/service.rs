@@ -9,7 +9,8 @@ use crate::spec::networks::is_user_defined;
 use docker_api::time::parse_duration;
 use serde_json::{Map, Value, json};
 
-/// The label that records the image as written in the file, since the spec's image may be pinned to a digest.
+/// The service label that records the image name as written in the Compose file. The image in the service spec can
+/// differ from that name, because it may be pinned to a digest.
 pub const IMAGE: &str = "com.docker.stack.image";
 
 type Read<T = Value> = Result<T, String>;
@@ -37,7 +38,8 @@ pub fn references(stack: &str, service: &Value, kind: &str, known: &Map<String, 
     Ok(out)
 }
 
-/// Builds a service spec. `secrets` and `configs` are the service's references with their IDs resolved.
+/// Builds a service spec. `secrets` and `configs` list the secrets and configs that the service uses, with their IDs
+/// already filled in.
 pub fn spec(stack: &str, name: &str, file: &File, secrets: Vec<Value>, configs: Vec<Value>) -> Read {
     let service = &file.services[name];
     let deploy = &service["deploy"];

@@ -35,10 +35,10 @@ pub enum Shape {
     Words,
     /// A health check test: a shell command or a list of arguments.
     Test,
-    /// A mapping or a list of `NAME=VALUE`. If the `bool` is true, a missing value stays null instead of becoming an
-    /// empty string.
+    /// A mapping or a list of `NAME=VALUE` strings. The `bool` decides what a name without a value gets: null if
+    /// `true`, or an empty string if `false`.
     Pairs(bool),
-    /// `NAME:ADDRESS` entries. A list keeps its order.
+    /// Host entries in the form `NAME:ADDRESS`. If they are written as a YAML list, their order is preserved.
     Hosts,
     /// Published ports.
     Ports,
@@ -391,8 +391,8 @@ fn interpolate(text: &str, at: &str, env: &LoadOptions<'_>) -> Result<String, St
     })
 }
 
-/// Parses a number that came from variable interpolation. A string written literally in the file is rejected even if it
-/// looks like a number.
+/// Interpolates the variables in a string such as `"${REPLICAS}"` and parses the result as a number. A string without
+/// variables, such as `"3"`, is rejected.
 fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, env: &LoadOptions<'_>) -> Result<T, String> {
     let interpolated = interpolate(text, at, env)?;
     if interpolated == text {

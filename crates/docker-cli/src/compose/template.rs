@@ -4,8 +4,8 @@
 //! As in Docker, modifiers also apply without braces. `$TAG-alpine` treats `alpine` as the default, so it expands to
 //! just the value of `TAG`.
 
-/// Interpolates the variables in `text`. On failure, returns either the malformed text or a message that a required
-/// variable is missing.
+/// Interpolates the variables in `text`. If the syntax is invalid, the error holds the malformed text. If a required
+/// variable is missing, the error holds a message that says so.
 pub fn fill(text: &str, variable: &dyn Fn(&str) -> Option<String>) -> Result<String, String> {
     let mut out = String::with_capacity(text.len());
     let mut rest = text;
@@ -51,7 +51,8 @@ fn value(substitution: &str, variable: &dyn Fn(&str) -> Option<String>) -> Resul
         let missing = || format!("required variable {name} is missing a value: {message}");
         Some(variable(name).filter(counts).ok_or_else(missing))
     };
-    // Try the operators in Docker's order, because a default value may contain the other operators.
+    // The order in which the operators (`:-`, `-`, `:?`, `?`) are tried matters, because a default value may itself
+    // contain an operator. This is the same order as in Docker.
     if let Some(found) = default(":-", |value| !value.is_empty()).or_else(|| default("-", |_| true)) {
         return Ok(found);
     }

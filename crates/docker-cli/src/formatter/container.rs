@@ -115,8 +115,8 @@ fn image(container: &Value, trunc: bool) -> String {
     image.to_owned()
 }
 
-/// Formats ports as in `0.0.0.0:8080->80/tcp, 443/tcp`. Consecutive ports are merged into a range, unless their host
-/// port numbers differ from their container port numbers.
+/// Formats ports as in `0.0.0.0:8080->80/tcp, 443/tcp`. Consecutive ports are merged into a range. A port that is
+/// published under a different number on the host is always listed separately.
 pub fn ports(ports: &[Value]) -> String {
     struct Group {
         key: String,

@@ -24,7 +24,8 @@ pub fn line(event: &Value) -> String {
     out
 }
 
-/// Adds the Go field names that Docker's templates use where they differ from the JSON keys.
+/// Makes an event's fields available under the Go names that Docker's templates use, such as `.Time` for the JSON key
+/// `time`.
 ///
 /// Only names that appear in `format` are added, so that `{{json .}}` prints the event unchanged.
 pub fn with_go_names(mut event: Value, format: &str) -> Value {

@@ -43,8 +43,8 @@ pub const LIST_WITH_DIGESTS: Kind = Kind {
     ..LIST
 };
 
-/// Returns one row per tag, plus rows for repositories that have only a digest. If `digests` is set, a tag gets one row
-/// per digest.
+/// Returns the list rows for an image: one row per tag, plus rows for repositories in which the image has a digest but
+/// no tag. If `digests` is set, each tag's row is repeated for each digest.
 pub fn list_rows(image: &Value, now: UnixTime, trunc: bool, digests: bool) -> Vec<Value> {
     let parse = |key: &str| -> Vec<ImageReference> {
         strings(image, key).iter().filter_map(|reference| reference.parse().ok()).collect()
@@ -121,8 +121,8 @@ pub const HISTORY: Kind = Kind {
 
 /// Converts a layer of an image's history to a list row.
 pub fn history_row(layer: &Value, now: UnixTime, trunc: bool, human: bool) -> Value {
-    /// The Unix time of 2000-01-01. Earlier creation times are meaningless, because reproducible builds set timestamps
-    /// near 1970.
+    /// The Unix time of 2000-01-01. A layer with an earlier creation time is shown without an age, because such times
+    /// are placeholders: reproducible builds set timestamps near 1970.
     const EPOCH: i64 = 946_684_800;
     let id = text(layer, "Id");
     let created = UnixTime::new(int(layer, "Created"), 0);

@@ -4,14 +4,13 @@ use go_template::print::go_json_escaped;
 use go_template::{Absent, Template};
 use serde_json::{Value, json};
 
-/// Renders objects as an indented JSON array, or applies the template to each object and puts each result on its own
-/// line.
+/// Renders objects as an indented JSON array. If `format` is a template, prints one line per object instead.
 ///
-/// `type_name` is the objects' Go type, if Docker knows it. Returns the output and the errors for objects that failed
-/// to render.
+/// `type_name` is the Go type that the Docker CLI decodes these objects into, if there is such a type. Returns the
+/// output, along with an error for each object that failed to render.
 pub fn render(format: &str, objects: &[Value], type_name: Option<&'static str>) -> (String, Vec<String>) {
-    // If Docker knows an object's Go type, it re-encodes the object with Go's JSON escaping. It prints other objects
-    // exactly as the engine sent them.
+    // If the Docker CLI has a Go type for an object, it decodes and re-encodes the object, which adds Go's JSON
+    // escaping. Objects without a Go type are printed exactly as the engine sent them.
     let finish = |json: String| match type_name {
         Some(_) => go_json_escaped(&json) + "\n",
         None => json + "\n",
@@ -47,7 +46,7 @@ fn render_template(format: &str, objects: &[Value], type_name: Option<&'static s
     (out, failures)
 }
 
-/// How templates treat a missing field when Docker doesn't know the object's Go type.
+/// How templates treat a missing field in an object for which the Docker CLI has no Go type.
 pub const UNTYPED: Absent = Absent::Zero { zero, type_name: None };
 
 /// Parses a template, adding Docker's prefix to any error.
@@ -65,7 +64,8 @@ pub fn indented(value: &Value) -> Result<String, String> {
     String::from_utf8(out).map_err(|e| e.to_string())
 }
 
-/// Returns the zero value of a field that the engine omits when empty. Docker gets this from the object's Go type.
+/// Returns the value that a template sees for a field that the engine omitted because it was empty. The Docker CLI uses
+/// the zero value of the field's Go type.
 pub fn zero(field: &str) -> Option<Value> {
     Some(match field {
         "Labels" | "Options" | "Opts" | "DriverOpts" | "Sysctls" | "Containers" | "Annotations" | "Volumes"

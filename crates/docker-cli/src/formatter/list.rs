@@ -14,7 +14,8 @@ pub struct Kind {
     pub table: &'static str,
     /// The Go type name of a row, used in error messages.
     pub type_name: &'static str,
-    /// The two templates for `--format raw`: the first is used with `-q`, and the second without it.
+    /// The two templates for `--format raw`. The first template applies if `-q` is given, and the second applies
+    /// otherwise.
     pub raw: Option<(&'static str, &'static str)>,
 }
 

@@ -58,7 +58,8 @@ pub fn list_row(stats: &Value, container: &str, trunc: bool) -> Value {
     ])
 }
 
-/// Returns the reclaimable page cache, which the kernel counts as used memory but `docker stats` excludes.
+/// Returns the size of the reclaimable page cache. The kernel counts this cache as used memory, but `docker stats`
+/// subtracts it.
 fn cache(stats: &Value) -> i64 {
     ["memory_stats.stats.total_inactive_file", "memory_stats.stats.inactive_file"]
         .iter()

@@ -1,7 +1,7 @@
-//! Aligns columns like Go's `text/tabwriter`, padded with spaces as Docker configures it.
+//! Aligns columns like Go's `text/tabwriter`. As in Docker, cells are padded with spaces.
 //!
-//! A cell is text terminated by a tab. Text after the last tab of a line isn't part of any column. A column has the
-//! same width on all adjacent lines that have a cell in that column.
+//! A cell is text terminated by a tab. Text after the last tab of a line isn't part of any column. Cells in the same
+//! column get the same width as long as they are on consecutive lines.
 
 /// How columns are laid out.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,8 @@ pub fn align(text: &str, layout: Layout) -> String {
             }
             let end = (start..lines.len()).find(|at| widths[*at].len() <= column).unwrap_or(lines.len());
             let longest = lines[start..end].iter().map(|line| line[column].chars().count()).max().unwrap_or(0);
-            // An empty column still gets the minimum width, as in Go without `DiscardEmptyColumns`.
+            // An empty column still gets the minimum width. Go's `tabwriter` does the same unless its
+            // `DiscardEmptyColumns` option is set.
             let width = (longest + layout.padding).max(layout.min_width);
             for line in &mut widths[start..end] {
                 line[column] = width;

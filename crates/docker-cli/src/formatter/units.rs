@@ -26,7 +26,8 @@ pub fn significant(value: f64, digits: usize) -> String {
     if value == 0.0 {
         return "0".into();
     }
-    // Rounding may carry into a new digit (999.96 to four digits is 1000), so the exponent is read after rounding.
+    // Round the number before reading its exponent, because rounding can change the exponent. For example, 999.96
+    // rounded to four digits is 1000.
     let scientific = format!("{value:.*e}", digits.saturating_sub(1));
     let exponent: i32 = scientific.split_once('e').and_then(|(_, e)| e.parse().ok()).unwrap_or(0);
     if exponent < -4 || exponent >= digits as i32 {

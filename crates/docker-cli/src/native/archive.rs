@@ -27,7 +27,8 @@ pub fn look(path: &str, follow: bool) -> Result<FileKind, String> {
     })
 }
 
-/// Starts archiving in the background. Read errors are reported through the returned stream.
+/// Starts creating a tar archive in the background and returns it as a stream. If a file can't be read, the stream
+/// yields an error.
 pub fn pack(packing: Packing) -> Result<ByteStream, String> {
     let path = PathBuf::from(&packing.path);
     let path = if packing.follow { fs::canonicalize(&path) } else { fs::symlink_metadata(&path).map(|_| path) };
@@ -41,7 +42,8 @@ pub fn pack(packing: Packing) -> Result<ByteStream, String> {
         let packed = packer.add(&path, Path::new(&packing.name), "");
         let packed = packed.and_then(|()| packer.tar.finish().map_err(|error| reason(&error)));
         if let Err(error) = packed {
-            // Send the error first, because dropping the builder writes the end-of-archive marker.
+            // Send the error before the tar builder is dropped. Dropping the builder writes the end-of-archive marker,
+            // which would make the archive look complete.
             let _ = sender.blocking_send(Err(error));
         }
     });
@@ -71,8 +73,8 @@ struct Packer<W: Write> {
 }
 
 impl<W: Write> Packer<W> {
-    /// Adds `path` to the archive recursively. `relative` is the same path relative to the directory being archived,
-    /// and is passed to the callback that decides which files to include.
+    /// Adds `path` to the archive recursively. `relative` is `path` without the prefix of the directory that is being
+    /// archived. The callback that decides which files to include receives `relative`.
     fn add(&mut self, path: &Path, name: &Path, relative: &str) -> Result<(), String> {
         let failed = |error: io::Error| format!("{}: {}", path.display(), reason(&error));
         let metadata = fs::symlink_metadata(path).map_err(failed)?;
@@ -115,8 +117,8 @@ impl<W: Write> Packer<W> {
             return self.tar.append_link(&mut header, name, fs::read_link(path)?);
         }
         if metadata.is_file() {
-            // Read no more than the size in the tar header, because the file may grow meanwhile. If the file shrinks,
-            // the archive is invalid.
+            // Read at most the number of bytes recorded in the tar header, in case the file has grown since its size
+            // was read. A file that has shrunk results in an invalid archive.
             return self.tar.append_data(&mut header, name, fs::File::open(path)?.take(metadata.len()));
         }
         header.set_size(0);
@@ -124,7 +126,8 @@ impl<W: Write> Packer<W> {
     }
 }
 
-/// Extracts an archive. Its symlinks may point anywhere, but they are never followed when files are written.
+/// Extracts an archive. Symlinks in the archive may point anywhere, which is safe because files are never written
+/// through a symlink.
 pub async fn unpack(mut archive: ByteStream, folder: PathBuf, renamed: Renamed) -> Result<(), String> {
     let (sender, pieces) = mpsc::channel(4);
     let unpacking = tokio::task::spawn_blocking(move || {
@@ -177,8 +180,8 @@ fn unpack_all(archive: impl Read, folder: &Path, renamed: &Renamed) -> Result<()
                     return Err(format!("cannot overwrite non-directory {at:?} with directory {folder:?}"));
                 }
                 fs::create_dir_all(&at).map_err(failed)?;
-                // Apply the directory's permissions after everything is extracted, because they may make the directory
-                // read-only.
+                // Wait until everything is extracted before setting the directory's permissions, because files couldn't
+                // be extracted into a read-only directory.
                 folders.push((at, entry.header().mode().unwrap_or(0o755)));
                 continue;
             }

@@ -1,4 +1,5 @@
-//! Detects the detach key sequence in terminal input and keeps it from reaching the container.
+//! Detects the key sequence that detaches the terminal from a container. These keystrokes aren't forwarded to the
+//! container.
 
 /// A matcher for the detach key sequence.
 #[derive(Debug)]
@@ -8,7 +9,8 @@ pub struct DetachKeys {
 }
 
 impl DetachKeys {
-    /// Parses a detach key sequence such as `ctrl-p,ctrl-q`. An empty string selects that default sequence.
+    /// Parses a detach key sequence such as `ctrl-p,ctrl-q`. An empty string selects the default, which is
+    /// `ctrl-p,ctrl-q`.
     pub fn parse(text: &str) -> Result<Self, String> {
         let text = if text.is_empty() { "ctrl-p,ctrl-q" } else { text };
         let mut sequence = Vec::new();
@@ -33,7 +35,8 @@ impl DetachKeys {
         Ok(Self { sequence, matched: 0 })
     }
 
-    /// Returns the typed bytes to forward to the container, and whether the user has typed the whole detach sequence.
+    /// Filters the detach sequence out of the user's input. Returns the bytes that should be forwarded to the
+    /// container, and whether the user has typed the whole sequence.
     pub fn filter(&mut self, typed: &[u8]) -> (Vec<u8>, bool) {
         let mut out = Vec::with_capacity(typed.len());
         for byte in typed {

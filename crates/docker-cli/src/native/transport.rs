@@ -1,4 +1,5 @@
-//! The HTTP transport. Each request uses a new connection, since the engine keeps no per-command state.
+//! The HTTP transport. Each request uses a new connection, which works because the engine doesn't require a command's
+//! requests to share a connection.
 
 use super::terminal::Upgraded;
 use crate::client::{Body, ByteStream, ClientError, Request, Response, refused};
@@ -46,7 +47,8 @@ async fn exchange(
     upgrade: bool,
 ) -> Result<http::Response<Incoming>, ClientError> {
     let mut builder = http::Request::builder().method(request.method).uri(&request.target);
-    // Engines require a `Host` header. Unix sockets and SSH have no host name, so they use a placeholder.
+    // Engines require a `Host` header. A connection over a Unix socket or SSH has no HTTP host name, so send a
+    // placeholder in that case.
     builder = builder.header(
         "Host",
         match &endpoint.address {

@@ -40,7 +40,8 @@ pub fn dns_search(text: &str) -> Parse<String> {
     let bare = domain.trim_end();
     let bare = bare.strip_suffix('.').unwrap_or(bare);
     let is_label = |label: &str| {
-        // Docker's regular expression allows colons before each dot-separated part of the domain.
+        // Ignore colons at the start of each dot-separated part of the domain, because Docker's validation accepts
+        // them.
         let label = label.trim_start_matches(':');
         let inner = |c: char| c.is_ascii_alphanumeric() || c == '-';
         !label.is_empty() && label.chars().all(inner) && !label.starts_with('-') && !label.ends_with('-')
@@ -79,8 +80,8 @@ pub fn is_mac(text: &str) -> bool {
     bytes.is_some_and(|bytes| matches!(bytes, 6 | 8 | 20))
 }
 
-/// Parses `ADDRESS/BITS` as strictly as Go does. The address bits after the prefix aren't cleared, and an IPv4-mapped
-/// IPv6 address becomes IPv4.
+/// Parses a subnet in the form `ADDRESS/BITS`, as strictly as Go does. The host bits of the address are kept, so
+/// `10.0.0.5/24` doesn't become `10.0.0.0/24`. An IPv4-mapped IPv6 address is converted to IPv4.
 pub fn subnet(text: &str) -> Parse<IpNet> {
     let read = || {
         let (address, bits) = text.split_once('/')?;
@@ -114,8 +115,8 @@ pub fn listen_address(text: &str) -> Parse<String> {
     }
     let (host, port) = match authority.strip_prefix('[').map(|rest| rest.split_once(']')) {
         Some(None) => return failure("missing ']' in host".into()),
-        // Docker rejects a bracketed IPv6 address without a port, because it wraps the address in a second pair of
-        // brackets.
+        // Like Docker, reject a bracketed IPv6 address that has no port. Docker adds a second pair of brackets to such
+        // an address, which makes the address invalid.
         Some(Some((_, ""))) => return Err(format!("invalid bind address format: {text}")),
         Some(Some((host, port))) => (host, port),
         // More than one colon means an IPv6 address without a port.

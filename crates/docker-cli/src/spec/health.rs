@@ -12,8 +12,8 @@ pub(super) struct HealthFlags<'a> {
     pub times: [(&'static str, Option<i64>); 4],
 }
 
-/// Extracts [`HealthFlags`] from the flags of a container or of a service. This is a macro because those flags are two
-/// separate structs, with different help texts.
+/// Extracts [`HealthFlags`] from the flags of a container or of a service. This is a macro so that it works on both
+/// flag structs, which are separate types because their help texts differ.
 macro_rules! health_flags {
     ($flags:expr) => {
         $crate::spec::health::HealthFlags {

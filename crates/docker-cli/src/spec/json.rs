@@ -13,15 +13,15 @@ pub fn set(object: &mut Value, key: &str, value: Value) {
     }
 }
 
-/// Sets each field whose new value isn't null. Null stands for a flag that wasn't given. Returns `true` if any field
-/// was set.
+/// Copies each of the given values into `object`, except for nulls, which stand for flags that weren't given. Returns
+/// `true` if any field was set.
 pub fn set_given<const N: usize>(object: &mut Value, fields: [(&str, Value); N]) -> bool {
     let given = fields.into_iter().filter(|(_, value)| !value.is_null());
     let count = given.map(|(key, value)| object_mut(object).insert(key.to_owned(), value)).count();
     count > 0
 }
 
-/// Returns the value as an object, replacing it with an empty object if it isn't one.
+/// Returns `value` as a JSON object. If `value` has any other type, it is first replaced with an empty object.
 pub fn object_mut(value: &mut Value) -> &mut Map<String, Value> {
     if !value.is_object() {
         *value = json!({});
@@ -32,7 +32,8 @@ pub fn object_mut(value: &mut Value) -> &mut Map<String, Value> {
     }
 }
 
-/// Returns the object in a field, creating it if the field is missing or isn't an object.
+/// Returns the JSON object in the field `key`. If the field is missing or has another type, it is first set to an empty
+/// object.
 pub fn child<'a>(object: &'a mut Value, key: &str) -> &'a mut Value {
     let slot = object_mut(object).entry(key.to_owned()).or_insert_with(|| json!({}));
     if !slot.is_object() {

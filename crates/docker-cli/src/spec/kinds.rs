@@ -39,9 +39,9 @@ crate::kinds! {
     many Network: Vec<NetworkRequest>, "network", |text| Ok([network_request::network(text)?]);
     /// Ulimits in Engine API format.
     many Ulimit: Vec<Value>, "ulimit", |text| Ok([values::ulimit(text)?]);
-    /// The name of each secret, with a reference to the secret whose ID isn't filled in yet.
+    /// Secrets, as pairs of name and Engine API reference. The secret's ID is added to the reference later.
     many Secret: Vec<(String, Value)>, "secret", |text| Ok([values::file_reference(text, "secret")?]);
-    /// The name of each config, with a reference to the config whose ID isn't filled in yet.
+    /// Configs, as pairs of name and Engine API reference. The config's ID is added to the reference later.
     many Config: Vec<(String, Value)>, "config", |text| Ok([values::file_reference(text, "config")?]);
     /// Placement preferences in Engine API format.
     many Preference: Vec<Value>, "pref", |text| Ok([values::preference(text)?]);

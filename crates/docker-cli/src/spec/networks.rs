@@ -38,7 +38,8 @@ pub fn endpoints(flags: &ContainerFlags) -> Parse<(String, Value)> {
         if map.contains_key(&request.target) {
             return Err(format!("network {:?} is specified multiple times", request.target));
         }
-        // The engine creates the endpoint itself if there is only one network and it has no options.
+        // If the container has only one network and no options for that network, leave the endpoint out of the request.
+        // The engine creates the endpoint automatically.
         let is_plain = endpoint.as_object().is_some_and(|map| map.is_empty());
         if !(is_plain && named && single) {
             map.insert(request.target, endpoint);

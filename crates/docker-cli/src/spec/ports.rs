@@ -1,8 +1,8 @@
 //! Parses port flags: `-p` for containers and services, `--publish-rm` and `--expose`.
 //!
 //! The rules follow Docker's `go-connections/nat`, including its quirks. Anything after a second `-` or `/` is ignored.
-//! If a range of host ports is mapped to one container port, a container publishes one port from the range, but a
-//! service publishes every port in it.
+//! A value such as `8000-8010:80` maps a range of host ports to one container port. A container then publishes just one
+//! port from the range, whereas a service publishes the whole range.
 
 use super::json::set;
 use super::values::{Parse, is_long_form};
@@ -17,7 +17,7 @@ pub struct PortBinding {
     pub host_ip: String,
     /// The host port. If `None`, the engine chooses one.
     pub host: Option<u16>,
-    /// If the host port is to be chosen from a range, the last port of that range.
+    /// The last port of the range from which the engine chooses the host port, or `None` if there is no such range.
     pub host_end: Option<u16>,
     /// Port inside the container.
     pub container: u16,
@@ -80,8 +80,8 @@ pub fn bindings(text: &str) -> Parse<Vec<PortBinding>> {
     Ok((0..=end - start).map(binding_at).collect())
 }
 
-/// Converts a container's `-p` value to the short form if it is in the long form,
-/// `published=8080,target=80,protocol=udp`.
+/// Converts a container's `-p` value from the long form (`published=8080,target=80,protocol=udp`) to the short form
+/// (`8080:80/udp`). A value in the short form is returned unchanged.
 pub fn short_form(text: &str) -> Parse<String> {
     if !text.contains('=') {
         return Ok(text.to_owned());

@@ -68,8 +68,8 @@ pub fn container_request(
     Ok(ContainerRequest { body, attach })
 }
 
-/// Sets the limits that `docker create` and `docker update` share. This is a macro because their flags are separate
-/// structs.
+/// Sets the resource limits that `docker create` and `docker update` have in common. This is a macro because the two
+/// commands store their flags in different struct types.
 macro_rules! set_limits {
     ($limits:expr, $flags:expr) => {
         for (key, value) in [

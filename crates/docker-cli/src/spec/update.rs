@@ -234,8 +234,8 @@ fn health(flags: &ServiceChanges, c: &mut Value) -> Result<(), String> {
         return Ok(());
     }
     let health = child(c, "Healthcheck");
-    // If the health check was disabled, remove the `NONE` marker so that the image's health check command applies
-    // again.
+    // The test command `NONE` disables the health check. Remove `NONE`, so that the image's health check command
+    // applies again.
     if array(health, "Test").first().and_then(Value::as_str) == Some("NONE") {
         object_mut(health).shift_remove("Test");
     }
@@ -250,8 +250,8 @@ fn capabilities(flags: &ServiceChanges, c: &mut Value) {
     }
     let (add, drop) = create::effective_capabilities(add, drop);
     let (mut has_add, mut has_drop) = (strings(c, "CapabilityAdd"), strings(c, "CapabilityDrop"));
-    // Adding a capability that is currently dropped only removes it from the drop list. Likewise, dropping an added
-    // capability only removes it from the add list.
+    // `--cap-add` for a capability in the drop list removes it from that list, without putting it in the add list.
+    // `--cap-drop` treats a capability in the add list the same way.
     for cap in add {
         match has_drop.iter().position(|other| *other == cap) {
             Some(at) => drop_at(&mut has_drop, at),
@@ -343,7 +343,8 @@ fn replicas(flags: &ServiceChanges, spec: &mut Value) -> Result<(), String> {
         if at(spec, "Mode.ReplicatedJob").is_none() {
             return Err("max-concurrent can only be used with replicated-job mode".into());
         }
-        // The Docker CLI accepts `--max-concurrent` in an update but ignores it. This CLI applies it.
+        // This CLI applies `--max-concurrent` when it updates a service. The Docker CLI accepts the flag there but
+        // ignores it.
         let job = child(child(spec, "Mode"), "ReplicatedJob");
         object_mut(job).insert("MaxConcurrent".into(), json!(n));
     }

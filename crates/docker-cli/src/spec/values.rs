@@ -161,7 +161,7 @@ fn add_pair(object: &mut Value, path: &[&str], pair: &str) {
     }
 }
 
-/// If a mount's source path starts with a dot, resolves it against the working directory.
+/// Makes a mount's source path absolute if the path starts with a dot. The base is the working directory.
 fn absolute(path: &str) -> String {
     if !path.starts_with('.') {
         return path.to_owned();
@@ -178,8 +178,8 @@ pub(super) fn is_long_form(text: &str) -> bool {
     text.match_indices('=').any(|(at, _)| is_word(text[..at].chars().last()) && is_word(text[at + 1..].chars().next()))
 }
 
-/// Parses a `--secret` or `--config` value. Returns the object's name, and a reference to the object whose ID isn't
-/// filled in yet.
+/// Parses a `--secret` or `--config` value. Returns the name of the secret or config, and its Engine API reference. The
+/// caller adds the ID to the reference later.
 pub fn file_reference(text: &str, what: &str) -> Parse<(String, Value)> {
     let fields = csv(text)?;
     let (mut name, mut target, mut uid, mut gid, mut mode) =

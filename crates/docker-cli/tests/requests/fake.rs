@@ -5,8 +5,8 @@ use std::io::{BufRead, BufReader, Read, Write};
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::sync::{Arc, Mutex};
 
-/// The newest API version that the Docker 28.2 CLI supports. The fake engine reports it so that this CLI and the Docker
-/// CLI use the same version.
+/// The newest API version that the Docker 28.2 CLI supports. The fake engine reports this version, so that this crate's
+/// CLI and the Docker CLI negotiate the same API version.
 pub const API: &str = "1.50";
 
 /// The table of canned responses.
@@ -20,8 +20,8 @@ pub struct Requests(Arc<Mutex<Sent>>);
 #[derive(Default)]
 struct Sent {
     requests: Vec<Value>,
-    /// The name of the active set of canned responses. While `NAME` is active, an `@NAME GET /x` entry takes precedence
-    /// over `GET /x`.
+    /// The name of the active set of canned responses. For example, if this is `worker`, the table entry `@worker GET
+    /// /x` is used instead of the entry `GET /x`.
     variant: String,
 }
 

@@ -50,7 +50,8 @@ pub fn services(count: usize) -> Value {
     let port = (0u16..8, 78u16..84, select(vec!["tcp", "tcp", "udp"]), select(vec!["ingress", "ingress", "host"]));
     let ports = proptest::collection::vec(port, 0..9);
     let service = |(at, ports): (usize, Vec<(u16, u16, &str, &str)>)| {
-        // Avoid ports that differ only in their target port, because their order in the output is undefined.
+        // Use each combination of published port and protocol only once. Two entries with the same combination would be
+        // printed in an undefined order.
         let mut taken = std::collections::BTreeSet::new();
         let ports = ports.into_iter().filter(|(published, _, protocol, _)| taken.insert((*published, *protocol)));
         let ports = ports.map(|(published, target, protocol, mode)| {

@@ -25,8 +25,8 @@ const GENERATED_PER_KIND: usize = 150;
 fn main() -> ExitCode {
     let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
     if has_flag("--list") {
-        // `cargo nextest` passes `--ignored` to list only the ignored tests. This test isn't ignored, so leave it out
-        // of that list.
+        // `cargo nextest` passes `--ignored` to get a list of the ignored tests. This test isn't ignored, so print its
+        // name only if that flag is absent.
         if !has_flag("--ignored") {
             println!("requests: test");
         }
@@ -122,7 +122,7 @@ fn read_record() -> Result<BTreeMap<String, Outcome>, String> {
 /// A parsed test command line.
 struct Line {
     words: Vec<String>,
-    /// The standard input, written as `network prune <<< y`.
+    /// The text to send to the command's standard input. In a test line, it follows `<<<`, as in `network prune <<< y`.
     input: String,
     /// The name of the set of canned responses to use. For example, the line `@worker info` selects `worker`.
     variant: String,

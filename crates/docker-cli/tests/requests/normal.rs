@@ -1,5 +1,6 @@
-//! Normalizes requests so that equivalent requests compare equal. The Docker CLI sends most empty fields while this CLI
-//! omits them, and lists that Docker builds from Go maps are in random order.
+//! Normalizes requests so that equivalent requests compare equal. Two differences are removed: the Docker CLI sends
+//! most empty fields that this crate's CLI omits, and the Docker CLI sends some lists in random order because it builds
+//! them from Go maps.
 
 use serde_json::{Map, Value};
 use std::collections::BTreeMap;
@@ -71,7 +72,7 @@ fn prune(value: &Value) -> Value {
                 {
                     items.sort_by_key(Value::to_string);
                 }
-                // The Docker CLI sends -1 to mean unset.
+                // The Docker CLI sends -1 for a `MemorySwappiness` that isn't set.
                 let is_default = key == "MemorySwappiness" && value == -1;
                 // `ConsoleSize` is dropped because it depends on the terminal that runs the tests.
                 let counts = !is_zero(&value) || POINTERS.contains(&key.as_str()) && !value.is_null();

@@ -14,7 +14,8 @@ const CONCURRENCY: usize = 2;
 pub struct Docker(PathBuf);
 
 impl Docker {
-    /// Finds the installed Docker CLI. It must be version 28.2 or 28.3, whose messages this crate reproduces.
+    /// Finds the installed Docker CLI. Only versions 28.2 and 28.3 are accepted, because this crate reproduces the
+    /// messages of those versions.
     pub fn find() -> Option<Self> {
         let path = std::env::var_os("PATH").unwrap_or_default();
         let program =

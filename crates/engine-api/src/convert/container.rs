@@ -26,7 +26,7 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     if let Some(host) = &host {
         read_host_config(host, &mut request)?;
     }
-    // A mount in `HostConfig` takes precedence over a volume with the same target.
+    // Each path in `Volumes` becomes an anonymous volume, unless `HostConfig` already mounts something at that path.
     for target in fields.set("Volumes")? {
         if request.mounts.iter().all(|mount| mount.target != target) {
             request.mounts.push(Mount { kind: MountKind::Volume, target, ..Mount::default() });
@@ -41,7 +41,8 @@ pub fn read_create(body: &Value) -> Result<CreateContainer> {
     if let Some(mac) = fields.opt_string("MacAddress")?.filter(|mac| !mac.is_empty())
         && let Some(first) = request.attachments.first_mut()
     {
-        // Before API 1.44, the MAC address was a setting of the container rather than of an endpoint.
+        // Before API 1.44, clients set one MAC address for the whole container instead of one per network. Apply that
+        // address to the container's first network.
         first.wish.mac = Some(read_mac(&mac)?);
     }
     if request.network.starts_with("container:") {
@@ -362,7 +363,8 @@ fn read_networking(networking: Option<&Fields<'_>>, mode: &str) -> Result<Vec<At
     Ok(all)
 }
 
-/// The maximum number of networks that a container can be created with. Each one needs an interface.
+/// The maximum number of networks that a container can be created with. Each network needs its own interface in the
+/// container.
 const MAX_NETWORKS: usize = 64;
 
 /// Parses an `EndpointSettings` object, which holds a container's settings for one network.
@@ -393,7 +395,8 @@ fn read_mac(text: &str) -> Result<Mac> {
     text.replace('-', ":").parse().map_err(|_| InvalidField::Value(format!("invalid MAC address {text}")))
 }
 
-/// Rejects options that conflict with sharing another container's network, using Docker's messages.
+/// Rejects options that aren't allowed when a container shares another container's network. The error messages match
+/// Docker's.
 fn check_shared(request: &CreateContainer, config: &Fields<'_>) -> Result<()> {
     let dns = &request.config.dns;
     let conflict = |what: &str| Err(InvalidField::Value(format!("conflicting options: {what} network mode")));
@@ -493,7 +496,8 @@ pub fn console_size(fields: &Fields<'_>) -> Option<(u16, u16)> {
 
 /// Returns the default `HostConfig`.
 fn host_template() -> Value {
-    // Parse a string, because `json!` exceeds the recursion limit with this many fields.
+    // Parse the JSON from a string, because the `json!` macro would exceed the compiler's recursion limit with this
+    // many fields.
     serde_json::from_str(HOST_TEMPLATE).unwrap_or_default()
 }
 

@@ -220,7 +220,8 @@ impl Shown<'_> {
 
     fn network_settings(&self) -> Value {
         let networks = self.networks();
-        // These legacy fields predate support for multiple networks.
+        // Docker's legacy top-level network fields describe only the default `bridge` network, because they predate
+        // support for multiple networks.
         let bridge_field = |key: &str, empty: Value| networks["bridge"].get(key).cloned().unwrap_or(empty);
         let text = |key: &str| bridge_field(key, json!(""));
         let pid = self.inspect.state.known_as.filter(|_| self.is_running() && self.record.network != "host");
@@ -288,8 +289,8 @@ impl Shown<'_> {
             })
     }
 
-    /// Returns whether one of the `wanted` ports is published on the node or, if `published` is false, exposed by the
-    /// container.
+    /// If `published` is true, returns whether the container publishes one of the `wanted` ports on the node.
+    /// Otherwise, returns whether the container is running and exposes one of those ports.
     pub fn has_port(&self, wanted: &[Port], published: bool) -> bool {
         match published {
             true => self

@@ -1,4 +1,5 @@
-//! Reads and writes JSON by the rules of Go's `encoding/json`, which all Engine API clients expect.
+//! Reads and writes JSON by the rules of Go's `encoding/json`. All Engine API clients expect the engine to follow these
+//! rules.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

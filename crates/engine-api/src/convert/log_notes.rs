@@ -1,8 +1,8 @@
-//! The extra attributes on a container's log lines: the labels and environment variables selected by its log options,
-//! and a tag.
+//! The extra attributes on a container's log lines. They consist of a tag, plus the labels and environment variables
+//! that the container's log options select.
 //!
-//! Docker stores these attributes with each line. The attributes never change, so this engine instead computes them on
-//! demand for `docker logs --details`.
+//! Docker stores these attributes with each line. This engine computes them on demand for `docker logs --details`,
+//! which gives the same result because the attributes never change.
 
 use std::collections::BTreeMap;
 

@@ -8,8 +8,8 @@ use swarm_types::{
 
 use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, read_annotations, read_driver, time};
 
-/// Formats a swarm network for `GET /networks`. That API route uses the JSON format of local networks rather than the
-/// format of swarm objects.
+/// Formats a swarm network for `GET /networks`. Unlike other swarm objects, a swarm network is shown in the same JSON
+/// format as a local network.
 pub fn network(from: &Network) -> Value {
     let ipam = from.ipam.as_ref().or(from.spec.ipam.as_ref());
     let chosen = from.driver_state.as_ref().or(from.spec.driver.as_ref());
@@ -108,7 +108,8 @@ pub fn read_attachment_config(fields: &Fields<'_>) -> Result<NetworkAttachmentCo
     })
 }
 
-/// Formats a task's network attachment. If this node doesn't know the network, only its ID is included.
+/// Formats a task's network attachment. If this node has no information about the network, the result includes only the
+/// network's ID instead of its details.
 pub fn attachment(from: &NetworkAttachment, network: Option<&Network>) -> Value {
     let network = network.map_or_else(
         || json!({"ID": from.network_id.to_string()}),
@@ -223,8 +224,8 @@ fn read_port(fields: &Fields<'_>) -> Result<PortConfig> {
     })
 }
 
-/// Parses a port number. Docker Engine accepts any 32-bit value, so it creates a service that publishes port 65536,
-/// although that service never runs. This function rejects ports above 65535, as Docker's CLI does.
+/// Parses a port number. Like the Docker CLI, this rejects ports above 65535. Docker Engine is less strict: it accepts
+/// any 32-bit value and creates the service, but that service never runs.
 fn port_number(fields: &Fields<'_>, key: &str) -> Result<u16> {
     let number: u32 = fields.int(key)?;
     let what = if key == "TargetPort" { "target" } else { "published" };

@@ -1,5 +1,6 @@
-//! The parts of `docker network inspect` that are only known on nodes attached to a swarm network: the node's own
-//! containers, the peer nodes and, with `--verbose`, the services. This module does no I/O.
+//! The parts of the `docker network inspect` output that a node can only provide while it is attached to the swarm
+//! network. These are the node's own containers, the peer nodes and (with `--verbose`) the services. This module does
+//! no I/O.
 //!
 //! The format follows Docker Engine 28's response to `GET /networks/{id}`.
 
@@ -20,7 +21,7 @@ const FIRST_BALANCER: usize = 256;
 /// The number of hex digits in a peer's name.
 const PEER_NAME: usize = 12;
 
-/// Returns a network's `Containers` field, which maps IDs to this node's containers.
+/// Returns a network's `Containers` field, which lists this node's containers on the network by container ID.
 pub fn containers(members: Vec<NetworkMember>) -> Map<String, Value> {
     let shown = members.into_iter().map(|member| {
         let info = member.info.as_ref();
@@ -78,7 +79,8 @@ fn balancer_sandbox(network: &Network) -> String {
     }
 }
 
-/// Returns an endpoint's name. A load balancer's endpoint has no name of its own, so Docker names it after the network.
+/// Returns an endpoint's name. A load balancer's endpoint has no name of its own, so Docker derives a name from the
+/// network's name.
 fn endpoint_name(network: &Network, record: &EndpointRecord) -> String {
     match record.kind {
         EndpointKind::LoadBalancer => format!("{}-endpoint", network.spec.annotations.name),
@@ -98,8 +100,8 @@ fn local_endpoint(network: &Network, record: &EndpointRecord) -> Value {
     )
 }
 
-/// Returns the prefix length of the network's subnet that contains `ip`. If no subnet contains it, returns 32 for IPv4
-/// or 128 for IPv6.
+/// Finds the subnet of `network` that contains `ip`, and returns its prefix length. If there is no such subnet, returns
+/// 32 for IPv4 or 128 for IPv6.
 fn prefix(network: &Network, ip: IpAddr) -> u8 {
     let configs = network.ipam.iter().flat_map(|ipam| &ipam.configs);
     let mut subnets = configs.filter_map(|config| config.subnet.parse::<Cidr>().ok());
@@ -116,10 +118,10 @@ fn peer_name(node: NodeId) -> String {
     format!("{:.PEER_NAME$x}", Sha256::digest(format!("peer {node}")))
 }
 
-/// Groups the network's endpoints on all nodes by service. A task is only listed once it accepts connections.
+/// Groups the network's endpoints from all nodes by service name. A task is only listed once it accepts connections.
 ///
-/// Standalone containers and the ingress load balancers belong to no service, so they are listed under the empty string
-/// as the service name. Other load balancers aren't listed.
+/// Standalone containers and the ingress load balancers belong to no service, so they are grouped under an empty
+/// service name. Other load balancers aren't listed.
 fn services(status: &NetworkStatus) -> Map<String, Value> {
     let mut by_name: BTreeMap<&str, Vec<&(NetworkPeer, EndpointRecord)>> = BTreeMap::new();
     for entry in &status.endpoints {
@@ -128,7 +130,8 @@ fn services(status: &NetworkStatus) -> Map<String, Value> {
             by_name.entry(record.service.as_ref().map_or("", |service| &service.name)).or_default().push(entry);
         }
     }
-    // The entry for endpoints that belong to no service has an empty name, so it sorts first if it exists.
+    // Endpoints that belong to no service are grouped under an empty name. If that group exists, it sorts before all
+    // the services.
     let unnamed = usize::from(by_name.contains_key(""));
     let numbered = by_name.into_iter().enumerate();
     numbered

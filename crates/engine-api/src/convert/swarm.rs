@@ -32,9 +32,9 @@ pub fn cluster_info(from: &Cluster) -> Writer {
         .put("DataPathPort", from.data_path_port)
 }
 
-/// Returns the trusted root CA certificate, along with the DER subject and public key of the CA that signs node
-/// certificates. During a CA rotation, the trusted certificate belongs to the old CA, while the subject and key belong
-/// to the new CA.
+/// Returns the trusted root CA certificate, plus the subject and public key (in DER) of the CA that signs node
+/// certificates. These are normally the same CA. During a CA rotation, the old CA is still the trusted root, while the
+/// new CA does the signing.
 fn root_info(root: &RootCa) -> NodeTlsInfo {
     let mut info = NodeTlsInfo { trust_root: root.certificate.clone(), ..NodeTlsInfo::default() };
     let signs = root.rotation.as_ref().map_or(&root.certificate, |new| &new.certificate);
@@ -63,8 +63,8 @@ fn cluster_spec(from: &ClusterSpec) -> Value {
             .put("CACert", authority.certificate.as_str())
             .build()
     });
-    // Leave out a root CA certificate that the user supplied. Clients send the whole spec back in an update, so they
-    // would otherwise send that certificate without its private key.
+    // If the user supplied the root CA certificate, leave it out of the response. Clients update the swarm by sending
+    // back the spec that they read, so their update would otherwise contain the certificate without its private key.
     let ca = Writer::default()
         .list("ExternalCAs", external)
         .duration("NodeCertExpiry", from.node_cert_expiry)

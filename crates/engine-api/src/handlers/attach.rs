@@ -90,8 +90,8 @@ pub(crate) fn hijack(call: &mut Call, source: Source, past: Vec<u8>, tty: bool, 
     answer
 }
 
-/// A callback that returns whether the client has yet to read data that was sent to it. The HTTP server adds this
-/// callback to each request's extensions.
+/// A callback that returns `true` while the client's socket holds data that the client hasn't read yet. The HTTP server
+/// adds this callback to each request's extensions.
 #[derive(Clone)]
 pub struct Unread(pub Arc<dyn Fn() -> bool + Send + Sync>);
 
@@ -100,9 +100,9 @@ const HEADER_READ_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Waits until the client has read the response headers.
 ///
-/// Some clients, such as Docker's Python SDK, lose output that arrives together with the headers. Docker Engine is slow
-/// enough not to trigger that bug. The kernel can't notify us when the client has read its data, so this function
-/// polls.
+/// Some clients, such as Docker's Python SDK, have a bug that loses any output that arrives together with the headers.
+/// Docker Engine doesn't trigger the bug, because its first output comes late enough. This function has to poll,
+/// because the kernel sends no notification when the client reads from the socket.
 async fn wait_for_headers_read(unread: Option<Unread>) {
     let Some(Unread(unread)) = unread else { return };
     let end = Instant::now() + HEADER_READ_TIMEOUT;
@@ -151,8 +151,8 @@ async fn proxy(io: TokioIo<hyper::upgrade::Upgraded>, source: Source, past: Vec<
                 break;
             }
         }
-        // Return the input channel to keep it open, because the process may still produce output after the client's
-        // input ends.
+        // Return the input channel so that it isn't dropped yet. The client must stay attached after its input ends,
+        // because the process may still produce output.
         input
     };
     let to_client = async move {

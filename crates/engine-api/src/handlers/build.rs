@@ -19,8 +19,8 @@ use crate::call::{Call, blocking};
 use crate::reply::{self, ApiError, Result};
 use crate::upload::upload;
 
-/// While a build produces no output, the engine sends an empty line at this interval. A failed write is the only way to
-/// notice that the client has disconnected and that the build should be cancelled.
+/// While a build produces no output, the engine sends the client an empty line at this interval. The engine must cancel
+/// the build if the client disconnects, and it can only detect a disconnect when a write fails.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Parses an image name, with `latest` as the default tag. Returns `None` if `repository` is empty.
@@ -129,7 +129,7 @@ pub(crate) async fn build(call: &Call) -> Result {
                 json!({ "errorDetail": detail, "error": error.message })
             }
         };
-        // The client may have disconnected.
+        // Ignore a failed send, because the client may have disconnected.
         let _ = errors.send(line).await;
     });
     let lines = unfold(lines, |mut lines: mpsc::Receiver<Value>| async move {

@@ -101,7 +101,8 @@ fn line(event: &DockerEvent) -> String {
 
 fn matches(filters: &Filters, event: &DockerEvent) -> bool {
     let label = |key: &str| event.attributes.get(key).map(String::as_str);
-    // The filter `exec_create` matches the action `exec_create: ls`.
+    // Compare only the part of the action before the colon, so that the filter `exec_create` matches the action
+    // `exec_create: ls`.
     let verb = event.action.split(':').next().unwrap_or("");
     let action = filters.matches_exactly("event", &event.action) || filters.matches_exactly("event", verb);
     let of_kind =

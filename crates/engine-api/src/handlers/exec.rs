@@ -49,8 +49,8 @@ pub(crate) async fn start(mut call: Call, id: &str) -> Result {
     let runtime = call.api.engine.runtime().clone();
     let state = runtime.exec_inspect(id)?;
     if state.config.tty != tty && !detach {
-        // The output format follows the `Tty` setting of the request that created the exec instance, not the setting in
-        // this start request.
+        // `Tty` can be set both when an exec instance is created and when it is started. If the two values differ, the
+        // value from creation determines the output format.
         tracing::debug!(exec = id, "exec was started with a different Tty setting than it was created with");
     }
     if let Some((height, width)) = console_size(&fields) {

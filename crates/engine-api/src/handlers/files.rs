@@ -23,7 +23,8 @@ fn query(call: &Call) -> Result<ContainerPath> {
     }
 }
 
-/// Returns a function that adds the container's name, as the client wrote it, to an error about a missing file.
+/// Returns a function that rewrites a "file not found" error to mention the container. `name` is the container's name
+/// as the client wrote it.
 fn in_container(name: &str) -> impl Fn(container_runtime::Error) -> ApiError {
     move |mut error| {
         if error.kind == Kind::NotFound {

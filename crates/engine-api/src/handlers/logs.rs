@@ -15,7 +15,7 @@ use crate::call::{Call, unexpected};
 use crate::convert::log_notes::notes;
 use crate::reply::{self, ApiError, Result};
 
-/// A logs query with its times and line count parsed.
+/// The query parameters of a logs request, after the `since`, `until` and `tail` values have been parsed.
 struct LogQuery {
     query: Logs,
     since: Option<i64>,
@@ -30,11 +30,11 @@ fn log_query(call: &Call) -> Result<LogQuery> {
     }
     let time = |text: &str| -> Result<Option<i64>> {
         let at = parse_param(text)?.map(|at| i64::try_from(at.as_nanos()).unwrap_or(i64::MAX));
-        // Clients send 0 to mean unset.
+        // Clients send a time of 0 when `since` or `until` isn't set.
         Ok(at.filter(|at| *at != 0))
     };
     let (since, until) = (time(&query.since)?, time(&query.until)?);
-    // As in Docker, any value that isn't a number means all lines.
+    // As in Docker, a `tail` value that isn't a number selects all log lines.
     let tail = query.tail.parse().ok();
     Ok(LogQuery { query, since, until, tail })
 }
@@ -169,8 +169,8 @@ async fn swarm(call: &Call, log_query: LogQuery, tty: bool, request: LogRequest)
     Ok(reply::stream(call.stream_content_type(tty), body))
 }
 
-/// Encodes one line of a task's log. The details hold the node, service and task IDs, which the client shows as
-/// `web.1.<id>@worker1`.
+/// Encodes one line of a task's log. If `details` is set, the line starts with the node, service and task IDs. The
+/// client uses these IDs to build a prefix such as `web.1.<id>@worker1`.
 fn swarm_line(message: &LogMessage, timestamps: bool, details: bool, tty: bool) -> Bytes {
     let details = match details {
         true => format!(

@@ -60,11 +60,11 @@ fn matches(call: &Call, filters: &Filters, network: &Value, kinds: &[&str], dang
             .is_none_or(|wanted| wanted == (!builtin && call.api.engine.network_endpoints(text("Id")).is_empty()))
 }
 
-/// Returns the swarm's networks. A manager lists all of them. A worker, or a manager without a leader, lists only the
-/// networks that the managers have sent to it.
+/// Returns the swarm's networks. A manager normally returns all of them. A worker returns only the networks that the
+/// managers have sent to it, and so does a manager while the swarm has no leader.
 ///
-/// The swarm has its own `bridge` and `host` networks, which exist only so that services can refer to them. They are
-/// omitted because each node already lists its local networks with those names.
+/// The swarm's own `bridge` and `host` networks are omitted, because each node already lists local networks with those
+/// names. Those two swarm networks exist only so that services can refer to them.
 async fn swarm(call: &Call) -> Vec<Value> {
     known_swarm_networks(call).await.iter().filter(|entry| !entry.is_predefined()).map(|entry| network(entry)).collect()
 }
@@ -257,7 +257,8 @@ pub(crate) async fn prune(call: &Call) -> Result {
     for network in stored_networks(call).await.unwrap_or_default() {
         let annotations = &network.spec.annotations;
         let skipped = network.spec.ingress || !chosen(network.meta.created_at.as_nanos(), &annotations.labels);
-        // Networks that are in use are safe from this request, because the managers refuse to remove them.
+        // There is no need to check first whether the network is in use, because the managers refuse to remove a
+        // network that is in use.
         if !skipped && call.control(ControlRequest::RemoveNetwork(network.id.to_string())).await.is_ok() {
             deleted.push(annotations.name.clone());
         }

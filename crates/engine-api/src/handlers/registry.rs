@@ -1,7 +1,7 @@
 //! Handlers that use registries: pull, push, login and manifest lookup (`GET /distribution`).
 //!
-//! Nodes can't reach Docker Hub, so a request for an image name without a registry fails immediately unless the node
-//! already has that image.
+//! An image name without a registry refers to Docker Hub, which nodes can't reach. A request for such an image fails
+//! immediately unless the node already has the image.
 
 use std::future::Future;
 
@@ -109,8 +109,8 @@ pub(crate) async fn look_up(call: &Call, name: &str) -> Result {
     Ok(reply::json(json!({"Descriptor": descriptor, "Platforms": platforms})))
 }
 
-/// An image pull or push that runs in the background. It is aborted when this value is dropped, which happens when the
-/// client disconnects.
+/// An image pull or push that runs in the background. When the client disconnects, this value is dropped, which aborts
+/// the transfer.
 struct Running(tokio::task::JoinHandle<container_runtime::Result<()>>);
 
 impl Drop for Running {

@@ -37,8 +37,8 @@ async fn list(call: &Call, secrets: bool) -> Result {
     filters.validate(&["name", "names", "id", "label"])?;
     let all = |key| filters.get(key).map(str::to_owned).collect::<Vec<_>>();
     let mut request = ObjectFilters { ids: all("id"), names: all("name"), labels: all("label") };
-    // The `names` filter needs an exact match, which the managers don't support, so apply that filter here to the list
-    // that the managers return.
+    // Apply the `names` filter here rather than on the managers, because it requires an exact match and the managers
+    // don't support exact matching.
     let exact = all("names");
     if request.names.is_empty() {
         request.names.clone_from(&exact);

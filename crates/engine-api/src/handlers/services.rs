@@ -52,8 +52,8 @@ fn services(objects: Vec<Object>) -> Result<Vec<Arc<Service>>> {
     objects.into_iter().map(service).collect()
 }
 
-/// Counts tasks as `docker service ls` does. A task on a node that is down is counted in its last reported state, so
-/// the running count can exceed the desired count once such tasks have been replaced.
+/// Counts each service's tasks for `docker service ls`. If a node is down, its tasks still count as running if that was
+/// their last reported state. Their replacements count too, so the running count can exceed the desired count.
 async fn statuses(call: &Call, services: &[Arc<Service>]) -> Result<BTreeMap<ServiceId, ServiceStatus>> {
     let tasks = call.objects(ControlRequest::ListTasks(TaskFilters::default())).await?;
     let mut statuses: BTreeMap<ServiceId, ServiceStatus> = BTreeMap::new();
@@ -117,8 +117,8 @@ pub(crate) async fn create(mut call: Call) -> Result {
     Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id, "Warnings": warnings_json(warnings)})))
 }
 
-/// Returns warnings for resource limits that this node can't enforce. The warnings include the `WARNING:` prefix,
-/// because clients add that prefix to container warnings but not to service warnings.
+/// Returns warnings for resource limits that this node can't enforce. Each warning starts with `WARNING:`, because
+/// clients print service warnings unchanged. (For container warnings, clients add this prefix themselves.)
 fn discarded_limits(call: &Call, spec: &ServiceSpec) -> Vec<String> {
     let limits = spec.task.resources.as_ref().and_then(|resources| resources.limits.clone()).unwrap_or_default();
     let discarded = call.api.engine.discarded_limits(limits.memory_bytes > 0, limits.nano_cpus > 0, limits.pids > 0);
@@ -129,8 +129,8 @@ fn warnings_json(warnings: Vec<String>) -> Value {
     if warnings.is_empty() { Value::Null } else { json!(warnings) }
 }
 
-/// Generates a name for a service whose spec has none, as Docker does. An update without a name therefore counts as an
-/// attempt to rename the service.
+/// Generates a name for a service whose spec has none, as Docker does. This also applies to updates, so an update
+/// without a name gets a new name and is treated as an attempt to rename the service.
 async fn with_generated_name(call: &Call, mut spec: ServiceSpec) -> Result<ServiceSpec> {
     if spec.annotations.name.is_empty() {
         let others = services(call.objects(ControlRequest::ListServices(ServiceFilters::default())).await?)?;
@@ -171,8 +171,8 @@ fn request_login(call: &Call) -> Option<Option<SecretString>> {
     Some(registry::login(call).map(|_| SecretString(value.to_owned())))
 }
 
-/// Returns the service's stored registry credentials. Clients can't read these credentials, so an update that sends no
-/// credentials keeps the stored ones.
+/// Returns the registry credentials stored with the service. An update request without credentials reuses the stored
+/// credentials, because clients can't read them in order to send them again.
 async fn stored_login(call: &Call, id: &str, from: &str) -> Result<Option<SecretString>> {
     // If the service doesn't exist, ignore the error here. The update request will report it.
     let Ok(Object::Service(service)) = call.object(ControlRequest::GetService(id.to_owned())).await else {

@@ -56,7 +56,7 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// A path on this machine or in a container, and the type of the file at that path, if the file exists.
+/// A path on this machine or in a container. If a file exists at the path, `kind` holds the file's type.
 struct Location {
     path: String,
     kind: Option<FileKind>,
@@ -229,8 +229,8 @@ async fn copy_from_container(context: &Context, flags: &Flags, from: (&str, &str
     let target = Location { kind: host.look(&shown, true).ok(), path: shown.clone() };
     let (folder, renamed) = destination(file_kind(&stat) == FileKind::Folder, &target)?;
     let renamed = match renamed.or(own_name) {
-        // When only a directory's contents are copied (`/.`), the paths in the archive don't start with the directory's
-        // name, so there is nothing to strip.
+        // To rename the copy, strip the original name from the start of each path in the archive. If the source path
+        // ends in `/.`, the archive holds only the directory's contents, so there is no name to strip.
         Some(name) => Renamed { without: usize::from(text(&stat, "name") != "."), below: name },
         None => Renamed::default(),
     };

@@ -55,7 +55,7 @@ pub fn request(context: &Context, flags: &ContainerFlags, args: &[String], comma
     build().map_err(|error| with_help(error, command, EXIT_USAGE))
 }
 
-/// Creates a container from the image that `named` refers to, and returns the container's ID.
+/// Creates a container and returns its ID. `named` is the image reference as the user wrote it.
 pub async fn create(
     context: &Context,
     flags: &ContainerFlags,
@@ -86,8 +86,8 @@ pub async fn create(
     let make = async || context.client.post("/containers/create", &query.to_query(), Some(body.clone())).await;
     let answer = match (make().await, &image) {
         (Err(error), Some(image)) if missing(&error) && flags.pull != "never" => {
-            // A name without a registry refers to Docker Hub. swarmlab never contacts Docker Hub, so the image must
-            // exist locally.
+            // An image name without a registry refers to Docker Hub, which swarmlab never contacts. Report the image as
+            // missing instead of trying to pull it.
             if image.domain == "docker.io" {
                 return Err(CliError::new(format!(
                     "Unable to find image '{named}' locally\ndocker: {error}\nDocker Hub is not available here. Run `docker images` to list the local images."
@@ -115,7 +115,7 @@ pub async fn create(
     Ok(id)
 }
 
-/// Returns the first configured DNS server that is a loopback address.
+/// Returns the first loopback address among the DNS servers in a container's create request.
 fn loopback_server(body: &Value) -> Option<IpAddr> {
     let host = body.get("HostConfig")?;
     strings(host, "Dns").iter().filter_map(|text| text.parse().ok()).find(IpAddr::is_loopback)

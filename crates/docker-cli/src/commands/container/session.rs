@@ -57,10 +57,10 @@ impl<'a> Exit<'a> {
     }
 }
 
-/// Sends the request that waits for the container to exit, and gives the engine time to register that request.
+/// Asks the engine to report when the container exits, and gives the engine time to start handling this request.
 ///
-/// Returns when the response headers arrive, or after 500 ms, because some engines send nothing until the container
-/// exits.
+/// Returns when the response headers arrive, or after 500 ms at the latest. The time limit is needed because some
+/// engines send no headers until the container exits.
 pub async fn send_wait_request(context: &Context, exit: &mut Exit<'_>) {
     let Some(head) = exit.head.take() else { return };
     match select(head, context.host().sleep(Duration::from_millis(500))).await {

@@ -106,7 +106,7 @@ async fn from_input(context: &Context, file: &str) -> Result<(String, ByteStream
     Ok((String::new(), Box::pin(futures_util::stream::iter([Ok(ustar("Dockerfile", &head).into())]))))
 }
 
-/// Builds a tar archive with a single file. `name` must fit in the header's name field.
+/// Builds a tar archive that contains a single file. `name` must fit in the name field of a tar header.
 fn ustar(name: &str, content: &[u8]) -> Vec<u8> {
     let mut block = [0u8; 512];
     let mut put = |at: usize, text: &str| block[at..at + text.len()].copy_from_slice(text.as_bytes());

@@ -24,8 +24,8 @@ pub enum ProgressOutput {
 #[deprecated(since = "0.2.0", note = "renamed to `ProgressOutput`")]
 pub type Told = ProgressOutput;
 
-/// Parses the image argument of `pull` or `push` and chooses where progress goes. With `all_tags`, the reference has no
-/// tag.
+/// Parses the image argument of `pull` or `push` and chooses where to print progress. If `all_tags` is set, the
+/// argument must not include a tag or digest, and no default tag is added.
 pub fn wanted(context: &Context, name: &str, all_tags: bool, quiet: bool) -> Result<(ImageReference, ProgressOutput)> {
     let image: ImageReference = name.parse().map_err(|error| CliError::new(format!("{error}")))?;
     let named_only = image.tag.is_none() && image.digest.is_none();

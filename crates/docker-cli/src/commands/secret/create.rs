@@ -12,7 +12,8 @@ use serde_json::json;
 /// The maximum number of bytes read for a secret. This is twice the engine's limit, so that an oversized secret reaches
 /// the engine and is rejected with the engine's own error.
 const MAX_SECRET_READ: usize = 2 * 500 * 1024;
-/// The maximum number of bytes read for a config, also twice the engine's limit.
+/// The maximum number of bytes that the CLI reads for a config. This is twice the engine's limit, so that an oversized
+/// config is rejected with the engine's own error.
 const MAX_CONFIG_READ: usize = 2 * 1000 * 1024;
 
 crate::flags! { struct Secret;

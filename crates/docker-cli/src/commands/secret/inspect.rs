@@ -37,7 +37,7 @@ async fn run(context: &Context, flags: PageFlags, args: Vec<String>) -> Result {
     Ok(())
 }
 
-/// Decodes `Spec.Data`, because templates see a config's content as bytes rather than base64.
+/// Decodes a config's `Spec.Data` from base64, because `--format` templates expect the content as bytes.
 fn with_bytes(mut object: Value) -> Value {
     if let Some(content) = at(&object, "Spec.Data").and_then(Value::as_str).and_then(from_base64) {
         object["Spec"]["Data"] = bytes(&content);

@@ -56,7 +56,8 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         timestamps: flags.timestamps,
         follow: flags.follow,
         tail: flags.tail.clone(),
-        // Request the details (node, service and task IDs), because the prefix of each log line is built from them.
+        // Ask the engine to include the node, service and task IDs with each log line. The CLI builds the line's prefix
+        // from these IDs.
         details: flags.details || !raw,
         ..Default::default()
     };
@@ -165,7 +166,8 @@ impl Prefixer<'_> {
     }
 }
 
-/// Decodes a key or value of the log details, which use query string encoding.
+/// Decodes one key or value from the `key=value` attributes of a log line. The attributes are encoded like a URL query
+/// string.
 fn unescape(text: &str) -> String {
     let query = format!("x={text}");
     docker_api::Query::parse(&query).ok().and_then(|q| q.get("x").map(str::to_owned)).unwrap_or_else(|| text.to_owned())

@@ -44,8 +44,8 @@ async fn run(context: &Context, flags: TaskFlags, args: Vec<String>) -> Result {
     }
 }
 
-/// Adds a filter for each named service. Returns an error message for each name that matches no service, and fails if
-/// none of the names match.
+/// Adds a filter to `wanted` for each service in `names`. If only some of the services exist, returns an `Ok` list with
+/// an error message for each missing service. If none of them exist, returns `Err`.
 async fn add_services(context: &Context, names: &[String], wanted: &mut Filters) -> Result<Vec<String>> {
     let (mut by_id, mut by_name) = (Filters::default(), Filters::default());
     for name in names {

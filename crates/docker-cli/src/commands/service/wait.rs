@@ -14,8 +14,8 @@ use std::collections::BTreeSet;
 /// `UpdateConfig.Monitor` setting overrides this default.
 const MONITOR: i128 = 5_000_000_000;
 
-/// Returns how long tasks must keep running to count as stable, if the environment variable [`crate::MONITOR`] sets
-/// that period.
+/// Reads the environment variable [`crate::MONITOR`], which overrides how long tasks must keep running to count as
+/// stable. Returns that time in nanoseconds.
 fn monitor_override(context: &Context) -> Option<i128> {
     let millis: u32 = context.host().env(crate::MONITOR)?.parse().ok()?;
     Some(i128::from(millis) * 1_000_000)

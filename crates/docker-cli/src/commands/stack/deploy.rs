@@ -65,8 +65,8 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
             "this node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again",
         ));
     }
-    // Read the secret and config files before changing anything. Docker reads them later, so it only reports a missing
-    // file after it has pruned services and created networks.
+    // Read the secret and config files first, so that a missing file is reported before anything in the swarm changes.
+    // Docker differs here: it reads these files after it has pruned services and created networks.
     let open = |path: &str| {
         context.host().read_file(path, super::MAX_FILE_SIZE).map_err(|error| format!("open {path}: {error}"))
     };
@@ -212,8 +212,8 @@ async fn services(
             None => {
                 context.line(format_args!("Creating service {name}"));
                 if resolve != "never" {
-                    // Discard the warning about a failed image lookup, because Docker prints it only when updating a
-                    // service.
+                    // Discard the warning about a failed image lookup. Docker prints this warning when it updates a
+                    // service, but not when it creates a service.
                     let _ = registry::pin(context, &mut spec, &login).await;
                 }
                 let created = context.client.post_with(login, "/services/create", "", spec).await;

@@ -126,8 +126,8 @@ async fn watch(context: &Context, quiet: bool) -> Result {
             return Ok(());
         }
         if !screen.pause().await {
-            // Docker's version of this message also mentions a SwarmKit tool. That part is omitted here, because the
-            // tool doesn't ship with Docker.
+            // Docker's message goes on to mention a SwarmKit tool. This CLI leaves that part out, because the tool
+            // doesn't ship with Docker.
             screen.plain("Operation continuing in background.");
             return Ok(());
         }
