@@ -16,7 +16,7 @@ use crate::worker::Worker;
 pub struct Config {
     /// The node's description.
     pub description: NodeDescription,
-    /// The managers that the node learned about when it joined the swarm or during its last session.
+    /// The managers that the node knows about, either from joining the swarm or from its last session.
     pub managers: Vec<ManagerPeer>,
     /// The seed for random choices: backoff delays and the order in which managers are tried.
     pub seed: u64,
@@ -29,7 +29,7 @@ pub struct Agent {
     managers: Managers,
     random: IdSource,
     link: Link,
-    /// The last session, which the agent tries to resume on a new connection.
+    /// The ID of the most recent session. The agent tries to resume that session when it reconnects.
     session: Option<SessionId>,
     heartbeat: Heartbeat,
     worker: Worker,
@@ -96,8 +96,8 @@ impl Agent {
         }
     }
 
-    /// Sets the maximum backoff between rounds of connection attempts. The default is 8 s, as in Docker. Lower it if
-    /// elections are faster, so that nodes find a new leader sooner.
+    /// Sets the maximum backoff between rounds of connection attempts. The default is 8 s, as in Docker. Use a lower
+    /// value if the swarm has a short election timeout, so that nodes find a new leader sooner.
     pub fn set_max_backoff(&mut self, max_backoff: Duration) {
         self.managers.set_max_backoff(max_backoff);
     }
@@ -307,8 +307,8 @@ impl Agent {
         self.schedule_heartbeat(now);
     }
 
-    /// Sets the heartbeat period, clamped in case a faulty manager sends an extreme value. Zero would cause a busy
-    /// loop, and a period of years would make the node look dead.
+    /// Sets the heartbeat period, clamped in case a faulty manager sends an extreme value. A period of zero would cause
+    /// a busy loop, and with a period of years the managers would think that the node was down.
     fn set_period(&mut self, period: Duration) {
         self.heartbeat.period = period.clamp(Duration::from_millis(10), Duration::from_secs(24 * 3600));
     }
@@ -348,8 +348,8 @@ impl Agent {
         self.with_worker(|worker, reporter, out| worker.unassign_all(now, reporter, out));
     }
 
-    /// Sends pending task statuses. If the node is leaving the swarm, also finishes leaving as soon as that is
-    /// possible. Runs after each input or tick.
+    /// Sends pending task statuses. If the node is leaving the swarm and has no tasks left, also reports that the node
+    /// has left. Runs after each input or tick.
     fn flush(&mut self, now: Timestamp) {
         if let (Link::Open, Some(session)) = (&self.link, self.session) {
             loop {

@@ -9,10 +9,11 @@ use swarm_types::*;
 const FIRST_BACKOFF: Duration = Duration::from_millis(100);
 const MAX_BACKOFF: Duration = Duration::from_secs(8);
 
-/// The timeout for connecting. A powered-off manager never responds, and the agent must move on to the others.
+/// The timeout for connecting to a manager. Without it, the agent would keep waiting for a powered-off manager instead
+/// of trying the other managers.
 pub(crate) const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 
-/// The timeout for opening a session. A new leader may have many session requests to answer.
+/// The timeout for opening a session. It is long enough for a new leader to answer many agents' requests.
 pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The known managers, which the agent tries to connect to in rounds. Each manager is tried once per round in random
@@ -20,7 +21,7 @@ pub(crate) const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Debug)]
 pub(crate) struct Managers {
     known: Vec<ManagerPeer>,
-    /// The leader, according to the last manager that rejected the session.
+    /// The leader's ID and address, as reported by the last manager that refused to open a session.
     hint: Option<ManagerPeer>,
     /// The managers already tried in this round.
     tried: Vec<NodeId>,
@@ -51,7 +52,8 @@ impl Managers {
         &self.known
     }
 
-    /// Records a redirect to the leader. The redirect is followed only once, because it may be stale.
+    /// Records that a manager redirected the agent to `leader`. The agent tries that address only once, because the
+    /// leader may have changed since.
     pub fn hint(&mut self, leader: Option<ManagerPeer>) {
         self.hint = leader;
     }
@@ -74,10 +76,11 @@ impl Managers {
         Some(choice)
     }
 
-    /// Returns how long to wait after a failure.
+    /// Returns how long to wait after a failed connection attempt.
     ///
-    /// The wait is minimal within a round. Between rounds it is a jittered exponential backoff, so that agents spread
-    /// out. Redirects count toward a round, so managers that redirect to each other also cause a backoff.
+    /// The wait is short until every manager has been tried once (a round). Between rounds, the wait grows
+    /// exponentially, with jitter so that agents don't all retry together. Following a redirect counts as an attempt,
+    /// so the agent also backs off if managers keep redirecting it to each other.
     pub fn failed(&mut self, random: &mut IdSource) -> Duration {
         let mut bound = FIRST_BACKOFF;
         if self.tried.len() >= self.known.len() {
@@ -89,7 +92,8 @@ impl Managers {
         half + Duration::from_millis(random.below(half.as_millis() as u64 + 1))
     }
 
-    /// Resets the backoff after a session opens. The same manager may be tried again if the connection is lost.
+    /// Resets the backoff after a session opens. If the connection is later lost, the agent may try the same manager
+    /// first.
     pub fn succeeded(&mut self) {
         self.backoff = Duration::ZERO;
         self.tried.clear();

@@ -26,7 +26,7 @@ pub enum Input {
     Restored(Vec<StoredTask>),
     /// The node's resources, plugins or labels changed. Contains the node's new description.
     Description(Box<NodeDescription>),
-    /// A list of managers obtained outside a session.
+    /// A list of managers that the node learned about from a source other than the agent's session with the leader.
     Managers(Vec<ManagerPeer>),
     /// The node is leaving the swarm. The agent notifies the managers, then stops and removes all tasks.
     Leave,
@@ -52,7 +52,7 @@ pub enum RuntimeEvent {
         container_id: String,
         /// The PID of the container's main process on the node.
         pid: i32,
-        /// The ports published in host mode, with their assigned numbers.
+        /// The ports published in host mode, including the port numbers that were assigned on the node.
         host_ports: Vec<PortConfig>,
         /// Whether the task must pass a health check to count as running. If so, a `Healthy` or `Unhealthy` event
         /// follows.
@@ -106,10 +106,10 @@ pub enum Output {
     /// The complete list of networks that the node needs: the networks of its tasks, and the networks that the node
     /// itself is attached to.
     ///
-    /// The node's own addresses are in the `attachments` of [`SessionFacts::node`]. The list is emitted with the first
-    /// complete set of assignments and on every change, before any commands that depend on it. A network may disappear
-    /// from the list while a container on it is still stopping. When the node leaves, the list is emptied after its
-    /// containers are gone.
+    /// The node's own addresses are in the `attachments` of [`SessionFacts::node`]. The agent emits the list when the
+    /// first complete set of assignments arrives and whenever the list changes, always before any runtime commands that
+    /// need those networks. A network may disappear from the list while a container on that network is still stopping.
+    /// When the node leaves the swarm, the agent emits an empty list once all containers are gone.
     Networks(Vec<Arc<Network>>),
     /// The response to [`Input::Leave`]: all containers are gone, and the managers were notified if they were
     /// reachable.
@@ -162,16 +162,17 @@ pub enum RuntimeCommand {
 pub struct StoredTask {
     /// The task as assigned, with `status` set to the latest local observation.
     pub task: Task,
-    /// Whether the task is still assigned. If not, its container is being removed.
+    /// Whether the task is still assigned to this node. If not, the task's container is being removed.
     pub assigned: bool,
 }
 
-/// The information about the node and the swarm that a session provides.
+/// Information about the node and the swarm, which the leader sends to the agent during a session.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct SessionFacts {
     /// The managers' record of the node.
     pub node: Box<Node>,
-    /// The managers that the node can connect to. The daemon should save this list to disk for its next start.
+    /// The managers that the node can connect to. The daemon should save this list to disk so that it can find the
+    /// managers after a restart.
     pub managers: Vec<ManagerPeer>,
     /// The encryption keys for overlay networking.
     pub network_keys: Vec<EncryptionKey>,

@@ -50,7 +50,7 @@ pub(crate) struct Dependencies {
 pub(crate) enum Missing {
     /// The first complete set of assignments hasn't arrived yet.
     NotYet,
-    /// The managers didn't send a dependency.
+    /// The assignments have arrived, but they lack a network, secret or config that the task needs.
     Never(String),
 }
 
@@ -79,8 +79,8 @@ impl TaskController {
     /// Creates a controller for a task that is new to this node.
     pub fn assigned(task: Arc<Task>) -> Self {
         let status = task.status.clone();
-        // If a newly assigned task is already past `ASSIGNED`, this node must have had the task before the node's disk
-        // was lost or restored from a backup.
+        // If the task's state is already past `ASSIGNED`, this node worked on the task before and has lost its record
+        // of it, because the disk was wiped or restored from a backup. A container may therefore exist.
         let container = if status.state > TaskState::Assigned { Container::Unknown } else { Container::None };
         Self { task, status, assigned: true, container, unhealthy: false }
     }
@@ -126,7 +126,8 @@ impl TaskController {
         self.assigned = false;
     }
 
-    /// Rejects the task without trying to run it. Returns `false` if the task has already started.
+    /// Marks the task as `REJECTED` without trying to run it. Does nothing and returns `false` if the task has already
+    /// started.
     pub fn reject(&mut self, now: Timestamp, reason: &str) -> bool {
         if self.status.state >= TaskState::Starting {
             return false;
@@ -152,8 +153,9 @@ impl TaskController {
                 }
                 self.container_status().container_id = container_id;
                 if self.status.state > TaskState::Ready && !self.status.state.is_terminal() {
-                    // The stored status says that the task started, but the container runtime says that the container
-                    // was never started. The status must have been stored before a crash, so fail the task.
+                    // The status on disk says that the task started, but the container runtime says that the container
+                    // never did. The node must have crashed between saving the status and starting the container, so
+                    // fail the task.
                     self.fail(now, TaskState::Failed, "task: container was not started".to_owned());
                 }
                 true

@@ -16,7 +16,8 @@ pub(crate) struct Worker {
     networks: BTreeMap<NetworkId, Arc<Network>>,
     secrets: BTreeMap<SecretId, Arc<Secret>>,
     configs: BTreeMap<ConfigId, Arc<Config>>,
-    /// Whether a complete set of assignments has arrived since startup. Once it has, a missing dependency is an error.
+    /// Whether a complete set of assignments has arrived since startup. After that, it is an error if a task needs a
+    /// network, secret or config that the node doesn't have.
     complete_seen: bool,
     /// The sequence number of the last set of assignments applied in this session.
     sequence: Option<u64>,
@@ -45,7 +46,8 @@ impl Worker {
         self.sequence = None;
     }
 
-    /// Applies a set of assignments. Fails if an earlier set was missed, in which case the session must be reopened.
+    /// Applies an assignments message from the dispatcher. Fails if the agent missed an earlier message, in which case
+    /// the agent must reopen the session.
     pub fn assign(
         &mut self,
         now: Timestamp,
@@ -208,8 +210,8 @@ impl Worker {
             reporter.observe(id, controller.status().clone());
         }
         if effects.changed || change != Change::None {
-            // Persist the task before issuing runtime commands, so that the daemon finds the task again after a crash
-            // between the two steps.
+            // Save the task to disk before issuing runtime commands. Otherwise, a crash could leave a container that
+            // the restarted daemon knows nothing about.
             outputs.push(Output::Persist(Box::new(StoredTask { task: controller.observed(), assigned })));
         }
         outputs.extend(effects.commands.into_iter().map(Output::Runtime));
@@ -236,7 +238,8 @@ enum Change {
     Status,
 }
 
-/// The error returned when an incremental update is based on a different set of assignments than the node has.
+/// The error returned when an incremental update to the assignments doesn't follow the last update that the node
+/// applied.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("assignments are out of sequence: they apply to set {applies_to}, but this node has {have:?}")]
 pub(crate) struct OutOfSequence {

@@ -323,7 +323,7 @@ fn every_manager_is_tried_in_every_round() {
             now: Timestamp::from_secs(1_000),
         };
         let mut outputs = node.feed(Input::Restored(Vec::new()));
-        // No manager opens a session, so the agent keeps cycling through all of them.
+        // No manager accepts the session request, so the agent keeps trying each manager in turn.
         outputs.extend(node.after(600));
         let attempts: Vec<&String> = outputs.iter().filter(|line| line.starts_with("connect")).collect();
         assert!(attempts.len() > 50, "{attempts:?}");

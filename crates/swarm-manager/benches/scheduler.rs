@@ -1,9 +1,10 @@
 //! Measures how long the scheduler takes to place tasks, from 1k nodes and 1k tasks up to 100k nodes and 1M tasks.
 //!
 //! `cargo bench -p swarm-manager --bench scheduler` prints a table followed by one JSON object per line. Only placement
-//! is timed. Creating the nodes and tasks is excluded, as is the Raft log that placements go through in a real cluster.
+//! is timed. The times don't include creating the nodes and tasks, or writing the placements to the Raft log as a real
+//! cluster would.
 
-// The crate itself must not read the clock, but a benchmark has to.
+// Reading the clock is disallowed in this crate, but a benchmark needs to measure time.
 #![allow(clippy::disallowed_methods)]
 
 use std::io::Write;
@@ -35,11 +36,12 @@ const CASES: [Case; 7] = [
     case(100_000, 1_000_000),
 ];
 
-/// The number of runs per case. The fastest is reported, because slower runs only add noise from other load.
+/// The number of runs per case. Only the fastest run is reported, because it was the least disturbed by other programs
+/// on the machine.
 const RUNS: usize = 3;
 
 fn main() -> std::io::Result<()> {
-    // `cargo test` runs benchmarks once in debug mode with `--test`, which isn't worth measuring.
+    // Skip the benchmark under `cargo test`, which passes `--test`, because timing a debug build isn't useful.
     if std::env::args().any(|arg| arg == "--test") {
         return Ok(());
     }

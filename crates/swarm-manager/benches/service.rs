@@ -1,10 +1,10 @@
-//! Measures the time from a service creation request until all of its tasks are assigned and committed.
+//! Measures the time from a service creation request until all of the service's tasks are assigned and committed.
 //!
 //! Run `cargo bench -p swarm-manager --bench service`, adding `-- NODES TASKS` for a single case. The benchmark covers
 //! everything that a single-manager cluster does, including the Raft log and the store, except that disk writes
-//! complete instantly. Delays that the manager requests are added to the time.
+//! complete instantly. When the manager waits for a timer, the length of that wait is added to the measured time.
 
-// The crate itself must not read the clock, but a benchmark has to.
+// Reading the clock is disallowed in this crate, but a benchmark needs to measure time.
 #![allow(clippy::disallowed_methods, clippy::unwrap_used)]
 
 use std::time::{Duration, Instant};
@@ -21,7 +21,7 @@ const CASES: [(u64, u64); 4] = [(1_000, 1_000), (1_000, 10_000), (1_000, 100_000
 const BATCH_SIZE: u64 = 1_000;
 
 fn main() {
-    // `cargo test` runs benchmarks once in debug mode with `--test`, which isn't worth measuring.
+    // Skip the benchmark under `cargo test`, which passes `--test`, because timing a debug build isn't useful.
     if std::env::args().any(|arg| arg == "--test") {
         return;
     }

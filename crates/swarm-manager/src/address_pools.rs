@@ -10,8 +10,8 @@ use crate::subnet::first_free_subnet;
 /// The prefix length of IPv6 subnets, regardless of the swarm's IPv4 setting.
 pub(crate) const IPV6_PREFIX: u8 = 64;
 
-/// The longest allowed prefix length. A smaller subnet would only have room for the addresses that the swarm itself
-/// needs.
+/// The longest allowed prefix length. A smaller subnet would have no addresses left for tasks after the swarm has
+/// reserved its own.
 const MAX_SUBNET_SIZE: u32 = 29;
 
 /// Validates the `--default-addr-pool` and `--default-addr-pool-mask-length` options of `docker swarm init`, using

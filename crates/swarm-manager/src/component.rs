@@ -10,9 +10,9 @@ use crate::store::{Event, Store, StoreAction};
 /// event, and [`tick`](Self::tick) whenever the deadline from [`poll_timeout`](Self::poll_timeout) passes. It calls
 /// [`poll_actions`](Self::poll_actions) after any of these, unless the component already has a proposal in flight.
 ///
-/// `handle` should only mark the affected objects, and `poll_actions` should decide by reading the store. A component
-/// isn't notified when an action is rejected as stale (see [`StoreAction`]). Instead, the event that made the action
-/// stale marks the object again.
+/// `handle` should only record which objects need attention, and `poll_actions` should read the store to decide what to
+/// do. A component isn't notified when an action is rejected because its object has changed (see [`StoreAction`]). It
+/// doesn't need to be, because that change produces an event, so the component looks at the object again.
 pub trait Component {
     /// Returns a short name for logs, such as `scheduler`.
     fn name(&self) -> &'static str;
@@ -43,6 +43,7 @@ pub trait Component {
 /// The maximum number of actions in one proposal.
 ///
 /// A component with more actions returns the first batch and is polled again after that batch is applied. SwarmKit
-/// allows 200 changes per transaction, each carrying a whole task. Our limit is higher for two reasons: similar actions
-/// are stored compactly in the Raft log, and each proposal costs a scan of all nodes and a disk write.
+/// allows only 200 changes per transaction, but each of its changes contains a whole task. Our Raft log stores similar
+/// actions compactly, so our limit can be higher. Large batches are also faster, because each proposal costs a scan of
+/// all nodes and a disk write.
 pub const MAX_ACTIONS: usize = 4_000;

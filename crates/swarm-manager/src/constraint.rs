@@ -1,8 +1,9 @@
 //! Parses placement constraints such as `node.role == manager` and matches them against nodes.
 //!
-//! The control API uses this module to reject invalid constraints, the scheduler to filter nodes, and the orchestrators
-//! to evict tasks from nodes that no longer match. Comparisons ignore ASCII case and match the whole value. A value
-//! that a node lacks compares as the empty string, so `==` fails and `!=` succeeds. An unknown key matches no node.
+//! The control API uses this module to reject invalid constraints. The scheduler uses it to filter nodes, and the
+//! orchestrators use it to evict tasks from nodes that no longer match. Comparisons ignore ASCII case and match the
+//! whole value. If a node has no value for a key, such as a missing label, the value is taken to be empty, so `==`
+//! fails and `!=` succeeds. A constraint with an unknown key matches no node.
 
 use std::net::IpAddr;
 
@@ -113,7 +114,7 @@ pub fn all_match(constraints: &[Constraint], node: &Node) -> bool {
 impl Key {
     fn parse(text: &str) -> Self {
         let lower = text.to_ascii_lowercase();
-        // The prefix is case-insensitive, but the label name isn't.
+        // A prefix such as `node.labels.` is case-insensitive, but the label name after it is case-sensitive.
         let label = |prefix: &str| lower.starts_with(prefix).then(|| text[prefix.len()..].to_owned());
         match lower.as_str() {
             "node.id" => Self::Id,

@@ -18,7 +18,8 @@ pub(crate) fn matches_constraints(spec: &TaskSpec, node: &Node) -> bool {
 /// Returns whether a task must be replaced to match its service's spec.
 ///
 /// A new spec version alone doesn't require a replacement, because changing a service's labels or replica count doesn't
-/// affect its tasks. Neither does changing the placement, as long as the task's node satisfies the new constraints.
+/// affect its tasks. A change to the placement settings doesn't require one either, as long as the task's node
+/// satisfies the new constraints.
 pub(crate) fn is_dirty(service: &Service, task: &Task, store: &Store) -> bool {
     if task.spec_version == service.spec_version {
         return false;

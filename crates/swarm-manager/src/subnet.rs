@@ -29,7 +29,7 @@ pub(crate) fn first_free_subnet(pool: Cidr, size: u8, used: &[Cidr]) -> Option<C
     }
     let mut candidate = Cidr::new(pool.network().address, size)?;
     while let Some(blocker) = used.iter().find(|used| used.overlaps(candidate)) {
-        // One of the two subnets contains the other, so skip past the larger one.
+        // Overlapping subnets are always nested, so continue the search after the end of the larger subnet.
         let next = numbers(candidate).1.max(numbers(*blocker).1).checked_add(1)?;
         if next > numbers(pool).1 {
             return None;

@@ -176,7 +176,8 @@ fn absent_in_content(parent: Option<&str>, field: &str) -> String {
     absent(parent.unwrap_or("*template.PayloadContext"), field)
 }
 
-/// Returns Docker's error message for a missing field, which includes the Go type of its parent.
+/// Returns Docker's error message for a template that refers to a nonexistent field. The message names the Go type in
+/// which the field was looked up.
 fn absent(parent: &str, field: &str) -> String {
     let kind = match parent {
         "Labels" => return format!("map has no entry for key {field:?}"),

@@ -91,7 +91,7 @@ impl From<IpNet> for Cidr {
     }
 }
 
-/// A prefix that is longer than the address is treated as a single address.
+/// If the prefix length exceeds the number of bits in the address, the result is a single-address network.
 impl From<Cidr> for IpNet {
     fn from(cidr: Cidr) -> Self {
         Self::new(cidr.address, cidr.prefix).unwrap_or_else(|_| cidr.address.into())

@@ -136,9 +136,9 @@ pub struct RootRotation {
     pub public_key: Vec<u8>,
     /// The digest of the old root certificate.
     pub replaces: String,
-    /// The join tokens that take effect when the rotation completes. Their secret parts must be new. The only other
-    /// part of a token is the root certificate's digest, which is public, so anyone with an old token could otherwise
-    /// derive the new token.
+    /// The join tokens that take effect when the rotation completes. They must contain new secrets. A token consists
+    /// only of a secret and the root certificate's public digest, so if the secrets were reused, anyone with an old
+    /// token could derive the new token.
     #[serde(default)]
     pub join_tokens: JoinTokens,
 }
@@ -178,8 +178,8 @@ pub struct Cluster {
     pub subnet_size: u32,
     /// The VXLAN port; default 4789.
     pub data_path_port: u32,
-    /// The revocation list: removed nodes and the expiry times of their certificates. Managers reject these
-    /// certificates even though they haven't expired yet.
+    /// The revocation list: the IDs of removed nodes, each with the expiry time of the node's certificate. Managers
+    /// reject these nodes' certificates even before they expire.
     #[serde(default)]
     pub revoked_nodes: Vec<(NodeId, Timestamp)>,
 }

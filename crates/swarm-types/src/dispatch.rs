@@ -1,9 +1,9 @@
-//! The protocol between agents and the leader's dispatcher, which runs over mutual TLS.
+//! The protocol between agents and the leader's dispatcher. It runs over mutual TLS.
 //!
-//! An agent opens a session by describing its node. It then receives its full set of assignments
-//! ([`AssignmentsKind::Complete`]) followed by incremental changes, and it sends heartbeats and task statuses. The
-//! dispatcher answers a message for any session but the current one with [`DispatcherMessage::SessionInvalid`], and the
-//! agent opens a new session. Framing, encoding and retries are handled elsewhere.
+//! An agent opens a session by describing its node. The agent then receives its full set of assignments
+//! ([`AssignmentsKind::Complete`]) followed by incremental changes, and it sends heartbeats and task statuses. If a
+//! message doesn't belong to the current session, the dispatcher responds with [`DispatcherMessage::SessionInvalid`],
+//! and the agent opens a new session. Framing, encoding and retries are handled elsewhere.
 
 use std::time::Duration;
 
@@ -60,8 +60,8 @@ pub enum DispatcherMessage {
         heartbeat_period: Duration,
         /// The root certificate to trust, in PEM.
         trust_root: String,
-        /// During a root CA rotation, the new CA's public key in DER. A node must renew its certificate if a different
-        /// CA issued it.
+        /// During a root CA rotation, the new CA's public key in DER. A node must renew its certificate unless the new
+        /// CA issued that certificate.
         #[serde(default)]
         issuer: Option<Vec<u8>>,
     },
@@ -113,7 +113,8 @@ pub enum AssignmentsKind {
 pub struct Assignments {
     /// Whether this message is complete or incremental.
     pub kind: AssignmentsKind,
-    /// The sequence number of the node's set of assignments after these changes. Numbering restarts with each session.
+    /// The sequence number that identifies the node's assignments once these changes are applied. Numbering restarts
+    /// with each session.
     pub results_in: u64,
     /// The changes. Dependencies are added before the tasks that need them and removed after those tasks.
     pub changes: Vec<AssignmentChange>,

@@ -73,7 +73,8 @@ pub struct ServiceBinding {
     pub ports: Vec<PortConfig>,
 }
 
-/// A container's attachment to a swarm network, with everything that its node advertises about it.
+/// A container's attachment to a swarm network, including everything that the container's node tells other nodes about
+/// the attachment.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SwarmAttachment {
     /// The network.
@@ -109,7 +110,8 @@ pub struct JoiningContainer {
     pub kind: EndpointKind,
     /// The container's networks, in interface order.
     pub attachments: Vec<(SwarmAttachment, String)>,
-    /// Whether the container accepts traffic immediately. This is `true` for a standalone container, which has no task
-    /// to wait for, and for a container that was already serving when the daemon rediscovered it.
+    /// Whether the container accepts traffic as soon as it is connected. This is `true` for a standalone container, and
+    /// for a container that was already serving traffic before the daemon restarted. Other containers accept traffic
+    /// only once their task is running.
     pub serving: bool,
 }

@@ -13,11 +13,12 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 /// The number of digits in a printed ID (`36^25 > 2^128`).
 pub const ID_DIGITS: usize = 25;
 
-/// The number of digits converted at a time using 64-bit arithmetic. A 128-bit division per digit is ten times slower.
+/// The number of base-36 digits that are converted at a time, so that the conversion can use 64-bit arithmetic. Using a
+/// 128-bit division for every digit would be ten times slower.
 const GROUP: usize = 12;
 const GROUP_VALUES: u128 = 36u128.pow(GROUP as u32);
 
-/// The ID of an object of kind `K`. It takes 16 bytes, and its numeric order matches the order of its text form.
+/// The ID of an object of kind `K`. An ID takes 16 bytes, and IDs sort in the same order as numbers and as text.
 pub struct Id<K> {
     bits: u128,
     kind: PhantomData<fn() -> K>,
@@ -53,7 +54,7 @@ ids! {
     SecretId, SecretKind, "secret";
     /// A config ID.
     ConfigId, ConfigKind, "config";
-    /// The cluster ID, which is also the organization in the swarm's certificates.
+    /// The cluster ID, which also appears in the organization (`O`) field of the swarm's certificates.
     ClusterId, ClusterKind, "cluster";
     /// The ID of an agent's dispatcher session.
     SessionId, SessionKind, "session";

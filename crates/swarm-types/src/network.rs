@@ -179,7 +179,7 @@ pub struct VirtualIp {
 /// The ports and virtual IPs allocated to a service.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct ServiceEndpoint {
-    /// The spec that this allocation was made for.
+    /// The endpoint spec that the ports and virtual IPs were allocated from.
     pub spec: EndpointSpec,
     /// The published ports, including dynamically assigned ones.
     pub ports: Vec<PortConfig>,

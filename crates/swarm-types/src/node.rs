@@ -172,7 +172,8 @@ pub struct Node {
     pub meta: Meta,
     /// The operator's specification.
     pub spec: NodeSpec,
-    /// The node's actual role. It changes to `spec.desired_role` when the node gets its next certificate.
+    /// The node's actual role. The leader changes it to `spec.desired_role`, but first removes a demoted manager from
+    /// the Raft group.
     pub role: NodeRole,
     /// The description that the node reports about itself. `None` until the node's first session.
     pub description: Option<NodeDescription>,

@@ -22,8 +22,8 @@ pub struct Version(pub u64);
 pub struct Meta {
     /// The index of the last change.
     pub version: Version,
-    /// The Raft index at which the object was created, or 0 if no index was recorded. Unlike `created_at`, this orders
-    /// objects by age even if the clock was set back.
+    /// The Raft index at which the object was created, or 0 if no index was recorded. Sorting by this index gives the
+    /// order of creation even if the clock was set back, whereas sorting by `created_at` doesn't.
     #[serde(default)]
     pub created: Version,
     /// When the object was created.

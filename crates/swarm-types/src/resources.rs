@@ -17,7 +17,7 @@ pub struct Resources {
     pub generic: Vec<GenericResource>,
 }
 
-/// A user-defined resource that the swarm tracks only by name.
+/// A user-defined resource, such as a GPU. The swarm counts the units but doesn't know what they are.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum GenericResource {
     /// A single named unit, such as `gpu=UUID1`.

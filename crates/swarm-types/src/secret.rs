@@ -105,6 +105,7 @@ pub struct ConfigReference {
     pub config_id: ConfigId,
     /// The config's name when the reference was created.
     pub config_name: String,
-    /// Where the config appears in the container, or `None` if only the runtime uses it (credential specs).
+    /// Where the config appears in the container, or `None` if the config isn't mounted because only the container
+    /// runtime reads it, as with a Windows credential spec.
     pub target: Option<FileTarget>,
 }

@@ -66,7 +66,8 @@ pub struct UpdateConfig {
     pub delay: Duration,
     /// What to do on failure.
     pub failure_action: FailureAction,
-    /// How long to monitor a task after it starts. A failure in this period counts against the update.
+    /// How long to monitor each updated task after it starts. If the task fails within this period, the failure counts
+    /// toward `max_failure_ratio`.
     pub monitor: Option<Duration>,
     /// The fraction of tasks that may fail, from 0 to 1.
     pub max_failure_ratio: f32,

@@ -337,7 +337,8 @@ pub const DEFAULT_RESTART_DELAY: Duration = Duration::from_secs(5);
 pub struct Placement {
     /// Constraints such as `node.role==manager`. A node must satisfy all of them.
     pub constraints: Vec<String>,
-    /// The labels over whose values tasks are spread, such as `node.labels.zone`, in order of precedence.
+    /// Preferences that spread tasks evenly over the values of a label, such as `node.labels.zone`. Earlier preferences
+    /// take precedence.
     pub preferences: Vec<PlacementPreference>,
     /// The platforms that the image supports. Empty means any platform.
     pub platforms: Vec<Platform>,
@@ -385,7 +386,8 @@ pub struct TaskSpec {
     /// The runtime: `container` or empty. Other runtimes are rejected.
     #[serde(default)]
     pub runtime: String,
-    /// If set, the task doesn't run `container`. It only reserves addresses on `networks` for a standalone container.
+    /// If set, this is a network attachment task. Instead of running a container, it only reserves addresses on
+    /// `networks` for an existing standalone container.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub attachment: Option<AttachmentSpec>,
 }
@@ -407,7 +409,8 @@ pub struct Task {
     pub meta: Meta,
     /// The service that owns the task, or `None` for a network attachment ([`TaskSpec::attachment`]).
     pub service_id: Option<ServiceId>,
-    /// The replica slot, starting at 1. Always 0 for global services.
+    /// The task's replica number (slot). Slots start at 1 for replicated services and at 0 for replicated jobs. Always
+    /// 0 for global services.
     pub slot: u64,
     /// The node that the task is assigned to. For global services, it is set when the task is created.
     pub node_id: Option<NodeId>,

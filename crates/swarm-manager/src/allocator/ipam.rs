@@ -20,8 +20,8 @@ pub(super) enum Owner {
     Node(NodeId),
 }
 
-/// A new leader picks its starting address from a range of at most this many free addresses. The limit keeps IPv6
-/// addresses short.
+/// A new leader resumes allocating addresses somewhere in a range of free addresses. Only this many addresses at the
+/// start of the range are considered, so that IPv6 addresses stay short when written out.
 const MAX_START_RANGE: u128 = 4096;
 
 /// The addresses of one subnet and their owners.
@@ -33,7 +33,7 @@ pub(super) struct Pool {
     last: u128,
     used: BTreeMap<u128, Owner>,
     /// The next address to try (the allocation cursor). Addresses are allocated round-robin so that a freed address
-    /// isn't reused immediately, because conntrack entries and DNS caches refer to the previous owner for a while.
+    /// isn't reused immediately. Conntrack entries and DNS caches may still refer to the address's previous owner.
     next: u128,
 }
 
@@ -71,19 +71,21 @@ impl Pool {
         self.used.entry(Cidr::number(address)).or_insert(owner);
     }
 
-    /// Moves the cursor past a newly allocated address.
+    /// Moves the allocation cursor (the next address to try) past a newly allocated address.
     ///
-    /// This is separate from `claim` because a node's addresses are claimed again whenever its attachments change, and
-    /// that must not rewind the cursor.
+    /// `claim` doesn't do this, because it is also called for a node's existing addresses whenever the node's
+    /// attachments change. Moving the cursor then would move it backward.
     pub fn advance_cursor(&mut self, address: IpAddr) {
         self.next = Cidr::number(address).wrapping_add(1);
     }
 
-    /// Moves the cursor to near the middle of the longest range of free addresses. Called when a new leader starts.
+    /// Moves the allocation cursor to near the middle of the longest range of free addresses. Called when a new leader
+    /// starts.
     ///
-    /// The new leader doesn't know where the previous leader's cursor was. The most recently freed addresses are close
-    /// to the most recently allocated addresses, and may still be in use on a node. `seed` gives each leader a
-    /// different position, because a short-lived leader may have allocated and freed addresses in the same range.
+    /// Recently freed addresses may still be in use on a node, but the new leader doesn't know which addresses those
+    /// are. They tend to be close to allocated addresses, so the middle of a free range is the safest place to start.
+    /// `seed` gives each leader a different position, in case a short-lived leader has just allocated and freed
+    /// addresses there.
     pub fn reposition_cursor(&mut self, seed: u64) {
         let size = self.last.saturating_sub(self.first).saturating_add(1);
         let taken: Vec<u128> =

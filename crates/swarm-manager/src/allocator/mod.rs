@@ -1,11 +1,13 @@
 //! Allocates swarm-wide resources: published ports, IP addresses, subnets and VXLAN IDs.
 //!
-//! The allocator moves a task from `NEW` to `PENDING` once its service's endpoint and its own addresses are allocated.
-//! The store is the only source of truth. The allocator keeps an index of it, which `start` rebuilds, so nothing can
-//! leak. Allocations in an in-flight proposal are tentative until the next call to `poll_actions`.
+//! The allocator moves a task from `NEW` to `PENDING` once the task's addresses and its service's endpoint are
+//! allocated. The store is the only source of truth. The allocator only keeps an index of the store's allocations, and
+//! `start` rebuilds that index, so nothing can leak. Allocations in an in-flight proposal are tentative until the next
+//! call to `poll_actions`.
 //!
-//! Each node has an address on the ingress network and on every network that its tasks use (`nodes`). Networks always
-//! have IPv4 addresses. If the spec also enables IPv6, then tasks, nodes and services get one address of each family.
+//! Each node has an address on the ingress network and on every network that its tasks use (see the `nodes` module).
+//! Networks always have IPv4 addresses. If a network's spec also enables IPv6, then tasks, nodes and services get one
+//! address of each family.
 
 mod ipam;
 mod networks;
@@ -37,13 +39,13 @@ pub struct Allocator {
     new_services: BTreeSet<ServiceId>,
     new_tasks: BTreeSet<TaskId>,
     new_nodes: BTreeSet<NodeId>,
-    /// Objects that couldn't be allocated. They are retried when something is freed or added.
+    /// Objects whose allocation failed. The allocator tries them again when a resource is freed or added.
     blocked_networks: BTreeSet<NetworkId>,
     blocked_services: BTreeSet<ServiceId>,
     blocked_tasks: BTreeSet<TaskId>,
     blocked_nodes: BTreeSet<NodeId>,
-    /// The objects in the last proposal. They are checked again in case the proposal was dropped. Tasks leave this
-    /// queue in order as their allocations are applied.
+    /// The objects in the allocator's last proposal. They are checked again in case Raft dropped the proposal. A task
+    /// is removed from the front of this queue when its allocation reaches the store.
     in_flight: VecDeque<ObjectId>,
 }
 
@@ -126,7 +128,7 @@ impl Allocator {
         }
     }
 
-    /// Requeues all blocked objects after something was freed or added.
+    /// Queues every object whose allocation failed for another attempt. Called after a resource was freed or added.
     fn retry_blocked(&mut self) {
         self.new_networks.append(&mut self.blocked_networks);
         self.new_services.append(&mut self.blocked_services);
@@ -456,8 +458,8 @@ impl Allocator {
             }
         }
         if awaits_allocation(new) {
-            // Retry the allocation unless the task's error message changed, because that change was made by the
-            // allocator itself.
+            // Retry the allocation, unless this update changed the task's error message. The allocator writes that
+            // message itself, so such an update is no reason to retry.
             if old.status.err == new.status.err {
                 self.blocked_tasks.remove(&new.id);
                 self.new_tasks.insert(new.id);
@@ -472,7 +474,7 @@ impl Allocator {
     }
 }
 
-/// Returns the error message for the status of a blocked task.
+/// Returns the error message to show in the status of a task whose allocation is blocked.
 fn explain(reason: &Blocked, store: &Store) -> String {
     match reason {
         Blocked::Port(PortError::Taken { port, holder }) => {
@@ -489,8 +491,8 @@ fn awaits_allocation(task: &Task) -> bool {
 
 /// Returns whether the service's endpoint matches its spec.
 ///
-/// A service that needs no ports or virtual IPs gets no endpoint. This avoids a second write right after the service is
-/// created, which would invalidate the version that a client has just read.
+/// A service that needs no ports or virtual IPs gets no endpoint. Storing an empty endpoint would change the service's
+/// version right after its creation, so an update from a client that had just read the service would be rejected.
 fn has_endpoint(service: &Service, store: &Store) -> bool {
     let Some(endpoint) = &service.endpoint else {
         let spec = service.spec.endpoint.as_ref();

@@ -116,8 +116,8 @@ impl Networks {
         self.pools.get_mut(&network)?.iter_mut().find(|pool| pool.subnet.contains(address))
     }
 
-    /// Clears the tentative address reservations after the last proposal was applied or dropped. If it was applied, its
-    /// addresses were already claimed when the store's events were handled.
+    /// Clears the tentative address reservations after the last proposal was applied or dropped. The addresses of an
+    /// applied proposal stay in use, because the allocator claimed them when they appeared in the store.
     pub fn settle(&mut self) {
         self.tentative.clear();
     }

@@ -1,8 +1,8 @@
-//! Allocates each node's load balancer addresses: one on the ingress network and one on each overlay network that its
-//! tasks use.
+//! Allocates each node's load balancer addresses: one on the ingress network and one on each overlay network that the
+//! node's tasks use.
 //!
-//! A node uses these as source addresses when it forwards connections made to virtual IPs, so that replies return
-//! through the same node.
+//! When a node forwards a connection from a virtual IP to a task, it uses its load balancer address as the source
+//! address, so that replies return through the same node.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -42,8 +42,8 @@ impl Allocator {
                     Some(existing) => existing.clone(),
                     None => match self.networks.allocate(network, &[]) {
                         Ok(addresses) => NetworkAttachment { network_id: network.id, addresses, aliases: Vec::new() },
-                        // The node's tasks still run, but they can't reach virtual IPs until the node has an address on
-                        // the network.
+                        // No address could be allocated for the node. Its tasks still run, but they can't reach virtual
+                        // IPs on this network until a retry succeeds.
                         Err(_) => {
                             self.blocked_nodes.insert(id);
                             continue;
@@ -60,9 +60,9 @@ impl Allocator {
     }
 }
 
-/// Returns the networks on which a node needs an address: the ingress network and the allocated overlay networks of its
-/// live tasks. Tasks of global services count even before they reach `ASSIGNED`, because their node is chosen when they
-/// are created.
+/// Returns the networks on which a node needs an address: the ingress network, and every allocated overlay network that
+/// a live task on the node uses. This includes tasks of global services that haven't reached `ASSIGNED` yet, because
+/// their node is already known.
 fn wanted(node: NodeId, store: &Store) -> Vec<&Network> {
     let tasks = store.node_tasks(node).filter(|task| !task.status.state.is_terminal());
     let task_networks: BTreeSet<NetworkId> =

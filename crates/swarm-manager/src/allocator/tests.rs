@@ -321,7 +321,8 @@ fn a_new_leader_does_not_reuse_recently_freed_addresses() {
     }
 }
 
-/// A node's addresses are claimed again whenever its attachments change. That must not rewind the allocation cursor.
+/// The allocator claims a node's addresses again whenever the node's attachments change. Doing so must not change which
+/// address is allocated next.
 #[test]
 fn a_node_change_does_not_rewind_the_address_cursor() {
     let (front, back) = (network(2, "front"), network(3, "back"));
@@ -343,7 +344,8 @@ fn a_node_change_does_not_rewind_the_address_cursor() {
     assert_ne!(run(&mut swarm, 4, &web), freed);
 }
 
-/// Regression test for simulator seed 215, where a task was given a virtual IP that other tasks were still serving on.
+/// Regression test for simulator seed 215, where a virtual IP was reallocated as a task's address while other tasks
+/// were still serving traffic for that virtual IP.
 #[test]
 fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
     for removed in [false, true] {

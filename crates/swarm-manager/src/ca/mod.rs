@@ -1,8 +1,8 @@
 //! The I/O-free part of the certificate authority: join tokens, the roles that they grant, and the unlock key format.
 //!
-//! A token has the form `SWMTKN-1-<digest>-<secret>`. The digest pins the root certificate for the joining node. The
-//! secret proves to the managers that the node may join, and determines its role. The I/O layer generates secrets and
-//! signs certificates, using a cryptographic random source.
+//! A token has the form `SWMTKN-1-<digest>-<secret>`. The joining node uses the digest to verify the swarm's root
+//! certificate. The secret proves to the managers that the node may join, and determines the node's role. The I/O layer
+//! generates secrets and signs certificates, using a cryptographic random source.
 
 mod rotation;
 

@@ -1,9 +1,10 @@
 //! Confirms with the other Raft members that this member is still the leader.
 //!
-//! A partitioned leader doesn't know that it has been replaced. When a leader must give an authoritative answer without
-//! appending to the log, it sends heartbeats that carry a serial number (the `raft` crate's read index). This module
-//! counts the responses itself, because the `raft` crate waits for a majority, and that majority may depend on the
-//! member that is waiting for the answer.
+//! A partitioned leader doesn't know that it has been replaced. Before a leader answers a request without appending to
+//! the log, it therefore sends heartbeats that carry a serial number (the `raft` crate's read index) and waits for
+//! responses. The `raft` crate would wait for a majority. However, the request may come from a member that can't
+//! respond until it has its answer, and there may be no majority without that member. This module therefore counts the
+//! responses itself.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +12,8 @@ use raft::eraftpb::{Message, MessageType};
 
 use super::{Consensus, ConsensusError};
 
-/// A pending leadership check and the members that responded in the same term.
+/// A pending check that this member is still the leader, with the members that have confirmed it during the check's
+/// term.
 #[derive(Debug)]
 pub(super) struct Confirmation {
     serial: u64,
@@ -30,8 +32,8 @@ impl Consensus {
         self.advance()
     }
 
-    /// Resends the pending leadership check. Called on every tick, because the `raft` crate stops resending once any
-    /// majority has responded.
+    /// Resends the pending leadership check. This is called on every tick, because the `raft` crate stops resending
+    /// once any majority has responded, even if the check still needs more responses.
     pub(super) fn resend_confirmation(&mut self) {
         let term = self.term();
         if let Some(check) = self.confirmation.as_ref().filter(|check| check.term == term) {
@@ -49,9 +51,9 @@ impl Consensus {
         };
         let known = |id: &&u64| **id != except && self.members.contains_key(id);
         let others = check.responders.iter().filter(known).count();
-        // Another leader needs a majority of the n members. Besides the vote of `except`, that takes at least n / 2
-        // votes from the n - 2 members that are neither this member nor `except`. If (n - 1) / 2 of those members have
-        // responded, too few remain to elect another leader.
+        // A rival leader would need votes from a majority of the n members. Even if member `except` voted for it, the
+        // rival would need n / 2 more votes from the n - 2 members other than this member and `except`. Once (n - 1) /
+        // 2 of those members have confirmed this leader, too few remain to elect a rival.
         let enough = others >= (self.members.len().saturating_sub(1)) / 2;
         let confirmed = enough && self.is_leader() && check.term == self.term();
         if confirmed {

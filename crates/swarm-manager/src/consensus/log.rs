@@ -106,7 +106,7 @@ impl Storage for Log {
 
     fn snapshot(&self, request_index: u64, to: u64) -> raft::Result<Snapshot> {
         let meta = self.snapshot.get_metadata();
-        // Don't send a snapshot that doesn't list the follower as a member, because the follower would ignore it.
+        // Send the snapshot only if it lists the follower as a member, because the follower would otherwise ignore it.
         if meta.index == 0 || meta.index < request_index || !meta.get_conf_state().voters.contains(&to) {
             return Err(Error::Store(StorageError::SnapshotTemporarilyUnavailable));
         }

@@ -186,9 +186,9 @@ pub enum ConsensusError {
         /// The decoder's error message.
         reason: String,
     },
-    /// The disk is missing log entries that this member has acknowledged. The member must stop participating in Raft,
-    /// because it has also lost the record of its votes. Raft requires both the log and the votes to be on stable
-    /// storage (Ongaro and Ousterhout, section 5.2).
+    /// This member's disk is missing log entries that the member once acknowledged. The member must stop participating
+    /// in Raft, because it has also lost the record of its votes and could vote twice in one term. Raft requires both
+    /// the log and the votes to be on stable storage (Ongaro and Ousterhout, section 5.2).
     #[error(
         "this manager's Raft log ends at entry {last}, but it previously acknowledged entry {committed}: its disk is \
          damaged or was restored from an older copy. Run \"docker node demote\" and then \"docker node promote\" \
@@ -220,8 +220,8 @@ pub struct Consensus {
     /// timeout. See [`Self::campaign_early`].
     early_campaign_ticks: usize,
     applied: (u64, u64),
-    // This member's own proposals and their terms, by log index. They are kept so that they can be applied without
-    // decoding their log entries.
+    // The proposals that this member made, with their terms, by log index. Keeping them avoids decoding their log
+    // entries when they are committed.
     proposed: BTreeMap<u64, (u64, Box<Proposal>)>,
     snapshot_interval: u64,
     old_snapshots: u64,
@@ -229,7 +229,7 @@ pub struct Consensus {
     messages: VecDeque<(u64, Vec<u8>)>,
     committed: VecDeque<Committed>,
     persist: VecDeque<Persist>,
-    // Messages that can be sent once the write with the given number is on disk.
+    // Messages that are waiting for a disk write to complete, grouped by the sequence number of that write.
     held: VecDeque<(u64, Vec<Message>)>,
     // For each member that hasn't acknowledged a snapshot, the number of ticks since the snapshot was sent.
     snapshots_sent: BTreeMap<u64, usize>,
@@ -242,10 +242,11 @@ pub struct Consensus {
 
 /// The maximum size of a Raft message, which limits how many entries are batched.
 pub const MAX_MESSAGE_BYTES: u64 = 1024 * 1024;
-/// For this many ticks after a restart, only the former leader asks for votes.
+/// For this many ticks after a restart, only the member that was the leader before the restart may start an election.
 const HEAD_START_TICKS: usize = 2;
 
-/// The first log index. The bootstrap state is stored there as a snapshot, so new members always start from a snapshot.
+/// The first log index. A new swarm's initial state is stored as a snapshot at this index, so a new member always
+/// receives a snapshot first.
 pub const FIRST_INDEX: u64 = 1;
 
 impl Consensus {
@@ -292,7 +293,8 @@ impl Consensus {
             .collect::<Result<Vec<_>, _>>()?;
         log.append(&entries);
         let last = raft::Storage::last_index(&log).unwrap_or(applied.0);
-        // A commit index beyond the end of the log means that committed entries were lost, so clamp it to the log.
+        // If committed entries were lost from the disk, the commit index points past the end of the log. Lower it to
+        // the index of the last entry.
         log.hard_state.commit = log.hard_state.commit.min(last);
         let election_tick = usize::try_from(spec.election_tick).unwrap_or(10).max(2);
         let config = Config {
@@ -400,10 +402,10 @@ impl Consensus {
 
     /// Starts an election shortly after a restart instead of waiting for a full election timeout.
     ///
-    /// If the whole cluster was shut down, there is no leader to wait for. The election starts with a pre-vote, so it
-    /// can't disrupt an existing leader, and members skip ticks at random to avoid split votes. A member whose last
-    /// vote was for itself was probably the leader. That member gets a head start and campaigns on every tick, so a
-    /// restarted swarm keeps its leader.
+    /// This speeds up recovery after the whole cluster was shut down, when there is no leader. If there is a leader,
+    /// the election can't disrupt it, because the election starts with a pre-vote. Each member skips random ticks to
+    /// avoid split votes. The exception is a member whose last vote was for itself, because it was probably the leader.
+    /// That member starts earlier and tries on every tick, so a restarted swarm keeps its leader.
     fn campaign_early(&mut self) -> Result<(), ConsensusError> {
         if self.early_campaign_ticks == 0 {
             return Ok(());
@@ -430,8 +432,8 @@ impl Consensus {
         if raft::raw_node::is_local_msg(message.get_msg_type()) || message.to != self.raft_id() {
             return Err(ConsensusError::Raft("unexpected message".to_owned()));
         }
-        // A heartbeat's commit index never exceeds the last entry that the receiver acknowledged. If this member
-        // doesn't have that entry, it has lost data, and the `raft` crate would panic.
+        // A leader only sends a commit index that this member has acknowledged. If the index in a heartbeat is past the
+        // end of the log, this member has lost data. Check for that here, because the `raft` crate would panic.
         let last = self.raw.raft.raft_log.last_index();
         let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
         if is_heartbeat && message.term >= self.raw.raft.term && message.commit > last {
@@ -445,8 +447,8 @@ impl Consensus {
         self.advance()
     }
 
-    /// Reports that a message to a member wasn't delivered. This stops pipelining entries to that member, and causes
-    /// any pending snapshot to be resent.
+    /// Reports that a message to a member wasn't delivered. The leader then stops pipelining entries to that member,
+    /// and resends any snapshot that the member hasn't acknowledged.
     pub fn unreachable(&mut self, raft_id: u64) {
         self.raw.report_unreachable(raft_id);
         if self.snapshots_sent.remove(&raft_id).is_some() {
@@ -474,8 +476,8 @@ impl Consensus {
             return Err(ConsensusError::NotLeader);
         }
         self.raw.propose(Vec::new(), encode(&proposal)?).map_err(raft_error)?;
-        // The leader appends the entry immediately. Record its term so that we can tell if a later leader overwrites
-        // the entry.
+        // The proposal is now the last entry in the log. Record its term so that we can tell if a later leader
+        // overwrites the entry.
         let index = self.raw.raft.raft_log.last_index();
         self.proposed.insert(index, (self.term(), Box::new(proposal)));
         self.advance()
@@ -554,7 +556,8 @@ impl Consensus {
         self.advance()
     }
 
-    /// Reports the applied index to the `raft` crate. A received snapshot counts only once it is on disk.
+    /// Tells the `raft` crate which entries have been applied. Does nothing while a snapshot from the leader is still
+    /// being written to disk.
     fn report_applied(&mut self) {
         if self.snapshot_unwritten.is_none() {
             self.raw.advance_apply_to(self.applied.0);

@@ -1,8 +1,9 @@
 //! Creates a single-member Raft group from one member's disk state, to recover from a permanent loss of quorum
 //! (`--force-new-cluster`).
 //!
-//! Every log entry is kept, even if this member doesn't know whether the entry was committed. A user may have been told
-//! that the write succeeded, and this member would have committed the entry if it had been elected leader.
+//! Every log entry is kept, even if this member doesn't know whether the entry was committed, because a user may have
+//! been told that the write succeeded. Keeping the entry is safe: this member would also have committed it after
+//! winning a normal election.
 
 use std::collections::BTreeSet;
 

@@ -248,8 +248,8 @@ fn a_malformed_message_changes_nothing() {
 
 #[test]
 fn leadership_is_confirmed_once_no_other_majority_is_possible() {
-    // Each case gives the group size and the number of responses needed to confirm leadership, not counting the member
-    // that is waiting for the confirmation.
+    // Each case gives the size of the Raft group and the number of responses needed to confirm leadership. A response
+    // from the member that asked for the confirmation doesn't count.
     for (members, others) in [(2, 0), (3, 1), (4, 1), (5, 2)] {
         let mut cluster = Cluster::single_member();
         (2..=members).for_each(|id| cluster.add(id));
@@ -307,7 +307,7 @@ fn forcing_a_new_cluster_keeps_every_entry_on_disk() {
     (1..=7).for_each(|serial| cluster.propose(serial));
     cluster.members.remove(&2);
     cluster.members.remove(&3);
-    // This entry reaches member 1's disk but not a majority.
+    // This entry is written to member 1's disk but is never committed, because the other members are offline.
     cluster.propose(8);
     assert_eq!(cluster.applied[&1].last(), Some(&7));
 
@@ -326,7 +326,7 @@ fn forcing_a_new_cluster_keeps_every_entry_on_disk() {
     assert_eq!(alone.members(), &BTreeMap::from([(1, member(1))]));
     assert_eq!([1, 2, 3, 4].map(|id| alone.has_left_behind(id)), [false, true, true, false]);
 
-    // A new member also learns which members were dropped.
+    // A member that joins later also learns which members `--force-new-cluster` dropped.
     cluster.add(4);
     assert!(cluster.members[&4].has_left_behind(2));
 }

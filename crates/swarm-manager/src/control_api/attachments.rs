@@ -1,7 +1,8 @@
 //! Attaches standalone containers to swarm networks (`docker run --network`, `docker network connect`).
 //!
-//! Each attachment is a task that has no service and only holds addresses, like SwarmKit's network attachment task. A
-//! node may only make these requests for itself. The layer that authenticates the node's certificate enforces this.
+//! Each attachment is stored as a task that has no service and only holds addresses, like SwarmKit's network attachment
+//! task. A node may attach and detach only its own containers. That rule is enforced by the layer that authenticates
+//! the node's certificate.
 
 use std::net::IpAddr;
 use std::sync::Arc;
@@ -49,7 +50,7 @@ pub(super) fn attach(
         }
     }
     let existing: Vec<&Arc<Task>> = store.node_tasks(node).filter(|task| task.spec.attachment.is_some()).collect();
-    // The request must be idempotent, because the response to an earlier attempt may have been lost.
+    // Reuse an existing attachment, because a node repeats its request if the first response was lost.
     let same = existing.iter().find(|task| {
         let same_container = task.spec.attachment.as_ref().is_some_and(|a| a.container_id == container_id);
         let same_network = task.spec.networks.iter().any(|config| config.target == network.id.to_string());

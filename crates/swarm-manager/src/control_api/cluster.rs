@@ -20,7 +20,8 @@ const REVOKED_GRACE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The maximum heartbeat period. A larger value is almost certainly a mistake in the unit.
 const MAX_HEARTBEAT: Duration = Duration::from_secs(24 * 3600);
 
-/// Returns the cluster with its keys redacted. Join tokens are included, because managers may display them.
+/// Returns the cluster object with its keys redacted. Join tokens aren't redacted, because users can ask a manager to
+/// show them.
 pub(super) fn get(store: &Store) -> Result<Decision, ControlError> {
     let mut cluster = Cluster::clone(stored(store)?);
     cluster.root_ca.key = SecretString::default();
@@ -77,8 +78,8 @@ pub(super) fn update(
         cluster.unlock_key = Some(EncryptionKey { subsystem: "unlock".to_owned(), key, lamport_time });
     }
     if let Some(root) = new_root {
-        // Reject a root CA certificate that was generated to replace an outdated root CA. This happens if the manager
-        // that generated it didn't know yet that the previous rotation had completed.
+        // Reject the new root certificate if it was generated to replace a root CA other than the current one. This
+        // happens if the manager that generated it hadn't yet learned that the previous rotation was complete.
         if root.replaces != current.root_ca.digest {
             return Err(out_of_sequence());
         }

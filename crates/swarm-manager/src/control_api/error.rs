@@ -52,8 +52,8 @@ pub(super) fn name_taken(holder: ObjectId, name: &str) -> ControlError {
     }
 }
 
-/// Converts a rejection by the store into an error for the client. The store rejects a request's actions if the store's
-/// contents changed after the request was validated but before the actions were applied.
+/// Builds the error for a client whose request was rejected by the store. This happens if the store changed after the
+/// request was validated but before the request's actions were applied.
 pub fn refusal(request: &ControlRequest, refused: &Refused) -> ControlError {
     match refused {
         Refused::Stale { .. } | Refused::Backwards { .. } => out_of_sequence(),
@@ -67,7 +67,8 @@ pub fn refusal(request: &ControlRequest, refused: &Refused) -> ControlError {
 }
 
 impl ControlRequest {
-    /// Returns the kind of the existing object that the request targets, and its name as the user typed it.
+    /// Returns the kind and name of the existing object that the request targets. The name is exactly as the user typed
+    /// it.
     fn target(&self) -> Option<(&'static str, &str)> {
         Some(match self {
             Self::GetNode(name) | Self::UpdateNode { node: name, .. } | Self::RemoveNode { node: name, .. } => {

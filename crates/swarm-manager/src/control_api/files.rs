@@ -57,8 +57,8 @@ pub(super) fn update_secret(
     spec: &SecretSpec,
 ) -> Result<Decision, ControlError> {
     let current = lookup::secret(store, text)?;
-    // Secrets are returned without their values, so a client that reads a secret and sends it back submits an empty
-    // value. Don't treat that as a change to the value.
+    // Treat an empty value as unchanged. Reading a secret never returns its value, so a client that reads, edits and
+    // resubmits a secret sends an empty value.
     let same_value = spec.data.0.is_empty() || spec.data == current.spec.data;
     only_labels_differ(&spec.annotations, &current.spec.annotations, same_value)?;
     if current.meta.version != version {

@@ -32,7 +32,7 @@ pub use messages::*;
 
 use crate::store::{Store, StoreAction};
 
-/// The leader's view of the Raft members and their reachability, which isn't in the store.
+/// The Raft members and their reachability, as seen by the leader. This information isn't in the store.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct ClusterView {
     /// All members, by node ID.

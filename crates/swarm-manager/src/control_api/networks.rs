@@ -70,8 +70,9 @@ pub(super) fn remove(store: &Store, text: &str) -> Result<Decision, ControlError
             return Err(precondition(format!("network {id} is in use by service {}", service.id)));
         }
     }
-    // Ignore tasks whose service was removed, because they are about to be shut down. `docker stack rm` removes the
-    // network right after the service, and in Docker the tasks are usually marked for shutdown by then.
+    // Ignore tasks whose service was removed, because they are about to be shut down. Otherwise, `docker stack rm`
+    // could fail, because it removes a network right after the services that use it. Docker has usually marked the
+    // tasks for shutdown by that point.
     let is_wanted = |task: &Task| task.service_id.is_none_or(|service| store.services().get(service).is_some());
     let uses = |task: &&Arc<Task>| {
         is_wanted(task)
@@ -140,8 +141,8 @@ fn daemon_error(kind: ControlErrorKind, message: impl Into<String>) -> ControlEr
 
 /// Validates a spec's IPAM options, first on their own and then against the other networks, using Docker's messages.
 ///
-/// SwarmKit accepts a network with an overlapping subnet but never allocates it, so its services wait forever. We
-/// reject such a network instead, as Docker does for node-local networks.
+/// SwarmKit accepts a network whose subnet overlaps another network's, but never allocates the new network, so services
+/// that use it wait forever. We reject such a network instead, as Docker does for node-local networks.
 fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     let none = IpamOptions::default();
     let ipam = spec.ipam.as_ref().unwrap_or(&none);

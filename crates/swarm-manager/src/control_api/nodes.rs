@@ -92,8 +92,8 @@ pub(super) fn remove(
     cluster.revoked_nodes.push((id, node.certificate.not_after));
 
     let mut actions = vec![StoreAction::Update(Object::Cluster(Arc::new(cluster)))];
-    // The removed node will never report on its tasks again. Mark the tasks as `ORPHANED` in the proposal that removes
-    // the node, so that no task is missed.
+    // The removed node will never report on its tasks again, so mark them as `ORPHANED`. Doing this in the same Raft
+    // proposal as the removal ensures that no task is missed.
     for task in store.node_tasks(id).filter(|task| !task.status.state.is_terminal()) {
         let status = TaskStatus {
             timestamp: now,

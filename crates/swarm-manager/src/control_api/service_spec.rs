@@ -18,8 +18,8 @@ const MAX_REPLICAS: u64 = 1_000_000;
 const MIN_NANO_CPUS: i64 = 1_000_000;
 const MIN_MEMORY: i64 = 4 * 1024 * 1024;
 
-/// The networks that exist locally on each node. A task can use such a network only if the swarm has a predefined
-/// network of the same name.
+/// The networks that exist locally on each node. A task can use one of them only if the swarm has a placeholder
+/// (predefined) network with the same name.
 const NODE_NETWORKS: [&str; 3] = ["bridge", "host", "none"];
 
 /// Validates a spec without consulting the store.
@@ -186,7 +186,7 @@ fn check_endpoint(endpoint: &EndpointSpec) -> Result<(), ControlError> {
         if port.target_port == 0 {
             return Err(invalid("EndpointSpec: a published port needs a target port between 1 and 65535"));
         }
-        // A dynamically assigned port can't conflict.
+        // Skip port 0, which requests a dynamically assigned port and therefore can't conflict with another port.
         if port.published_port != 0 && !published.insert((port.published_port, port.protocol)) {
             return Err(invalid("EndpointSpec: duplicate published ports provided"));
         }
@@ -274,7 +274,7 @@ pub(super) fn check_ports_free(
     Ok(())
 }
 
-/// Returns the ports for which the spec gives an explicit number.
+/// Returns the spec's published ports, except those whose numbers are assigned dynamically.
 fn ports(spec: &ServiceSpec) -> impl Iterator<Item = &PortConfig> {
     spec.endpoint.iter().flat_map(|endpoint| &endpoint.ports).filter(|port| port.published_port != 0)
 }

@@ -38,8 +38,8 @@ pub(super) fn create(
     }))))
 }
 
-/// Updates a service or rolls it back. Every spec change, including a rollback, increments the spec version, so that
-/// tasks created by a rollback can be distinguished from the original tasks.
+/// Updates a service or rolls it back. A rollback increments the spec version like any other change, so that the tasks
+/// it creates can be distinguished from older tasks with the same spec.
 pub(super) fn update(
     now: Timestamp,
     store: &Store,

@@ -79,8 +79,8 @@ pub(super) fn is_assigned(task: &Task, node: NodeId) -> bool {
     task.node_id == Some(node) && task.status.state >= TaskState::Assigned
 }
 
-/// Returns whether a task changed in a way that its agent needs to know about. The agent's own status reports don't
-/// count, because they must not be echoed back to it.
+/// Returns whether a task changed in a way that its agent needs to know about. Status changes that the agent itself
+/// reported don't count, because there is no need to send them back.
 pub(super) fn concerns_agent(old: &Task, new: &Task) -> bool {
     old.node_id != new.node_id
         || old.desired_state != new.desired_state

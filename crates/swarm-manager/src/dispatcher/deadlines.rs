@@ -1,4 +1,4 @@
-//! One deadline for each node, ordered by time.
+//! Tracks the dispatcher's next timeout for each node, ordered by time.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -9,8 +9,7 @@ use swarm_types::{NodeId, Timestamp};
 pub(super) enum DeadlineKind {
     /// The node has a session. It is marked down unless it sends a heartbeat by the deadline.
     Session,
-    /// The node was known to the previous leader. It is marked down unless it connects to the new leader by the
-    /// deadline.
+    /// The node hasn't connected since the leader changed. It is marked down unless it connects by the deadline.
     Unknown,
     /// The node is down, and its tasks are orphaned at the deadline.
     Down,

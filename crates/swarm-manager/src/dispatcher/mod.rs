@@ -33,8 +33,9 @@ use statuses::Statuses;
 /// The minimum heartbeat period, regardless of the settings. Docker accepts periods as short as a nanosecond.
 const MIN_PERIOD: Duration = Duration::from_millis(200);
 
-/// The maximum number of actions in one proposal. The limit is lower than for other components, because each node
-/// description or task status takes about a kilobyte in the Raft log and shares no data with the other actions.
+/// The maximum number of actions in one of the dispatcher's proposals. Other components have a higher limit, but the
+/// dispatcher's actions can't be stored compactly: each node description or task status takes about a kilobyte in the
+/// Raft log.
 const MAX_REPORTS: usize = 200;
 
 /// A node is marked down after this many heartbeat periods without a heartbeat.
@@ -74,7 +75,7 @@ pub struct Dispatcher {
     managers: Vec<ManagerPeer>,
     /// Nodes whose assignments need to be sent.
     dirty: BTreeSet<NodeId>,
-    /// The time at which `dirty` went from empty to non-empty.
+    /// When the oldest unsent change to a node's assignments was recorded in `dirty`.
     dirty_since: Option<Timestamp>,
     messages: VecDeque<(NodeId, DispatcherMessage)>,
 }
@@ -159,8 +160,8 @@ impl Dispatcher {
         self.sessions.len()
     }
 
-    /// Returns the nodes that haven't reconnected since the leader changed and still have time to do so. These nodes
-    /// only have the previous leader's list of managers.
+    /// Returns the nodes that haven't reconnected since the leader changed and haven't timed out yet. Their lists of
+    /// managers may be out of date, because the lists came from the previous leader.
     pub fn awaited(&self) -> impl Iterator<Item = NodeId> {
         self.deadlines.nodes_with(DeadlineKind::Unknown)
     }
@@ -304,8 +305,9 @@ impl Dispatcher {
                 node.manager_status.is_some()
             }
             Event::Updated { old: Object::Node(old), new: Object::Node(new) } => {
-                // Detect a node that was marked down by something other than the dispatcher. If the dispatcher had made
-                // the change, the node would still be in `node_statuses`.
+                // Check whether something other than the dispatcher, such as a `LoseNode` request, marked the node as
+                // down. The dispatcher's own changes can be recognized because they are still listed in
+                // `node_statuses`.
                 let lost = old.status.state != NodeState::Down && new.status.state == NodeState::Down;
                 if lost && !self.node_statuses.contains_key(&new.id) {
                     self.down(now, new.id, &new.status.message, store);
@@ -316,7 +318,7 @@ impl Dispatcher {
                     self.send_session_info(new.id, store);
                 }
                 if attached && self.sessions.contains_key(&new.id) {
-                    // The node's assigned networks depend on its attachments.
+                    // The node's attachments determine which networks it needs, so update its assignments.
                     self.dirty.insert(new.id);
                     self.dirty_since.get_or_insert(now);
                 }
@@ -402,8 +404,8 @@ impl Component for Dispatcher {
                 }
             }
             Object::Network(_) | Object::Secret(_) | Object::Config(_) => {
-                // Recheck the assignments of every connected node, because networks, secrets and configs rarely change
-                // and checking a node is cheap.
+                // When a network, secret or config changes, recheck the assignments of every connected node. Finding
+                // only the affected nodes isn't worthwhile, because such changes are rare and the check is cheap.
                 if !matches!(event, Event::Created(_)) {
                     self.dirty.extend(self.sessions.keys().copied());
                     self.dirty_since.get_or_insert(now);
@@ -431,7 +433,8 @@ impl Component for Dispatcher {
             return Vec::new();
         }
         let mut actions = Vec::new();
-        // Drop the statuses that have reached the store, and propose the rest, including any whose proposal was lost.
+        // Forget the node statuses that are now in the store, and propose the rest. This also retries statuses from a
+        // proposal that Raft dropped.
         self.node_statuses.retain(|id, status| {
             let due = store.nodes().get(*id).is_some_and(|node| node.status != *status);
             if due {

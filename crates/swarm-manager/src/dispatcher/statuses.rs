@@ -31,7 +31,8 @@ impl Statuses {
     ) -> Vec<(NodeId, TaskId, TaskState)> {
         let mut settled = Vec::new();
         for (id, mut status) in reported {
-            // Only managers may set `ORPHANED` or a state below `ACCEPTED`.
+            // An agent may only report states from `ACCEPTED` onward, and never `ORPHANED`. The managers set the other
+            // states.
             let valid = status.state > TaskState::Assigned && status.state < TaskState::Orphaned;
             let owns_task = store
                 .tasks()

@@ -1,5 +1,5 @@
-//! The components that run on the leader. They are all driven through the `Component` trait, but the dispatcher is also
-//! kept in a separate field because it handles agent messages.
+//! The control plane components that run on the leader. The manager drives all of them through the `Component` trait.
+//! The dispatcher has its own field, because the manager also passes agent messages to it.
 
 use swarm_types::IdSource;
 

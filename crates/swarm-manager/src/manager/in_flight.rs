@@ -1,4 +1,5 @@
-//! Tracks in-flight proposals, their proposers and the requests that are waiting for them.
+//! Tracks each Raft proposal that hasn't been applied yet: which part of the manager made it, and which request is
+//! waiting for it.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +48,8 @@ impl InFlight {
         self.requests.insert(id, (request, pending));
     }
 
-    /// Marks a proposal as applied, which unblocks its proposer. Returns the request to answer, if any.
+    /// Marks a proposal as applied, so that its proposer can make another. Returns the request that was waiting for the
+    /// proposal, if any.
     pub fn settled(&mut self, id: ProposalId) -> Option<(RequestId, Pending)> {
         self.last.retain(|_, last| *last != id);
         self.requests.remove(&id)

@@ -10,8 +10,8 @@ use crate::store::ProposalId;
 #[derive(Debug, Default)]
 pub(super) struct MemberChanges {
     pub waiting: VecDeque<MemberChange>,
-    /// The request ID and Raft ID of a manager that is rejoining the Raft group. The request is answered once the local
-    /// manager has confirmed that it is still the leader.
+    /// The request ID and Raft ID of a manager that has repeated its request to join the Raft group. This manager
+    /// answers the request after confirming that it is still the leader.
     pub confirming: Option<(ProposalId, u64)>,
 }
 
@@ -72,12 +72,13 @@ impl Manager {
     }
 }
 
-/// Returns the existing Raft ID of a manager that asks to join again because it missed the response to its first
-/// request.
+/// Returns the Raft ID of the joining manager if it is already a member. This happens when a manager repeats its
+/// request to join because the first response was lost.
 ///
-/// The leader must confirm that it is still the leader before sending this ID. Otherwise, a former leader could return
-/// the ID of a member that has since been removed and has lost the record of its votes. Committing a log entry would
-/// also confirm leadership, but if a member is down, the quorum may depend on the manager that is waiting for its ID.
+/// The leader must confirm that it is still the leader before sending this ID. A former leader could otherwise hand out
+/// the ID of a member that has since been removed and has lost the record of its votes. The leader can't confirm its
+/// leadership by committing a log entry, because if another member is down, there may be no quorum until the joining
+/// manager has its ID.
 fn known_raft_id(consensus: &Consensus, change: &MemberChange) -> Option<u64> {
     let new = change.member.as_ref()?;
     let same = |old: &Member| old.node_id == new.node_id && old.addr == new.addr;

@@ -83,7 +83,8 @@ pub enum Output {
     SendRaft {
         /// The recipient's Raft ID.
         to: u64,
-        /// The recipient, or `None` if it was just removed, in which case the message may be dropped.
+        /// The recipient's node ID and address. `None` if the recipient was just removed from the Raft group, in which
+        /// case the caller may drop the message.
         member: Option<Member>,
         /// The message.
         bytes: Vec<u8>,
@@ -131,8 +132,8 @@ pub struct Manager {
     tick: Duration,
     components: Components,
     in_flight: InFlight,
-    // The Raft members to remove. The value is cached when no other role changes are pending, and is reset to `None`
-    // whenever a node or a member changes.
+    // The cached result of working out which Raft members to remove. It is set only when no other role changes are
+    // pending, and is reset to `None` whenever a node or a member changes.
     leaving: Option<Leaving>,
     keys_due: Timestamp,
     // The term in which this manager started its components as the leader.
@@ -206,8 +207,8 @@ impl Manager {
         let mut manager = Self {
             consensus,
             store: Store::default(),
-            // Start from the current time in nanoseconds so that serial numbers keep increasing across restarts. A
-            // manager never makes more than one proposal per nanosecond.
+            // Start the proposal serial numbers at the current time in nanoseconds. They then keep increasing across
+            // restarts, because a manager never makes more than one proposal per nanosecond.
             next_serial: u64::try_from(now.as_nanos()).unwrap_or(0),
             next_request: 1,
             next_tick: now.plus(TICK),
@@ -413,7 +414,7 @@ impl Manager {
     }
 
     /// Proposes a non-atomic batch of actions on behalf of `proposer`. Returns `false` if the batch is empty or Raft
-    /// isn't accepting proposals. The proposer then recomputes the batch later.
+    /// isn't accepting proposals. A batch that wasn't accepted isn't queued, because the proposer recomputes it later.
     fn propose_for(&mut self, proposer: Proposer, now: Timestamp, actions: Vec<StoreAction>) -> bool {
         let id = if actions.is_empty() { None } else { self.propose(now, actions, false) };
         if let Some(id) = id {
@@ -519,7 +520,7 @@ impl Manager {
     /// Fails all pending requests after this manager has lost leadership.
     fn step_down(&mut self) {
         self.leading = None;
-        // Only the next leader will know whether these proposals were committed.
+        // Fail the pending requests, because this manager can no longer tell whether their proposals will be committed.
         let changes = std::mem::take(&mut self.member_changes).waiting;
         for request in self.in_flight.clear().chain(changes.into_iter().filter_map(|change| change.request)) {
             self.answer(request, Err(lost_leadership()));

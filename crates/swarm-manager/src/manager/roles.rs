@@ -1,11 +1,11 @@
 //! Reconciles each node's role with its desired role.
 //!
-//! A promotion only updates the store. The node's next certificate makes it a manager, and it then joins the Raft group
-//! itself. A demotion removes the node from the group before changing its role, so that no member ever holds a worker
-//! certificate. SwarmKit's role manager does the same.
+//! To promote a node, the leader only updates the role in the store. The node then obtains a manager certificate and
+//! asks to join the Raft group. To demote a node, the leader removes it from the group before changing its role, so
+//! that no Raft member ever holds a worker certificate. SwarmKit's role manager does the same.
 //!
-//! Nodes learn about managers from the leader, and a node that only knows former managers can't find the swarm.
-//! Removals and leadership transfers therefore wait until the nodes know which managers remain.
+//! A node can't find the swarm if all of the managers that it knows about have been demoted. The leader therefore waits
+//! until the nodes have the current list of managers before it removes a demoted member or transfers leadership.
 
 use std::sync::Arc;
 
@@ -22,7 +22,8 @@ use crate::store::StoreAction;
 pub(super) struct Leaving {
     /// The node ID and Raft ID of a demoted manager.
     demoted: Option<(NodeId, u64)>,
-    /// The Raft ID of a member whose node was removed from the swarm. That member must not remain a voter.
+    /// The Raft ID of a member whose node was removed from the swarm. It must also be removed from the Raft group, so
+    /// that it can no longer vote.
     removed: Option<u64>,
 }
 
@@ -42,8 +43,8 @@ impl Manager {
             self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
-        // Don't remove a demoted member until every node's manager status is in the store. Connected nodes only learn
-        // which managers exist when those statuses are stored.
+        // Don't remove a demoted member yet. The actions below must first store each node's manager status, because
+        // connected nodes get their list of managers from those statuses.
         self.remove_leaving_member(Leaving { demoted: None, ..leaving })?;
         Ok(self.propose_for(Proposer::Roles, now, actions))
     }

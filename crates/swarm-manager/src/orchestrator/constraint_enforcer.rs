@@ -38,8 +38,8 @@ fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
         {
             continue;
         }
-        // Use the service's constraints, because the task's copy may be outdated. An update that changes only the
-        // constraints doesn't replace a task whose node satisfies the new constraints.
+        // Use the service's constraints, because the task's copy may be outdated. When an update changes only the
+        // constraints, tasks on nodes that still match keep running with their old spec.
         let service = task.service_id.and_then(|service| store.services().get(service));
         let spec = service.map_or(&task.spec, |service| &service.spec.task);
         let reserved = task.spec.resources.as_ref().and_then(|resources| resources.reservations.clone());

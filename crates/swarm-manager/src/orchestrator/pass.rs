@@ -18,7 +18,7 @@ pub(super) struct Pass<'a> {
     pub wake: Option<Timestamp>,
     /// Whether actions were left out because the proposal was full. If so, another pass is needed immediately.
     pub truncated: bool,
-    /// Empty slots that would have received a task if the proposal hadn't been full.
+    /// The empty slots that still need a task because the proposal ran out of room.
     pub unfilled: Vec<SlotKey>,
     /// The number of tasks created.
     pub created: usize,

@@ -1,4 +1,4 @@
-//! Replicated services, which have one occupied slot per replica.
+//! Replicated services. Each replica is a numbered slot that holds a task and that task's predecessors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -21,8 +21,8 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
             remove(pass, slot);
         }
     }
-    // Choose the slots to add before removing slots that no longer count as replicas, so that a reused slot keeps its
-    // task history.
+    // Choose the slot numbers for new replicas before cleaning up unused slots. An unused slot that is chosen again
+    // then keeps its task history.
     let added = free_numbers(&used, wanted.saturating_sub(count));
     for slot in dead {
         if !added.contains(&slot.key) {
@@ -56,9 +56,9 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
     }
 }
 
-/// Returns whether a slot counts as a replica. It does if it has an active task, or if its last task terminated and the
-/// restart policy forbids a replacement. During a rollback, only slots with an active task count, so that the rollback
-/// refills the other slots and restores all replicas.
+/// Returns whether a slot counts toward the service's replicas. A slot counts if it has an active task, or if its last
+/// task terminated and the restart policy forbids a replacement. During a rollback, only slots with an active task
+/// count, so that the rollback creates new tasks in the other slots.
 pub(super) fn is_used(service: &Service, slot: &Slot<'_>) -> bool {
     if slot.active().next().is_some() {
         return true;
@@ -74,8 +74,9 @@ fn free_numbers(used: &[&Slot<'_>], count: usize) -> BTreeSet<SlotKey> {
     (1..).map(SlotKey::Number).filter(|key| !taken.contains(key)).take(count).collect()
 }
 
-/// Sorts slots for scaling down, with the slots to keep first. One slot from each node comes before a second slot from
-/// any node. Within that order, slots with a running task come first, and then lower slot numbers.
+/// Sorts slots for scaling down, with the slots to keep first. To keep the remaining tasks spread out, every node's
+/// first slot comes before any node's second slot. Ties go to slots with a running task, and then to lower slot
+/// numbers.
 fn sort_to_keep(slots: &mut Vec<&Slot<'_>>) {
     let runs = |slot: &Slot<'_>| slot.active().any(|task| task.status.state == TaskState::Running);
     slots.sort_by_key(|slot| (!runs(slot), slot.key));

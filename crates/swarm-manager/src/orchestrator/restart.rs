@@ -41,8 +41,9 @@ pub(super) fn should_restart(service: &Service, slot: &Slot<'_>, task: &Task) ->
     (counted as u64) < policy.max_attempts
 }
 
-/// Returns the times of the restarts that led to `task`, newest first. Among consecutive tasks with the same spec
-/// version and job iteration, the creation of each task except the first counts as a restart.
+/// Returns the times of the restarts that led to `task`, newest first. A restart is the creation of a task that has the
+/// same spec version and job iteration as its predecessor. Restarts under earlier versions or iterations aren't
+/// included.
 fn restarts_until<'a>(slot: &'a Slot<'_>, task: &'a Task) -> impl Iterator<Item = Timestamp> + 'a {
     let end = slot.tasks.iter().position(|t| t.id == task.id).map_or(slot.tasks.len(), |position| position + 1);
     let same = move |t: &Task| t.spec_version == task.spec_version && t.job_iteration == task.job_iteration;
@@ -74,14 +75,14 @@ pub(super) fn restart_or_start(
 /// returns `false` if the task's own restart delay hasn't passed yet.
 fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task) -> bool {
     if task.desired_state == DesiredState::Ready {
-        // The task failed before its restart delay was over. Wait for the rest of the delay, because otherwise a task
-        // with a missing image would be retried in a tight loop.
+        // This task is itself a replacement, and it failed while waiting for its restart delay. Wait out the rest of
+        // the delay, because otherwise a task with a missing image would be retried in a tight loop.
         let delay = restart_delay(pass, slot, task);
         if !pass.has_elapsed(task.meta.created_at, delay) {
             return false;
         }
     }
-    // If an update has already put a newer task in the slot, that task is the replacement.
+    // Don't create a replacement if an update has already put a newer task in the slot.
     let newest = slot.active().last().is_none_or(|last| last.id == task.id);
     let replace = newest && should_restart(service, slot, task);
     if pass.has_room(1 + usize::from(replace)) {

@@ -25,16 +25,17 @@ pub struct ServiceOrchestrator {
     updates: BTreeMap<ServiceId, UpdateProgress>,
     /// Services whose only remaining work is to create tasks for empty slots.
     ///
-    /// This is a fast path. A service with a million replicas takes hundreds of proposals, and scanning all of its
-    /// tasks for each one would take minutes. Any other change to the service ends the fast path.
+    /// These services take a fast path that doesn't scan their existing tasks. Creating a million replicas takes
+    /// hundreds of proposals, and a full scan before each proposal would add up to minutes. A service is removed from
+    /// this map if it changes in any other way.
     filling: BTreeMap<ServiceId, Filling>,
 }
 
 struct Filling {
     /// The empty slots that still need a task, in reverse order.
     slots: Vec<SlotKey>,
-    /// The number of tasks that the service should have once all slots are filled. If the actual number is different at
-    /// that point, a Raft proposal must have been lost.
+    /// The number of tasks that the service should have once all slots are filled. If it ends up with a different
+    /// number, Raft must have dropped a proposal.
     tasks: usize,
 }
 
@@ -56,8 +57,8 @@ impl ServiceOrchestrator {
         };
         let updating = || store.services().get(service_id).is_some_and(|service| is_updating(service));
         if just_ended || desired_changed || misplaced() || updating() {
-            // Stop using the fast path (`filling`) only if an existing task changed. New tasks don't count, because the
-            // fast path creates them itself.
+            // If an existing task changed, the service needs a full reconciliation, so take it off the fast path
+            // (`filling`). A newly created task doesn't need one, because the fast path creates tasks itself.
             if old.is_some() {
                 self.filling.remove(&service_id);
             }
@@ -73,8 +74,9 @@ impl ServiceOrchestrator {
         }
     }
 
-    /// Creates the next batch of tasks for a service in `filling`. Returns `false` if no empty slots are left. The
-    /// service then gets a full reconciliation, unless it has the expected number of tasks.
+    /// Creates the next batch of tasks for a service's empty slots (see `filling`). Returns `false` if no empty slots
+    /// are left. If the service then has an unexpected number of tasks or is being updated, it gets a full
+    /// reconciliation.
     fn fill(&mut self, now: Timestamp, store: &Store, id: ServiceId, actions: &mut Vec<StoreAction>) -> bool {
         let (Some(filling), Some(service)) = (self.filling.get_mut(&id), store.services().get(id)) else {
             return false;
@@ -228,8 +230,8 @@ impl Component for ServiceOrchestrator {
 
     fn clock_set(&mut self, offset_nanos: i64) {
         self.updates.values_mut().for_each(|run| run.clock_set(offset_nanos));
-        // Recompute these deadlines instead of shifting them, because they are based on timestamps in the store, which
-        // a clock adjustment doesn't change.
+        // Recompute the wake-up times instead of shifting them. They are based on timestamps in the store, and those
+        // timestamps don't change when the clock is adjusted.
         let waiting = std::mem::take(&mut self.wakes);
         self.mark_dirty(waiting.into_keys());
     }

@@ -66,7 +66,7 @@ pub(super) fn slots_of<'a>(store: &'a Store, service: &Service) -> BTreeMap<Slot
     slots
 }
 
-/// Sorts tasks oldest first. Among tasks created at the same time, a stopped task counts as older.
+/// Sorts tasks oldest first. If two tasks have the same creation time, a stopped task comes before an active task.
 pub(super) fn sort_by_age(tasks: &mut [&Arc<Task>]) {
     tasks.sort_by(|a, b| {
         (a.meta.created, a.meta.created_at, a.spec_version)

@@ -39,8 +39,8 @@ impl TaskReaper {
     }
 }
 
-/// Returns whether a task can be deleted. The task must be known not to be running, and must either be marked for
-/// removal or be a network attachment task.
+/// Returns whether a task can be deleted regardless of the history limit. This applies to network attachment tasks and
+/// to tasks marked for removal, once they are known not to be running.
 fn is_removable(task: &Task) -> bool {
     (task.desired_state == DesiredState::Remove || task.service_id.is_none()) && is_finished(task)
 }
@@ -51,7 +51,7 @@ fn is_finished(task: &Task) -> bool {
         || (task.status.state < TaskState::Assigned && task.desired_state >= DesiredState::Shutdown)
 }
 
-/// Returns the number of tasks to keep per slot, or `None` to keep all of them regardless of the restart policy.
+/// Returns the number of tasks to keep per slot, or `None` if the cluster is configured to keep all tasks.
 fn limit_of(store: &Store, service: &Service) -> Option<usize> {
     let limit = store.cluster().map_or(5, |cluster| cluster.spec.task_history_retention_limit);
     let limit = usize::try_from(limit).ok()?;
@@ -80,9 +80,9 @@ fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
 
 /// Returns whether the orchestrator still needs a terminated task.
 ///
-/// The completed tasks of a job's current run, and the last task of each slot, show the orchestrator which slots need
-/// no new task. The predecessor of a waiting task determines that task's restart delay. If these tasks were deleted,
-/// the orchestrator would redo the work or skip the delay.
+/// It needs the last task of each slot and the completed tasks of a job's current run, because it would otherwise
+/// create new tasks for those slots. It also needs the predecessor of a task that is waiting to start, because it would
+/// otherwise skip that task's restart delay.
 fn is_still_needed(service: &Service, task: &Task, slot: &[&Arc<Task>]) -> bool {
     let run = service.job_status.map(|job| job.iteration);
     let completed = service.spec.mode.is_job() && task.status.state == TaskState::Complete && task.job_iteration == run;

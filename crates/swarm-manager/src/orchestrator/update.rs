@@ -31,7 +31,7 @@ pub(super) struct UpdateProgress {
     created: BTreeMap<TaskId, Option<Timestamp>>,
     /// The tasks that the update created and that count as failures.
     failed: BTreeSet<TaskId>,
-    /// The number of slots that the update covers.
+    /// The total number of slots to update, including those that are already done.
     slots: usize,
     /// When the update's most recent task started running.
     last_started: Timestamp,
@@ -40,7 +40,8 @@ pub(super) struct UpdateProgress {
 /// The result of one update pass.
 #[derive(Debug, Default)]
 pub(super) struct Updated {
-    /// Whether the previous spec is being restored. If so, the caller must make no further decisions in this pass.
+    /// Whether the update failed and the service's previous spec is being restored. If so, the caller must stop
+    /// reconciling the service until the next pass.
     pub reverted: bool,
     /// The slots that the update handled.
     pub slots: BTreeSet<SlotKey>,
@@ -231,8 +232,8 @@ fn set_status(pass: &mut Pass<'_>, service: &Service, state: UpdateState, messag
 }
 
 impl UpdateProgress {
-    /// Reconstructs an update's progress from the store. It looks at tasks that have the current spec version and have
-    /// replaced an outdated task since the update started.
+    /// Reconstructs an update's progress from the store. A task counts as part of the update if it has the current spec
+    /// version and replaced an outdated task after the update started.
     fn reconstruct(pass: &Pass<'_>, service: &Service, slots: &[&Slot<'_>], dirty: usize) -> Self {
         let mut run = Self {
             spec_version: service.spec_version,
@@ -259,8 +260,8 @@ impl UpdateProgress {
     /// Records which of the update's tasks have started, and forgets tasks that no longer exist. Schedules a
     /// reconciliation pass for the end of the update delay.
     fn observe_tasks(&mut self, pass: &mut Pass<'_>, delay: Duration) {
-        // Forget tasks that aren't in the store. They will never appear there, because all earlier proposals have
-        // already been applied or dropped.
+        // Forget tasks that aren't in the store. None of them can still be on its way there, because all earlier
+        // proposals have been applied or dropped.
         self.created.retain(|id, _| pass.store.tasks().get(*id).is_some());
         for (id, started) in &mut self.created {
             let Some(task) = pass.store.tasks().get(*id) else { continue };
@@ -305,7 +306,8 @@ impl UpdateProgress {
         ratio
     }
 
-    /// Returns whether a task of this update still counts against `parallelism`.
+    /// Returns whether a task that this update created is still in progress, and so counts toward the `parallelism`
+    /// limit.
     fn in_flight(&self, task: &Task, now: Timestamp, config: &UpdateConfig) -> bool {
         match self.created.get(&task.id) {
             None => false,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use swarm_types::*;
 
-/// The resources that each task in a group needs.
+/// The resources that one task needs. Tasks with the same spec share this value.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(super) struct Demand {
     pub nano_cpus: i64,

@@ -88,8 +88,8 @@ impl Requirements {
         Ok(())
     }
 
-    /// Returns whether a node that passed `check` has room for another task. Only the filters whose result can change
-    /// when tasks are placed are checked again.
+    /// Returns whether a node that passed `check` has room for another task. This reruns only the filters that depend
+    /// on which tasks are already on the node.
     pub fn still_fits(&self, info: &NodeInfo) -> bool {
         info.usage.has_room(info.offered(), &self.demand)
             && info.usage.ports_free(&self.demand)

@@ -1,12 +1,13 @@
 //! Assigns tasks to nodes, moving them from `PENDING` to `ASSIGNED`.
 //!
-//! Pending tasks are grouped by service and spec version, and each group is placed as a whole ([`place()`]). Each
-//! decision immediately reserves resources on its node (a *booking*), and decisions are proposed in batches. A booking
-//! ends when the assignment appears in the store or its proposal is lost. A task that fits no node gets an explanation
-//! in its status, and is retried when nodes change or tasks terminate.
+//! Pending tasks are grouped by service and spec version, and each group is placed as a whole ([`place()`]). When the
+//! scheduler chooses a node for a task, it immediately reserves resources on that node (a *booking*). It then proposes
+//! the assignments in batches. A booking ends when the assignment appears in the store or Raft drops the proposal. A
+//! task that fits no node gets an explanation in its status, and is retried when nodes change or tasks terminate.
 //!
-//! Global tasks are created with a node, so the scheduler only checks that the node is suitable. It ignores network
-//! attachments, whose containers already exist. Like Docker, it never rebalances running tasks.
+//! A task of a global service already has its node when it is created, so the scheduler only checks that the node is
+//! suitable. The scheduler ignores network attachment tasks, because their containers already exist. Like Docker, it
+//! never rebalances running tasks.
 
 mod demand;
 mod eligible;
@@ -38,11 +39,12 @@ pub struct Scheduler {
     prepared: Option<Prepared>,
     /// The tasks to place, grouped by service and spec version.
     pending: BTreeMap<(ServiceId, Version), BTreeSet<TaskId>>,
-    /// Tasks that were created with a node. The scheduler still has to check that the node can run them.
+    /// Tasks whose node was already chosen when they were created, such as tasks of global services. The scheduler
+    /// still has to check that the node can run them.
     preassigned: BTreeSet<TaskId>,
     /// Tasks that currently fit no node.
     unplaced: BTreeSet<TaskId>,
-    /// Whether something has changed that may let an unplaced task fit.
+    /// Whether to try scheduling the unplaced tasks again because a node or task has changed.
     retry: bool,
     /// Placements that aren't in the store yet.
     booked: BTreeMap<TaskId, Booking>,
@@ -124,8 +126,8 @@ impl Scheduler {
         }
     }
 
-    /// If the task was stored exactly as its [`Booking`] planned, removes the booking and returns `true`. In that case,
-    /// the task's resources are already included in the node's usage.
+    /// Removes a task's [`Booking`] and returns `true` if the assignment in the store matches the booking. The caller
+    /// then doesn't need to add the task's resources to the node's usage, because the booking already did.
     fn confirm(&mut self, old: &Task, new: &Task) -> bool {
         let Some(booking) = self.booked.get(&new.id).filter(|_| !uses_node(old) && uses_node(new)) else {
             return false;
@@ -175,7 +177,8 @@ impl Scheduler {
         }
     }
 
-    /// Cancels each [`Booking`] whose proposal never reached the store.
+    /// Cancels the resource reservations ([`Booking`]s) of tasks whose assignments were proposed but never reached the
+    /// store.
     fn recover_lost(&mut self, store: &Store) {
         for id in std::mem::take(&mut self.in_flight) {
             if self.booked.contains_key(&id) {
@@ -353,8 +356,8 @@ impl Component for Scheduler {
             }
             Event::Created(Object::Node(node)) => {
                 self.nodes.put(node.clone());
-                // Count the node's existing tasks, because a node that was removed and rejoins with the same ID may
-                // still have some.
+                // Add any existing tasks to the node's resource usage. A new node can already have tasks if it was
+                // removed and has rejoined with the same ID.
                 let tasks: Vec<Arc<Task>> = store.node_tasks(node.id).cloned().collect();
                 tasks.iter().for_each(|task| self.account(task, true));
                 self.retry = true;
@@ -365,8 +368,8 @@ impl Component for Scheduler {
             }
             Event::Removed(Object::Node(node)) => {
                 self.nodes.remove(node.id);
-                // Retry the unplaced tasks. Removing a node can't help them fit, but the node counts in their "no
-                // suitable node" messages need updating.
+                // Retry the unplaced tasks to refresh their "no suitable node" messages, which include the number of
+                // nodes.
                 self.retry = true;
             }
             _ => {}

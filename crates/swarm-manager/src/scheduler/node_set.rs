@@ -10,12 +10,12 @@ use swarm_types::*;
 
 use super::demand::{Demand, Usage};
 
-/// How long a task failure counts against the node that it happened on. SwarmKit's threshold is five failures in five
+/// How long the scheduler remembers that a task failed on a node. SwarmKit avoids a node after five failures in five
 /// minutes.
 const FAILURE_WINDOW: Duration = Duration::from_secs(300);
 /// After this many recent failures of a service's tasks on a node, that node becomes the last choice for the service.
 pub(super) const MAX_FAILURES: u32 = 5;
-/// The maximum number of failures recorded per service. Further failures make no difference.
+/// The maximum number of failures that a node records per service. Further failures don't affect the node's ranking.
 const MAX_RECORDED_FAILURES: usize = 32;
 
 /// An unordered set of nodes, indexed by ID.
@@ -153,7 +153,8 @@ impl NodeSet {
         self.index.get(&node).copied()
     }
 
-    /// Returns a node's entry if it has the given epoch. Tries `index` first and falls back to a lookup by ID.
+    /// Returns a node's entry, or `None` if the node was removed or re-added since `epoch` was read. Looks at position
+    /// `index` first, and falls back to a lookup by ID.
     pub(super) fn find(&self, index: usize, node: NodeId, epoch: u64) -> Option<&NodeInfo> {
         let at_index = self.nodes.get(index).filter(|info| info.epoch == epoch);
         at_index.or_else(|| self.get(node).filter(|info| info.epoch == epoch))

@@ -64,8 +64,8 @@ pub fn place(nodes: &mut NodeSet, groups: &[Group], now: Timestamp) -> Vec<Place
     groups.iter().map(|group| place_group(nodes, group, now, &mut None)).collect()
 }
 
-/// The filtered and ranked nodes for a group of tasks. They are cached because the tasks of a large service arrive in
-/// many batches, usually with no node changes in between.
+/// The filtered and ranked nodes for a group of tasks. The scheduler caches this ranking, because a large service's
+/// tasks arrive in many batches and the nodes rarely change between batches.
 #[derive(Debug)]
 pub(super) struct Prepared {
     service: ServiceId,
@@ -74,8 +74,8 @@ pub(super) struct Prepared {
     network_drivers: Vec<String>,
     requirements: Requirements,
     candidates: Branch,
-    /// Whether any node is ranked lower because tasks recently failed on it. Failures only count for a limited time, so
-    /// such a ranking can't be reused.
+    /// Whether any node is ranked lower because tasks recently failed on it. If so, the ranking can't be cached,
+    /// because it changes as those failures expire.
     has_penalties: bool,
     /// The value of [`NodeSet::changes`] when the last task was placed.
     changes: u64,
@@ -177,7 +177,8 @@ impl Candidate {
     }
 }
 
-/// A tree of candidates, split by the label values of each placement preference.
+/// A tree of candidate nodes. Each level represents one placement preference and groups the nodes by their value for
+/// that preference's label.
 #[derive(Debug)]
 enum Branch {
     Leaf(BinaryHeap<Reverse<Candidate>>),

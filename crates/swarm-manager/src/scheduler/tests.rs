@@ -298,8 +298,8 @@ fn batching_does_not_change_how_a_service_is_spread() {
     for from in [1, 4, 7] {
         parts.create(new_tasks(from, 3, 1, &spec));
     }
-    // Between two batches of tasks, another service reserves or frees resources. The scheduler must notice both
-    // changes.
+    // Another service reserves resources between two batches of tasks, and frees them later. The scheduler must notice
+    // both changes.
     parts.create(new_tasks(100, 3, 2, &spec));
     parts.create(new_tasks(10, 2, 1, &spec));
     assert_eq!(parts.counts(), [4, 4, 4]);

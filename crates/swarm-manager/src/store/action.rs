@@ -6,12 +6,12 @@ use std::sync::Arc;
 use serde::{Deserialize, Serialize};
 use swarm_types::*;
 
-/// One change to the store. Random values and timestamps are chosen before the action is proposed, so applying it is
-/// deterministic.
+/// One change to the store. Random values and timestamps are chosen before the action is proposed, so applying the
+/// action is deterministic.
 ///
-/// An update of a whole object carries the version that its proposer read (in `meta.version`) and is rejected if the
-/// object has changed since. The `Set*` actions need no version because their order doesn't matter: states never move
-/// backward, and each field has one writer.
+/// An update of a whole object includes the version that the proposer read (in `meta.version`), and is rejected if the
+/// object has changed since. The `Set*` actions need no version, because they can't conflict: each field has only one
+/// writer, and the store never lets a state move backward.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub enum StoreAction {
     /// Adds an object. Rejected if its ID or name is taken.

@@ -1,4 +1,4 @@
-//! Applies proposals, which is the only way that a store changes.
+//! Applies Raft proposals to the store. This is the only way that the store changes.
 
 use std::sync::Arc;
 

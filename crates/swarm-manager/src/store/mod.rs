@@ -1,8 +1,8 @@
 //! The replicated state: tables of objects that change only by applying [`Proposal`]s from the Raft log.
 //!
-//! Applying is deterministic, so the same proposals in the same order produce equal stores on all managers. Readers
-//! borrow the store, and objects are shared through `Arc`, so keeping one is cheap. Watchers receive the [`Event`]s
-//! that each proposal produces. The log, disk and network are handled elsewhere.
+//! Applying a proposal is deterministic, so the same proposals in the same order produce equal stores on all managers.
+//! Readers borrow the store. Objects are shared through `Arc`, so a reader can keep an object without copying it.
+//! Watchers receive the [`Event`]s that each proposal produces. The log, disk and network are handled elsewhere.
 
 mod action;
 mod apply;

@@ -1,13 +1,13 @@
 //! Proposals and their compact encoding in the Raft log.
 //!
-//! A service's tasks are created, allocated and assigned thousands at a time, and differ in little besides their IDs.
-//! The first action of each *kind* is written in full as a template, and each action then stores only how it differs
-//! from the template: about 50 bytes instead of 1,500. Decoding restores the original actions, and the decoded tasks
-//! share one spec in memory.
+//! A service's tasks are created, allocated and assigned thousands at a time, and are almost identical apart from their
+//! IDs. In each group of similar actions (a *kind*), the first action is therefore written in full as a template. Each
+//! action then stores only how it differs from the template, which takes about 50 bytes instead of 1,500. Decoding
+//! restores the original actions, and the decoded tasks share one spec in memory.
 //!
-//! The legacy encoding, which lists every action in full, can still be read. A manager that only knows the legacy
-//! encoding stops when it reads a compact proposal, because `actions` is missing. That is intended, because it would
-//! otherwise skip changes that the other managers apply.
+//! The legacy encoding, which lists every action in full, can still be read. An older manager that only knows the
+//! legacy encoding stops when it reads a compact proposal, because the `actions` field is missing. This is deliberate:
+//! if the older manager kept running, it would skip changes that the other managers apply.
 
 use std::borrow::Cow;
 use std::sync::Arc;
@@ -42,18 +42,18 @@ pub struct Proposal {
 pub struct ProposalId {
     /// The proposer's Raft ID.
     pub proposer: u64,
-    /// The proposer's serial number for this proposal. Numbering begins at the time the proposer started, so numbers
-    /// are unique across restarts.
+    /// The proposer's serial number for this proposal. The first number is the proposer's start time in nanoseconds, so
+    /// numbers are unique across restarts.
     pub serial: u64,
 }
 
-/// An encoded action: the index of its template, and the fields that it doesn't share with the template. Only task
-/// actions have such fields.
+/// An action in the compact Raft log encoding: the index of a template action, and the fields in which this action
+/// differs from the template. Only actions on tasks can differ from their template.
 #[derive(Serialize, Deserialize)]
 struct EncodedAction<'a>(usize, Option<OwnFields<'a>>);
 
-/// The fields that an action doesn't share with its template: task ID, slot, node ID and networks. IDs are stored as
-/// integers, and unused fields are empty.
+/// The fields in which a task action can differ from its template in the compact encoding: task ID, slot, node ID and
+/// networks. IDs are stored as integers, and unused fields are empty.
 #[derive(Serialize, Deserialize)]
 struct OwnFields<'a>(u128, u64, Option<u128>, Cow<'a, [NetworkAttachment]>);
 
@@ -83,7 +83,8 @@ impl Serialize for Proposal {
     }
 }
 
-/// A proposal in either encoding: compact with `kinds` and `each`, or legacy with `actions`.
+/// A proposal as stored in the Raft log. The compact encoding uses the `kinds` and `each` fields, and the legacy
+/// encoding uses `actions`.
 #[derive(Deserialize)]
 struct EncodedProposal {
     id: ProposalId,
@@ -152,7 +153,8 @@ fn matches_template(kind: &StoreAction, action: &StoreAction) -> bool {
     }
 }
 
-/// Rebuilds an action from its template and its own fields. Returns `None` if the fields don't fit the template.
+/// Decodes an action by combining its template with the action's own fields. Returns `None` if those fields don't
+/// belong to that kind of action.
 fn from_template(
     kind: &StoreAction,
     OwnFields(own_id, own_slot, own_node, own_networks): OwnFields<'static>,

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::*;
 
-/// An operation on the swarm. The numbers in each variant select which existing objects it applies to.
+/// An operation on the swarm. The numbers in each variant select the existing objects to operate on.
 #[derive(Debug, Clone)]
 enum Op {
     CreateNetwork {
@@ -67,7 +67,7 @@ fn op() -> impl Strategy<Value = Op> {
     ]
 }
 
-/// A swarm that operations are applied to.
+/// The simulated swarm that the test applies its operations to.
 struct Simulation {
     swarm: Swarm,
     next: u128,

@@ -70,7 +70,8 @@ impl Leader {
         let decision = handle(self.now, &mut self.ids, request, &self.store, &self.view)?;
         match decision {
             Decision::Answer(response) => {
-                // A request for an existing attachment succeeds without changing the store.
+                // Only two kinds of request are answered without changing the store: reads, and repeated requests to
+                // attach a container.
                 assert!(request.is_read() || request.own_node().is_some());
                 Ok(response)
             }

@@ -292,7 +292,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
             format!("{failed}ingress network cannot be removed because service {web} depends on it"),
         ),
         (remove("none-such"), "network none-such not found".into()),
-        // Invalid ports. There is no case for 65536, because it is rejected before it reaches the control API.
+        // Invalid ports. Port 65536 isn't tested, because it would be rejected before reaching the control API.
         (
             target_0(publishing("late", 81, PublishMode::Ingress)),
             format!("{bad_arg}EndpointSpec: a published port needs a target port between 1 and 65535"),

@@ -18,9 +18,9 @@ pub struct World {
     pub store: Store,
     pub now: Timestamp,
     components: Vec<Box<dyn Component>>,
-    /// Each component's in-flight proposal, used when `lagging` is set.
+    /// For each component, the proposal that hasn't been applied yet. Proposals are only delayed if `lagging` is set.
     in_flight: Vec<Vec<StoreAction>>,
-    /// Whether each round randomly leaves some proposals in flight.
+    /// Whether to delay some proposals at random instead of applying them immediately.
     pub lagging: bool,
     ids: IdSource,
     /// Whether tasks ignore requests to stop.
@@ -162,7 +162,8 @@ impl World {
         self.apply(vec![StoreAction::Remove(ObjectId::Service(id))]);
     }
 
-    /// Terminates the running task in the given slot. For a global service, `position` selects a node instead.
+    /// Terminates a service's running task. `position` is the task's slot number or, for a global service, the name of
+    /// its node.
     pub fn end(&mut self, service: &str, position: &str, state: TaskState) {
         let task = self
             .tasks_of(service)
@@ -177,8 +178,8 @@ impl World {
         self.apply(vec![StoreAction::SetTaskStatus { id: task.id, status }]);
     }
 
-    /// Applies actions and notifies the components. Unless `lagging` is set, no action may be rejected, because each
-    /// component sees its own proposals before it is polled again.
+    /// Applies actions and notifies the components. Unless `lagging` is set, asserts that the store rejects no action:
+    /// proposals are then applied immediately, so components never act on stale state.
     pub fn apply(&mut self, actions: Vec<StoreAction>) {
         assert!(actions.len() <= MAX_ACTIONS || self.components.is_empty());
         let index = self.store.version().0 + 1;

@@ -70,7 +70,7 @@ fn take(world: &mut World, step: &Step) {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// Without `lagging`, the harness also asserts that no proposal is rejected.
+    /// If `lagging` is `false`, the harness also asserts that the store never rejects a proposal.
     #[test]
     fn a_service_converges_to_its_spec(lagging: bool, steps in prop::collection::vec(step(), 1..40)) {
         let mut world = World::with_nodes(4);
@@ -83,7 +83,8 @@ proptest! {
             take(&mut world, &Step::Up(node));
             take(&mut world, &Step::Activate(node));
         }
-        // A paused update stays paused, so finish with an update that succeeds.
+        // An earlier update may have been paused, and it wouldn't resume automatically. Finish with a new update that
+        // succeeds.
         world.set_image("web", "last");
         world.pass(secs(900));
         let service = world.service("web");
