@@ -1,7 +1,7 @@
 //! A built-in HTTP client for a lab's published ports, used by `lab$ curl` and by checks with `node = "lab"`.
 //!
-//! `http://localhost:8080/` means the lab's published port 8080, wherever the forwarder has put it. A chapter therefore
-//! works even if port 8080 is in use on this machine.
+//! A request for `http://localhost:8080/` goes to the lab's published port 8080, even if the port forwarder exposes it
+//! on a different local port. A chapter therefore works even if port 8080 is in use on this machine.
 
 use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -35,7 +35,8 @@ fn with_scheme(url: &str) -> String {
     if url.contains("://") { url.to_owned() } else { format!("http://{url}") }
 }
 
-/// Replaces each `localhost:PORT` in `text` with the actual local port, if the forwarder had to choose another.
+/// Rewrites each `localhost:PORT` in `text` whose published port was forwarded to a different local port, so that the
+/// text shows the local port.
 pub fn with_local_ports(cluster: &dyn Cluster, text: &str) -> String {
     let mut text = text.to_owned();
     if !text.contains("localhost:") {
@@ -106,8 +107,8 @@ fn forwarded(cluster: &dyn Cluster, published: u16) -> Result<Option<SocketAddr>
     }
 }
 
-/// Warns once that another program is using a local port. A learner who types the chapter's `curl` command would reach
-/// that program instead of the lab.
+/// Warns once that another program already uses the local port with the published port's number. A learner who types
+/// the chapter's `curl` command would reach that program instead of the lab.
 fn warn_port_in_use(published: u16, port: u16) {
     static WARNED: Mutex<BTreeSet<u16>> = Mutex::new(BTreeSet::new());
     if WARNED.lock().unwrap_or_else(PoisonError::into_inner).insert(published) {

@@ -67,7 +67,8 @@ pub fn watch() {
                 }
             });
             STOPPING.store(true, Ordering::SeqCst);
-            // `eprintln!` panics if stderr is closed, and the process would then never exit.
+            // Print with `writeln!` and ignore errors. `eprintln!` would panic if stderr is closed, and this thread
+            // would never reach the `exit` call below.
             let exit_message = *EXIT_MESSAGE.lock().unwrap_or_else(PoisonError::into_inner);
             let _ = writeln!(std::io::stderr(), "\nswarmlab: stopped; {exit_message}");
             let cluster = current().take();

@@ -194,8 +194,8 @@ fn lock_machine(socket: &Path) -> Result<UnixListener, NodeError> {
     })
 }
 
-/// Returns whether an engine is serving this socket. A successful connection doesn't prove that: just after an engine
-/// is killed, its socket still accepts connections but doesn't respond.
+/// Returns whether an engine responds to requests on this socket. Connecting isn't a sufficient test, because the
+/// socket of an engine that was just killed still accepts connections.
 fn is_serving(socket: &Path) -> bool {
     let started = Instant::now();
     while UnixStream::connect(socket).is_ok() {

@@ -141,8 +141,8 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         ),
         "bridge" => Finding::missing("bridge", seen, load("bridge", "CONFIG_BRIDGE")),
         "veth" => Finding::missing("veth", seen, load("veth", "CONFIG_VETH")),
-        // A missing feature from here on is only a note rather than an error, because lab steps that use a single node
-        // work without these features.
+        // The features below are optional, because lab steps that use a single node work without them. If one is
+        // missing, report a note rather than an error.
         "vxlan" => Finding::note("vxlan", networks(&seen), load("vxlan", "CONFIG_VXLAN")),
         "nftables" => {
             Finding::note("nftables", networks(&seen), load("nf_tables", "CONFIG_NF_TABLES and CONFIG_NF_TABLES_INET"))
@@ -182,7 +182,8 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
         "vip" => &[&["vxlan", "nftables", "nft-nat", "nft-numgen", "nft-fib", "nft-conntrack"]],
         _ => return None,
     };
-    // If the probe can't run at all, the cluster will fail to boot and report the problem then.
+    // Don't report a probe that fails to run. In that case the cluster can't boot either, and the boot error reports
+    // the problem.
     let abilities = ABILITIES.get_or_init(|| probe::run().unwrap_or_default());
     let refused = |name: &&&str| abilities.iter().any(|(known, result)| known == **name && result.is_err());
     let missing: Vec<&str> =
@@ -246,7 +247,7 @@ fn disk() -> Finding {
     let Ok(stat) = nix::sys::statvfs::statvfs(&base) else {
         return Finding::note("disk", format!("couldn't determine the free space in {}", base.display()), "");
     };
-    // These values have 32 bits on some platforms.
+    // Convert to `u64`, because these fields are only 32 bits wide on some platforms.
     #[allow(clippy::useless_conversion)]
     let free = u64::from(stat.blocks_available()) * u64::from(stat.fragment_size());
     let what = format!("{} MiB free at {}", free >> 20, base.display());

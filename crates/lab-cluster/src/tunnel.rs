@@ -1,4 +1,5 @@
-//! Tunnels Unix socket connections to a remote Docker Engine, for code that doesn't support TLS or SSH.
+//! Tunnels connections from a local Unix socket to a remote Docker Engine. This lets code without TLS or SSH support
+//! talk to that engine.
 
 use std::io;
 use std::os::unix::net::UnixStream;

@@ -43,8 +43,8 @@ impl Board {
         all.filter(|(_, (_, value))| !value.is_null()).map(|(name, _)| name)
     }
 
-    /// Discards the records of values that were removed at or before version `moment`. Call this only after all browser
-    /// pages have seen that version.
+    /// Forgets the removals that happened at or before version `moment`, so that they are no longer reported as
+    /// changes. Call this only after all browser pages have seen that version.
     pub fn forget(&mut self, moment: u64) {
         self.parts.retain(|_, (at, value)| *at > moment || !value.is_null());
     }

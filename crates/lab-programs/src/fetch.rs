@@ -1,4 +1,4 @@
-//! A minimal HTTP/1.1 client with one request per connection. It has none of the user-facing output of `curl`.
+//! A minimal HTTP/1.1 client with one request per connection. Unlike the `curl` applet, it prints nothing.
 
 use std::io::{self, BufReader, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpStream};

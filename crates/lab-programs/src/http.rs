@@ -3,7 +3,8 @@
 
 use std::io::{self, BufRead, Read};
 
-/// Limits on the size of a response head, the length of a chunk line, and the number of 1xx responses.
+/// The next three constants limit the size of a response's status line and headers, the length of a chunk-size line,
+/// and the number of 1xx responses.
 const MAX_HEAD: u64 = 64 * 1024;
 const MAX_LINE: u64 = 4096;
 const MAX_INFORMATIONAL: usize = 8;

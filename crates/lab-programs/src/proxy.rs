@@ -127,7 +127,7 @@ fn copy_bidirectional(client: &TcpStream, server: &TcpStream) {
         let back = std::thread::Builder::new().stack_size(128 << 10).spawn_scoped(scope, || forward(server, client));
         match back {
             Ok(_) => forward(client, server),
-            // The second thread failed to start. Responses can't be forwarded without it, so close the connection.
+            // The thread that forwards the backend's responses failed to start, so close the client's connection.
             Err(_) => drop(client.shutdown(Shutdown::Both)),
         }
     });

@@ -116,10 +116,10 @@ impl Resolver {
         names
     }
 
-    /// Returns the first server that responds, with its response.
+    /// Queries the DNS servers and returns the first server that responds, together with its response.
     ///
-    /// SERVFAIL and REFUSED are returned only if no other server gives a better response. Unreachable servers are not
-    /// retried.
+    /// A SERVFAIL or REFUSED response is returned only if no other server gives a better response. Unreachable servers
+    /// are not retried.
     pub fn ask(&self, name: &str, kind: Kind) -> Option<(IpAddr, Reply)> {
         let mut failed = None;
         let mut servers = self.servers.clone();
@@ -205,8 +205,8 @@ fn ask(server: SocketAddr, name: &str, kind: Kind) -> io::Result<Reply> {
     let any: IpAddr = if server.is_ipv4() { Ipv4Addr::UNSPECIFIED.into() } else { Ipv6Addr::UNSPECIFIED.into() };
     let socket = UdpSocket::bind((any, 0))?;
     socket.connect(server)?;
-    // Without this socket option, the kernel reports a closed port but not an unreachable host. If the option can't be
-    // set, the only effect is that a query to such a host waits for the timeout.
+    // Ask the kernel to report an unreachable host as an error. By default it only reports a closed port. Failing to
+    // set the option is harmless: a query to an unreachable host then just waits for the timeout.
     let _ = match server {
         SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
         SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
@@ -326,8 +326,8 @@ mod tests {
         let udp = UdpSocket::bind("127.0.0.1:0").unwrap();
         let server = udp.local_addr().unwrap();
         let tcp = std::net::TcpListener::bind(server).unwrap();
-        // Over UDP, the server sends a response to a different question and then a truncated one. Over TCP, it sends
-        // the full response.
+        // Over UDP, the test server first answers a different question and then sends a truncated response. Over TCP,
+        // it sends the full response.
         let reply_to = |query: &[u8]| {
             let (mut reply, _) = answer();
             reply[..2].copy_from_slice(&query[..2]);

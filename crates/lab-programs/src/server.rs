@@ -29,7 +29,7 @@ pub(crate) fn exit_on_stop_signal(last: impl FnOnce(Signal) -> i32 + Send + 'sta
     Ok(())
 }
 
-/// Listens on all addresses, falling back to IPv4 only if IPv6 is unavailable.
+/// Listens on all IPv4 and IPv6 addresses. If IPv6 is unavailable, listens on the IPv4 addresses alone.
 pub(crate) fn listen(port: u16) -> io::Result<TcpListener> {
     TcpListener::bind(("::", port)).or_else(|_| TcpListener::bind(("0.0.0.0", port)))
 }
@@ -80,8 +80,8 @@ impl Connections {
         }
     }
 
-    /// Serves a connection on a new thread, or returns it as `Err` if the limit is reached. If the thread can't be
-    /// spawned, the connection is closed.
+    /// Serves a connection on a new thread. If the connection limit has been reached, the connection is handed back in
+    /// `Err`. If the thread can't be spawned, the connection is closed.
     pub fn begin(&self, stream: TcpStream, answer: impl FnOnce(&TcpStream) + Send + 'static) -> Result<(), TcpStream> {
         let counted = Open(self.open.clone());
         if self.open.fetch_add(1, Ordering::SeqCst) >= self.max {
@@ -143,7 +143,8 @@ pub(crate) fn set_timeouts(stream: &TcpStream) -> io::Result<()> {
 
 /// Reads a request head. If it is invalid, the inner `Err` holds the status to respond with.
 pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u16>> {
-    // Reject a TLS handshake immediately. Otherwise the client would wait for a response while we wait for a newline.
+    // Reject the request immediately if its first byte can't start an HTTP request, as in a TLS handshake. Otherwise
+    // the client would wait for a response while we wait for a newline.
     if reader.fill_buf()?.first().is_some_and(|first| !first.is_ascii_alphabetic() && !first.is_ascii_whitespace()) {
         return Ok(Err(400));
     }
@@ -166,7 +167,7 @@ pub(crate) fn read_head(reader: &mut impl BufRead) -> io::Result<Result<Head, u1
             break;
         }
     }
-    // The end of the stream also ends the head.
+    // Append the empty line that ends the headers, in case the client closed the stream without sending it.
     text.push_str("\n\n");
     Ok(parse_head(text.as_bytes()).ok_or(400))
 }

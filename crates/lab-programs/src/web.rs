@@ -29,12 +29,12 @@ use serde_json::json;
 use crate::fetch::{self, Server as Upstream};
 use crate::server::{self, Connections};
 
-/// The maximum number of connections. It is enough for a lab's load test, and stops clients from exhausting memory with
-/// threads.
+/// The maximum number of connections. It is enough for a lab's load test. Each connection has its own thread, so
+/// without a limit, clients could exhaust the memory.
 const MAX_CONNECTIONS: usize = 64;
 /// The timeout for requests to the upstream server.
 const UPSTREAM_TIMEOUT: Duration = Duration::from_secs(5);
-/// The directory for static files. An image that is built from this one can add files there.
+/// The directory for static files. Images that use the web server's image as their base can add files there.
 const PAGES: &str = "/srv/www";
 /// The maximum size of a static file, in bytes.
 const MAX_PAGE_SIZE: u64 = 1 << 20;
@@ -274,7 +274,8 @@ fn answer_datagrams(server: &Server, socket: &UdpSocket) {
         let (length, peer) = match socket.recv_from(&mut bytes) {
             Ok(received) => received,
             Err(_) => {
-                // Receiving can fail if the recipient of an earlier reply refused it. Sleep to avoid a busy loop.
+                // Receiving can fail because an earlier reply couldn't be delivered to its client. Sleep to avoid a
+                // busy loop.
                 std::thread::sleep(Duration::from_millis(20));
                 continue;
             }

@@ -20,7 +20,8 @@ use versioned_file::{FileFormat, FormatError, Problem};
 
 const MANIFEST: &str = "backup.json";
 const FORMAT: FileFormat = FileFormat { name: "the backup", version: 1, max_bytes: 16 << 20 };
-/// The maximum total size of the files in an archive. A sparse file can be far larger than the archive.
+/// The maximum total size of the unpacked files in an archive. Limiting the archive's own size isn't enough, because a
+/// sparse file can unpack to a far larger size.
 const MAX_UNPACKED_BYTES: u64 = 4 << 30;
 
 #[derive(Serialize, Deserialize)]
@@ -131,8 +132,8 @@ fn verify(path: &Path, archive: &File) -> Result<(), FormatError> {
             files.insert(name, digest(entry).map_err(damaged)?);
         }
     }
-    // A tar archive ends with two blocks of zeros. The reader stops after the first block, but it also stops at the end
-    // of a truncated file, so check for the second block.
+    // Detect a truncated archive. A complete tar archive ends with two blocks of zeros, and the tar reader consumes
+    // only the first. The reader doesn't report missing blocks, so check that the second block is there.
     if tar.into_inner().read_exact(&mut [0; 512]).is_err() {
         return Err(FORMAT.damaged(path, "the archive is truncated"));
     }

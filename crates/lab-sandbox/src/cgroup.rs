@@ -1,8 +1,8 @@
 //! The cgroups of a sandbox: one subtree per sandbox in every hierarchy, with one group per node.
 //!
-//! This works with cgroup v1, v2 and hybrid setups, but requires root privileges. Without them, limits are accepted but
-//! not enforced, and the node daemon warns about that as Docker does. Each cgroup is recorded in the state directory
-//! before it is created, so that it can be found after a crash.
+//! This works with cgroup v1, v2 and hybrid setups, but requires root privileges. Without root, containers' resource
+//! limits are accepted but not enforced, and the node daemon prints a warning as Docker does. Each cgroup's path is
+//! written to the state directory before the cgroup is created, so that the cgroup can be found after a crash.
 
 use std::fs;
 use std::io;
@@ -11,7 +11,8 @@ use std::path::{Path, PathBuf};
 
 use crate::{SandboxError, io_error};
 
-/// The name prefix of swarmlab's cgroups. A recorded cgroup whose name lacks this prefix is never removed.
+/// The name prefix of swarmlab's cgroups. The cleanup never removes a cgroup without this prefix, even if the state
+/// directory lists that cgroup.
 const PREFIX: &str = "swarmlab-";
 const RECORD: &str = "cgroups.json";
 
@@ -39,7 +40,8 @@ impl Hierarchy {
             // cgroup at the top of the hierarchy.
             self.mount.join(format!("{PREFIX}{id}"))
         } else {
-            // Nest below this process's cgroup, so that its limits also apply to the sandbox.
+            // Create the sandbox's cgroup below this process's cgroup, so that this process's resource limits also
+            // apply to the sandbox.
             self.current.join(format!("{PREFIX}{id}"))
         }
     }
@@ -121,10 +123,11 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
         if hierarchy.is_v2() {
             enable_controllers(&hierarchy.mount);
         }
-        // A sandbox that was killed and lost its state directory may have left this cgroup behind. Remove it, because a
-        // previously used cgroup can't be entered.
+        // This cgroup may be left over from a killed sandbox whose state directory is gone. Remove the cgroup and
+        // create it again, because processes can't be moved into a cgroup that an earlier sandbox has used.
         let _ = remove_group(&path);
-        // Skip a read-only or masked hierarchy. Its controllers' limits are then not enforced.
+        // If the hierarchy is read-only or hidden by another mount, skip it. The resource limits that depend on this
+        // hierarchy are then not enforced.
         match make_group(&path) {
             Ok(()) => created.push(path),
             Err(error) => {

@@ -1,9 +1,12 @@
 //! Stores the disks of a learner's lab so that they survive logout and reboot.
 //!
-//! A lab's *disk directory* holds `nodes/NODE/{data,home}`, the backup, the file [`KEPT`] and a lock. It is normally in
-//! the persistent directory, and the sandbox mounts the disks from there. The sandbox's own [state] directory is used
-//! as the disk directory in three cases: `SWARMLAB_STATE_DIR` is set, the home directory can't hold disks, or swarmlab
-//! 0.1.0 stopped the lab and the lab hasn't been moved yet. Temporary clusters use this module only for snapshots.
+//! A lab's *disk directory* holds `nodes/NODE/{data,home}`, the backup, the file [`KEPT`] and a lock. The disk
+//! directory is normally under `$XDG_STATE_HOME` (the *persistent directory*), and the sandbox mounts the disks from
+//! there.
+//!
+//! In three cases, the sandbox's own [state] directory serves as the disk directory instead: when `SWARMLAB_STATE_DIR`
+//! is set, when the home directory can't hold disks, and when a lab that was stopped by swarmlab 0.1.0 hasn't been
+//! moved yet. Temporary clusters use this module only for snapshots.
 
 use std::fs::{self, File};
 use std::io;
@@ -20,7 +23,8 @@ use crate::tree_copy::copy_tree_as;
 use crate::users::Users;
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, mapped_root};
 
-/// How long to wait for an old sandbox to notice that its runtime directory was deleted and to exit.
+/// How long to wait for the lock on a disk directory. After a logout, the old sandbox holds the lock until it notices
+/// that its runtime directory was deleted, and exits.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 /// How many times a failed snapshot is retried.
 const SNAPSHOT_ATTEMPTS: u32 = 3;
@@ -110,8 +114,9 @@ impl DiskStore {
             return Ok(None);
         }
         state::keep_only_disks(&source)?;
-        // Every boot rewrites this file, and copying preserves its modification time. If the times are equal, the lab
-        // was already copied and only the original remains to be deleted.
+        // Check whether an earlier, interrupted move has already copied the lab. The `KEPT` file is rewritten at every
+        // boot and keeps its modification time when copied, so equal times mean that the copy is current. In that case,
+        // only the original has to be deleted.
         let saved_at = |dir: &Path| fs::metadata(dir.join(KEPT)).and_then(|file| file.modified()).ok();
         if saved_at(&target).is_some_and(|time| Some(time) == saved_at(&source)) {
             return state::remove(&source).map(|()| None);
@@ -137,7 +142,7 @@ impl DiskStore {
         copied.and(state::remove(&partial))
     }
 
-    /// Deletes what an interrupted move or deletion left in the persistent directory.
+    /// Deletes the leftovers of interrupted moves and deletions from the persistent directory.
     pub fn sweep(&self) -> Result<(), SandboxError> {
         if self.persistent == self.runtime || !self.persistent.exists() {
             return Ok(());
@@ -188,7 +193,8 @@ fn create_private(dir: &Path) -> Result<(), SandboxError> {
     fs::DirBuilder::new().mode(0o700).recursive(true).create(dir).map_err(io_error(format!("create {}", dir.display())))
 }
 
-/// Renames a disk directory to a name that no lab can have.
+/// Moves a disk directory out of the way by renaming it. The new name isn't a valid lab name, so it can't conflict with
+/// any lab.
 fn set_aside(dir: &Path) -> Result<PathBuf, SandboxError> {
     let _lock = lock(dir)?;
     let aside = dir.with_extension(format!("replaced-{}", jiff::Timestamp::now().as_second()));
@@ -196,7 +202,8 @@ fn set_aside(dir: &Path) -> Result<PathBuf, SandboxError> {
     Ok(aside)
 }
 
-/// Creates the missing parts of a disk directory and locks it until every copy of the returned file is closed.
+/// Creates any missing subdirectories of a disk directory, and locks the disk directory. The lock is held until every
+/// copy of the returned file is closed.
 pub fn claim(dir: &Path, nodes: &[NodeSpec]) -> Result<File, SandboxError> {
     create_private(dir)?;
     let lock = lock(dir)?;

@@ -1,8 +1,8 @@
 //! The book and the labs that are compiled into the binary.
 //!
-//! Only the binary's crate includes these files, so editing the book rebuilds no other crate. The binary
-//! [registers](register) the files here so that the sandbox can erase them from the copy of the program that runs in
-//! the nodes, where they would reveal solutions.
+//! Only the top-level `swarmlab` crate embeds these files, so editing the book rebuilds no other crate. That crate
+//! [registers](register) the files here. The nodes run a copy of the binary, and the sandbox erases the files from that
+//! copy because they contain the solutions.
 
 use std::sync::OnceLock;
 
@@ -31,7 +31,8 @@ pub fn index() -> &'static [(&'static str, usize, usize)] {
 
 /// Returns the contents of all files.
 pub fn bytes() -> &'static [u8] {
-    // The compiler must not assume that it knows these bytes: they may have been erased since the build.
+    // Keep the compiler from optimizing based on the bytes' values at build time. The bytes may have been erased from
+    // the binary since then.
     std::hint::black_box(ARCHIVE.get().map_or(&[], |archive| archive.bytes))
 }
 

@@ -52,7 +52,8 @@ const NOBODY: u32 = 65534;
 /// The maximum directory depth to copy. Real trees have three or four levels.
 const MAX_DEPTH: usize = 8;
 
-/// Copies the needed entries. Bind mounts wouldn't work, because the nodes' overlay on `/etc` doesn't show submounts.
+/// Copies the entries of `/etc` that a lab needs. They can't be bind-mounted instead, because each node puts an overlay
+/// on `/etc`, and an overlay doesn't show the mounts below it.
 pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
     for name in NEEDED {
         copy_entry(&from.join(name), &to.join(name), 0)?;
@@ -82,7 +83,7 @@ fn copy_entry(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
     }
 }
 
-/// Keeps only the system accounts or groups among lines of the form `name:password:id:...`.
+/// Filters the contents of `/etc/passwd` or `/etc/group`, keeping only the lines for system users and groups.
 fn system_accounts(text: &str) -> String {
     let is_system = |line: &&str| {
         let number = line.split(':').nth(2).and_then(|number| number.parse::<u32>().ok());

@@ -9,7 +9,8 @@ use nix::sys::socket::{Shutdown, shutdown};
 use crate::protocol::{Reply, Request, Who};
 use crate::{SandboxError, io_error, protocol};
 
-/// How long a node's init process may take to start a program. A paused or overloaded node doesn't reply at all.
+/// How long to wait for a node's init process to start a program. A timeout is needed because a paused or overloaded
+/// node may never reply.
 const START_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A program to run in a node.
@@ -23,7 +24,7 @@ pub struct SpawnSpec<'a> {
     pub cwd: PathBuf,
     /// The program's role, which determines its namespaces.
     pub who: Who,
-    /// The rows and columns of a new terminal to use instead of `files`.
+    /// If set, the program runs in a new terminal of this size (rows, columns), and `files` is ignored.
     pub tty: Option<(u16, u16)>,
     /// Whether the program keeps running after the [`Running`] is dropped.
     pub keep: bool,

@@ -33,8 +33,8 @@ pub enum Fault {
         peer: Option<String>,
         /// The direction of the blocked traffic.
         direction: Direction,
-        /// The candidate ports, if the learner has to find out which port is blocked. They are displayed instead of
-        /// `ports`.
+        /// Set in exercises where the learner has to find out which port is blocked. These candidate ports are then
+        /// displayed instead of `ports`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         among: Vec<Port>,
     },
@@ -62,8 +62,8 @@ pub enum Fault {
         ms: u32,
         /// The variation of the delay in milliseconds.
         jitter: u32,
-        /// The candidate nodes, if the learner has to find out which node is slow. They are displayed instead of
-        /// `node`.
+        /// Set in exercises where the learner has to find out which node is slow. These candidate nodes are then
+        /// displayed instead of `node`.
         #[serde(default, skip_serializing_if = "Vec::is_empty")]
         among: Vec<String>,
     },
@@ -148,8 +148,8 @@ impl fmt::Display for Port {
     }
 }
 
-/// Picks the port or node to break in an exercise where the learner has to find the fault. The choice depends only on
-/// the arguments, so labs are reproducible, and a different `about` can give a different choice.
+/// Picks the port or node to break in an exercise where the learner has to find the fault. The choice is a hash of the
+/// arguments, so it is the same in every run. Changing the `about` string can change the choice.
 pub fn riddle<T: fmt::Display + Clone>(about: &str, candidates: &[T]) -> Option<T> {
     let names: Vec<String> = candidates.iter().map(T::to_string).collect();
     let text = format!("{about} {}", names.join(","));
@@ -162,7 +162,7 @@ pub fn riddle<T: fmt::Display + Clone>(about: &str, candidates: &[T]) -> Option<
 }
 
 impl Fault {
-    /// Returns the fault without its list of candidates, so that displaying it reveals the affected port or node.
+    /// Returns a copy of the fault that displays the affected port or node instead of a list of candidates.
     pub fn solved(&self) -> Self {
         let mut open = self.clone();
         match &mut open {
@@ -204,7 +204,7 @@ impl Fault {
         }
     }
 
-    /// Returns what remains of the fault after healing `node`.
+    /// Removes `node` from the fault. Returns the fault that still applies to the other nodes, if any.
     fn without(&self, node: &str) -> Option<Self> {
         match self {
             Self::Partition { nodes, from } => {
@@ -307,7 +307,8 @@ pub fn compile(faults: &[Fault], nodes: &[NodeSpec]) -> BTreeMap<String, NodeFau
                 all.entry(node.clone()).or_default().rules.extend(rules);
             }
             Fault::Partition { nodes, from } => {
-                // Block on both sides, so that the partition holds while one side restarts.
+                // Add the firewall rules on both sides of the partition, so that traffic stays blocked while a node on
+                // one side restarts.
                 for (a, b) in nodes.iter().flat_map(|a| from.iter().map(move |b| (a, b))) {
                     for (side, other_side) in [(a, b), (b, a)] {
                         let direction = rules::Direction::Both;

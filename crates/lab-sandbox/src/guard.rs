@@ -33,8 +33,9 @@ pub const SOCKET_FD: i32 = 3;
 /// The inherited descriptor of the state directory's lock file, which is already locked.
 pub const LOCK_FD: i32 = 4;
 
-/// How often the guard process checks that the lab's state directory still exists. Inotify wouldn't report its removal:
-/// at logout the runtime directory is unmounted lazily, and the sandbox keeps the mount alive.
+/// How often the guard process checks that the lab's state directory still exists. Polling is needed because inotify
+/// reports nothing when the directory disappears at logout: its file system is only unmounted lazily, and stays alive
+/// while the sandbox uses it.
 const ORPHAN_CHECK: Duration = Duration::from_secs(1);
 
 /// The entry point of `swarmlab sandbox-init`. `args` are the arguments after the subcommand.
@@ -90,14 +91,14 @@ fn guard(dir: &Path) -> ExitCode {
     if let Ok((child, groups)) = launched {
         let orphaned = disk_dir.is_some() && outlives_state_dir(child, dir, &lock);
         if orphaned {
-            // The sandbox's sockets were deleted, so no client can reach it. Kill it, or it would block the next boot
-            // from the same disks.
+            // The sandbox's sockets were deleted with its state directory, so no client can reach the sandbox. Kill the
+            // sandbox, because it would otherwise keep the disks locked and block the lab's next boot.
             let _ = nix::sys::signal::kill(child, Signal::SIGKILL);
         }
         while waitpid(child, None) == Err(nix::errno::Errno::EINTR) {}
         if orphaned {
-            // Remove only the cgroups. The file that listed them was deleted with the state directory, and any
-            // directory now at that path belongs to another sandbox.
+            // Remove the cgroups directly and skip the usual cleanup. This sandbox's state directory, which listed the
+            // cgroups, has been deleted. If a directory now exists at the same path, it belongs to another sandbox.
             return exit_code(groups.iter().try_for_each(|group| cgroup::remove_group(group)));
         }
     }
@@ -138,8 +139,8 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     }
     let users = Users::of(dir, &spec);
     users.own(dir, &spec, &groups)?;
-    // The lab's users lack permission to follow the path to the state directory, so make that directory their working
-    // directory.
+    // With reserved user IDs, the sandbox's users can't access the parents of the state directory. Make the state
+    // directory the working directory, so that they can reach it through relative paths.
     let shown = match users {
         Users::Reserved { .. } => Some(users::StagingMounts::enter(dir, &mut spec)?),
         Users::Machine | Users::Caller => None,
@@ -157,8 +158,8 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
             let mut go = [0u8; 1];
             // End of file means that the guard process failed or exited before it wrote the user ID mapping.
             if go_read.read(&mut go).unwrap_or(0) == 1 {
-                // Don't limit a trusted sandbox: there, dockerd's containers count against the same limits as the
-                // machine's own processes.
+                // Don't set per-user limits in a trusted sandbox. Such a sandbox uses the machine's own users, so
+                // dockerd's containers and the machine's other processes count toward the same limits.
                 let limit = || if spec.trusted { Ok(()) } else { budget.limit_users() };
                 if let Err(error) = users.become_root().and_then(|()| limit()) {
                     let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);

@@ -1,9 +1,10 @@
-//! A node's *host environment*: the namespaces in which learners are the root user and in which their shells and
-//! containers run.
+//! A node's *host environment*: the namespaces in which a learner's shells and containers run, and in which the learner
+//! is root.
 //!
-//! Its user, mount and PID namespaces are nested below those of the node's init process and daemon. The root user of
-//! the host environment has no privileges over the init process or the daemon, can't see their processes and can't
-//! change their mounts. The host environment owns the node's network and UTS namespaces, which the daemon joins.
+//! The environment's user, mount and PID namespaces are nested inside the namespaces of the node's init process and
+//! daemon. Root in the host environment therefore has no privileges over those two processes, can't see them and can't
+//! change their mounts. The node's network and UTS namespaces belong to the host environment, and the daemon joins
+//! them.
 
 use std::fs::File;
 use std::io::{Read, Write};
@@ -79,21 +80,21 @@ impl Host {
     }
 }
 
-/// Moves a forked process into the namespaces of the node's shells and containers. Only the process's children enter
-/// the PID namespace.
+/// Moves a forked process into the namespaces of the node's shells and containers. The PID namespace is an exception:
+/// the process stays outside it, and only children that are forked afterwards are inside.
 pub fn enter(handle: BorrowedFd<'_>) -> Result<(), Errno> {
-    // This process still holds the open files of the node's init process, so learners' processes must not be able to
-    // inspect it.
+    // Keep learners' processes from inspecting this process, because it still has the open files that it inherited from
+    // the node's init process.
     nix::sys::prctl::set_dumpable(false)?;
     let flags =
         CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNS | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWIPC;
     setns(handle, flags)
 }
 
-/// Prepares a forked process to run a lab check from outside the namespaces of the node's shells and containers. The
-/// process gets the same privileges as the root user in those namespaces, but it runs programs that learners can't
-/// modify and is invisible to learners. The daemon's data directory `data` is unmounted, so that no symlink can lead
-/// there.
+/// Prepares a forked process to run a lab check. The process gets the same privileges as root in the node's shells, but
+/// stays outside the shells' mount and PID namespaces. Learners therefore can't see the process or modify the programs
+/// that it runs. The daemon's data directory `data` is unmounted, so that a learner's symlink can't lead the check into
+/// that directory.
 pub fn judge(handle: BorrowedFd<'_>, data: &std::path::Path) -> Result<(), Errno> {
     nix::sched::unshare(CloneFlags::CLONE_NEWNS)?;
     nix::mount::umount2(data, nix::mount::MntFlags::MNT_DETACH)?;

@@ -33,8 +33,8 @@ use crate::{NodeSpec, SandboxError, SandboxSpec, backup, io_error, node_init, pr
 
 /// The bridge that connects the nodes.
 const BRIDGE: &str = "lab0";
-/// The bridge's address, which is the nodes' default gateway. The gateway rejects unroutable packets immediately with
-/// ICMP unreachable.
+/// The bridge's address, which is the nodes' default gateway. The gateway immediately answers unroutable packets with
+/// an ICMP "unreachable" error.
 const GATEWAY: Ipv4Addr = Ipv4Addr::new(10, 77, 0, 1);
 const PREFIX: u8 = 24;
 /// How long a node's init process may take to become ready. It normally takes a few milliseconds.
@@ -72,7 +72,7 @@ struct Node {
     spec: NodeSpec,
     pid: Pid,
     state: State,
-    /// The process that delays the node's packets, if the kernel has no netem.
+    /// The node's packet delay and the PID of the process that implements it. Only used if the kernel has no netem.
     delay_line: Option<(Delay, Pid)>,
 }
 
@@ -88,8 +88,8 @@ struct Init<'a> {
     signals: SignalFd,
 }
 
-/// The init process of a node that is starting. One pipe tells the process to continue, and the process reports its
-/// progress on another pipe.
+/// The init process of a node that is starting, with two pipes: one for telling the process to continue, and one on
+/// which the process reports its progress.
 struct Starting {
     pid: Pid,
     go: OwnedFd,
@@ -100,8 +100,8 @@ impl<'a> Init<'a> {
     fn build(dir: &Path, spec: &'a SandboxSpec, with_cgroups: bool) -> Result<Self, SandboxError> {
         let mut hierarchies = with_cgroups.then(cgroup::hierarchies);
         if let Some(hierarchies) = hierarchies.as_mut().filter(|_| !spec.trusted) {
-            // Only the machine's root user can use the `devices` cgroup controller, and other users can't create device
-            // nodes anyway.
+            // Leave out the `devices` cgroup controller, which only the machine's root user can use. An untrusted
+            // sandbox doesn't need the controller, because its users can't create device nodes.
             hierarchies.retain(|hierarchy| hierarchy.options != "devices");
         }
         if hierarchies.is_some() {
@@ -155,9 +155,10 @@ impl<'a> Init<'a> {
             links: [LinkPlan::new("lo", LinkKind::Existing), bridge].into_iter().chain(uplink).collect(),
             // If `br_netfilter` is loaded, keep firewall rules from applying to traffic between the nodes.
             sysctls_if_present: vec![("net/bridge/bridge-nf-call-iptables".into(), "0".into())],
-            // The kernel only sends ICMP unreachable if forwarding is on, and by default only once a second. Clearing
-            // bit 3 of the rate mask lifts that limit. A separate limit in the routing code still applies after a burst
-            // of five, and it can't be set per namespace.
+            // Make the gateway answer unroutable packets with ICMP "unreachable" errors. The kernel sends these errors
+            // only if forwarding is on. By default it sends one per second, and clearing bit 3 of `icmp_ratemask` lifts
+            // that limit. The routing code has a second rate limit, which starts after a burst of five errors and can't
+            // be changed per namespace.
             sysctls: vec![("net/ipv4/ip_forward".into(), "1".into()), ("net/ipv4/icmp_ratemask".into(), "6160".into())],
             ..NetPlan::default()
         };
@@ -206,7 +207,8 @@ impl<'a> Init<'a> {
         let listener = listen(self.spec, Some(node))?;
         let mut flags = libc::CLONE_NEWNS | libc::CLONE_NEWPID | libc::CLONE_NEWIPC;
         if self.spec.trusted {
-            // In an untrusted sandbox, these namespaces are created later, by `Host::start`.
+            // Only a trusted sandbox creates the node's network and UTS namespaces here. In an untrusted sandbox,
+            // `Host::start` creates them later.
             flags |= libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
         }
         let pid =
@@ -292,11 +294,11 @@ impl<'a> Init<'a> {
                 return;
             }
             if attached && ready[ready.len() - 1] {
-                // After the spec, the process that booted the sandbox only ever sends `Detach`. Any other result means
-                // that the process has exited.
+                // The only request that can arrive here from the process that booted the sandbox is `Detach`. Any other
+                // result means that the booting process has exited, so shut the sandbox down.
                 let Ok(Some((Request::Detach, _))) = protocol::recv(runner.as_fd()) else { return };
-                // Detach before replying, so that the process that booted the sandbox can exit as soon as it has the
-                // reply.
+                // Mark the sandbox as detached before replying, because the process that booted the sandbox may exit as
+                // soon as it has the reply.
                 attached = false;
                 let _ = protocol::send(runner.as_fd(), &Reply::Done, &[]);
             }
@@ -377,8 +379,8 @@ impl<'a> Init<'a> {
         }
         let owns_delay_line = |node: &Node| node.delay_line.is_some_and(|(_, line)| line == pid);
         if let Some(index) = self.nodes.iter().position(owns_delay_line) {
-            // The process that delays the node's packets was killed, perhaps by the OOM killer. Remove the fault
-            // instead of leaving the node disconnected.
+            // The process that delays the node's packets was killed, perhaps by the OOM killer. The node's traffic
+            // passed through that process, so remove the delay fault and reconnect the node directly.
             let node = &mut self.nodes[index];
             node.delay_line = None;
             let name = &node.spec.name;
@@ -491,8 +493,8 @@ impl<'a> Init<'a> {
         for (done, index) in changed.iter().enumerate() {
             if let Err(error) = self.apply_node_faults(*index, &faults_for(&after, *index)) {
                 for index in &changed[..=done] {
-                    // The rollback should succeed, because these faults were applied before. If it fails, the original
-                    // error is still the one to report.
+                    // Ignore errors from the rollback, so that the caller gets the original error. They are unlikely,
+                    // because the previous faults were applied successfully before.
                     let _ = self.apply_node_faults(*index, &faults_for(&before, *index));
                 }
                 return Err(error);
@@ -693,9 +695,9 @@ fn signal_tree(top: Pid, signal: Signal) {
     }
 }
 
-/// Polls until a process has stopped. Polling is needed because a signal is only delivered when the process next runs,
-/// and only the process's parent is notified of the stop. The wait is bounded because a process that is waiting for
-/// disk I/O doesn't stop until the I/O completes.
+/// Polls until a signalled process has stopped. A process stops only when it is next scheduled, and only its parent is
+/// notified, so polling is needed. The wait has a time limit, because a process that is blocked on disk I/O doesn't
+/// stop until the I/O completes.
 fn await_stopped(pid: i32) {
     for _ in 0..500 {
         match field(pid, "State:") {

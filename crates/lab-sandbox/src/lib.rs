@@ -124,9 +124,9 @@ pub struct SandboxSpec {
     pub tools: Vec<(String, PathBuf)>,
     /// The mount point of a node's `data` directory, such as `/var/lib/swarmlab`.
     pub data_at: PathBuf,
-    /// Whether the root user in the nodes maps to the calling user even when the caller is the machine's root user. If
-    /// this is `false` and swarmlab runs as root, the lab gets its own user IDs, which are unprivileged outside the
-    /// sandbox.
+    /// Whether root in the nodes is the machine's real root user when swarmlab runs as root. If `false`, the lab gets
+    /// its own user IDs instead, which are unprivileged outside the sandbox. When swarmlab runs as an ordinary user,
+    /// root in the nodes always maps to that user.
     pub trusted: bool,
     /// Whether to reuse the disks of a stopped sandbox with this name, if there is one.
     pub resume: bool,
@@ -174,8 +174,8 @@ pub struct NodeSpec {
 /// A handle to a running sandbox.
 pub struct Sandbox {
     dir: PathBuf,
-    /// The supervising guard process, and a socket that shuts the sandbox down when it is closed. `None` once the
-    /// sandbox is detached.
+    /// The guard process, which supervises the sandbox, and a socket to the sandbox. Closing the socket shuts the
+    /// sandbox down. `None` once the sandbox is detached.
     guard_link: Mutex<Option<(Child, OwnedFd)>>,
 }
 
@@ -222,7 +222,8 @@ impl Sandbox {
         // SAFETY: The closure only calls `fcntl`, `dup2`, `close` and `setsid`, which are async-signal-safe.
         unsafe {
             command.pre_exec(move || {
-                // Move both descriptors out of the way first, because either may already be 3 or 4.
+                // The socket and the lock must end up as descriptors 3 and 4, but either may already have one of those
+                // numbers. Move both to higher numbers first, so that neither is overwritten.
                 let socket = nix::libc::fcntl(socket, nix::libc::F_DUPFD, 10);
                 let lock_fd = nix::libc::fcntl(lock_fd, nix::libc::F_DUPFD, 10);
                 nix::libc::dup2(socket, guard::SOCKET_FD);
@@ -316,8 +317,8 @@ impl Sandbox {
         self.request(&Request::PauseNode { node: node.into() }).map(drop)
     }
 
-    /// Resumes a paused node or recreates a killed one. Returns `true` if it was recreated, in which case nothing runs
-    /// in it yet.
+    /// Resumes a paused node or recreates a killed one. Returns `true` if the node was recreated. A recreated node has
+    /// no programs running yet.
     pub fn start_node(&self, node: &str) -> Result<bool, SandboxError> {
         match self.request(&Request::StartNode { node: node.into() })? {
             Reply::Started { fresh, .. } => Ok(fresh),
@@ -399,8 +400,8 @@ impl Sandbox {
                 let deadline = Instant::now() + SHUTDOWN_TIMEOUT;
                 let pid = nix::unistd::Pid::from_raw(guard.id().cast_signed());
                 if !state::wait_for_exit(pid, deadline) {
-                    // The guard's child processes die with the namespaces, and any leftovers are removed when the next
-                    // sandbox starts.
+                    // The guard process didn't exit in time, so kill it. The sandbox's processes die with their
+                    // namespaces, and anything left over is removed when the next sandbox starts.
                     let _ = guard.kill();
                 }
                 let _ = guard.wait();

@@ -40,8 +40,9 @@ pub fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxErro
             Ok(())
         });
     }
-    // `output` blocks while the child waits for its ID mapping, so it runs on another thread. That thread also closes
-    // the child's pipe ends, which unblocks the read below if the child couldn't start.
+    // Call `output` on another thread, because it blocks until this thread has written the child's ID mapping. When
+    // `output` returns, the other thread closes the child's ends of the pipes. That way the read below doesn't hang if
+    // the child failed to start.
     let child = std::thread::spawn(move || {
         let result = command.output();
         drop((ready_write, go_read));

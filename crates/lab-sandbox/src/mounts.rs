@@ -35,8 +35,8 @@ pub fn mount_kernel(path: &Path, kind: &str) -> Result<(), SandboxError> {
         .map_err(io_error(format!("mount {kind} at {}", path.display())))
 }
 
-/// Remounts `/sys` writable if a container runtime made it read-only. Otherwise a nested user namespace can't mount its
-/// own sysfs. This gives the container's root user no new privileges.
+/// Remounts `/sys` as writable if a container runtime made it read-only. While `/sys` is read-only, a nested user
+/// namespace can't mount its own sysfs. The remount gives the container's root user no new privileges.
 pub fn remount_sys_writable() {
     use nix::sys::statvfs::{FsFlags, statvfs};
     let sys = Path::new("/sys");
@@ -51,8 +51,8 @@ pub fn bind(source: &Path, target: &Path, extra_flags: MsFlags) -> Result<(), Sa
         Some(source),
         target,
         None::<&str>,
-        // In a user namespace, the kernel only allows recursive bind mounts, so that paths hidden by other mounts stay
-        // hidden.
+        // Always bind recursively. In a user namespace, the kernel refuses a bind mount that leaves out submounts,
+        // because it would reveal the paths that they cover.
         MsFlags::MS_BIND | MsFlags::MS_REC | extra_flags,
         None::<&str>,
     )

@@ -250,7 +250,8 @@ impl Program<'_> {
         let (mut failure, failure_write) = process::pipe()?;
         let (mut number, number_write) = process::pipe()?;
         let Some(child) = process::clone_process(0).map_err(io_error("fork"))? else {
-            // Move the pipe to a descriptor number above those that the program will get.
+            // Move the error pipe to a high descriptor number, so that setting up the program's descriptors doesn't
+            // overwrite it.
             //
             // SAFETY: This only duplicates a descriptor of this process.
             let report = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, 64) };
@@ -269,8 +270,8 @@ impl Program<'_> {
         let mut code = [0u8; 4];
         let mut pid = child;
         if std::io::Read::read_exact(&mut number, &mut code).is_ok() {
-            // The child started the program with `CLONE_PARENT` and exited, so reap the child and track the program
-            // instead.
+            // The child was only an intermediate process: it forked the program with `CLONE_PARENT` and exited. Reap
+            // the child, and track the program's PID instead.
             let _ = waitpid(child, None);
             pid = Pid::from_raw(i32::from_ne_bytes(code));
         }
@@ -283,7 +284,8 @@ impl Program<'_> {
     }
 
     /// Moves the forked process into the namespaces for its role. For a user's program ([`Who::Guest`]), the process
-    /// forks again, because only children enter a new PID namespace, and writes the new PID to the pipe.
+    /// forks again and writes the new child's PID to the pipe `number`. The second fork is needed because a process
+    /// can't enter a PID namespace itself; only its new children can.
     fn enter_namespaces(&self, number: OwnedFd) -> Result<(), Errno> {
         let Some(host) = self.host else { return Ok(()) };
         match self.who {
@@ -362,9 +364,9 @@ fn execute(
         if libc::chdir(cwd.as_ptr()) < 0 {
             return Errno::last();
         }
-        // Reset signal handling, because programs expect the defaults. Rust ignores SIGPIPE, and the node's init
-        // process blocks SIGCHLD. If a script started swarmlab with `&` or `nohup`, the other signals are ignored too
-        // and every descendant inherits that, so Ctrl-C would do nothing on a node.
+        // Restore the default signal handling that programs expect. Rust ignores SIGPIPE, and the node's init process
+        // blocks SIGCHLD. SIGINT, SIGQUIT or SIGHUP may be ignored too, if a script started swarmlab with `&` or
+        // `nohup`. Programs in the node would inherit these settings, and Ctrl-C would then have no effect on them.
         for signal in [libc::SIGPIPE, libc::SIGINT, libc::SIGQUIT, libc::SIGHUP] {
             libc::signal(signal, libc::SIG_DFL);
         }

@@ -20,8 +20,8 @@ use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, state};
 
 /// The directory in which Docker bind-mounts (pins) its network namespaces.
 const NAMESPACES: &str = "/run/docker/netns";
-/// The directory in [`SHARED`] through which the daemon can write Docker's network namespace files. The node's shells
-/// see the same files read-only through [`NETNS_READ_ONLY`].
+/// The writable view of Docker's network namespace files, which the daemon uses. It is a subdirectory of [`SHARED`].
+/// The node's shells see the same files read-only through [`NETNS_READ_ONLY`].
 const NETNS_WRITABLE: &str = "netns";
 const NETNS_READ_ONLY: &str = "netns-seen";
 /// The name of the volumes directory in the daemon's data directory.
@@ -39,9 +39,9 @@ pub enum Part {
     Daemon,
 }
 
-/// Sets up the mounts that both [parts](Part) of a node share, and those that are read-only for shells and containers.
-/// Call this before creating the namespaces of [`Part::Host`]: the kernel locks mounts that are copied into a less
-/// privileged namespace.
+/// Sets up the mounts that both [parts](Part) of a node share, and the mounts that must stay read-only for shells and
+/// containers. Call this before creating the namespaces of [`Part::Host`]. The kernel locks the mounts that a less
+/// privileged namespace inherits, so the node's users can't change them.
 pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
     change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_PRIVATE)?;
     mount_kernel(Path::new("/proc"), "proc")?;
@@ -103,8 +103,8 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
     Ok(())
 }
 
-/// Mounts the daemon's data directory. The part of the node that runs shells and containers gets only the volumes, at
-/// the same path.
+/// Mounts the daemon's data directory. The part of the node that runs shells and containers sees only the `volumes`
+/// subdirectory, at the same path as the daemon does.
 fn mount_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), SandboxError> {
     make_dir(&spec.data_at)?;
     if part != Part::Whole {
@@ -112,12 +112,14 @@ fn mount_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), Sandbox
         make_dir(&volumes)?;
         bind(&data.join(VOLUMES), &volumes, MsFlags::empty())?;
     }
-    // This mount hides the volumes mount, which becomes visible again when `host::judge` unmounts the data directory.
+    // Mounting the whole data directory covers the `volumes` mount above. For a lab check, `host::judge` unmounts the
+    // data directory, which leaves only the volumes visible.
     if part == Part::Host { Ok(()) } else { bind(data, &spec.data_at, MsFlags::empty()) }
 }
 
-/// Pivots to a new root file system and unmounts the sandbox's root file system with all its submounts. After that,
-/// unmounting a directory reveals nothing underneath, and writes to `/` or `/dev` are private.
+/// Pivots to a new root file system and unmounts the sandbox's root file system with all its submounts. As a result, a
+/// user who unmounts a directory finds none of the sandbox's files underneath, and writes to `/` or `/dev` aren't
+/// visible outside the new root.
 fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
     let root = Path::new("/mnt");
     mount_tmpfs(root, "mode=755")?;
@@ -209,7 +211,8 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
     let files = [
         ("hosts", hosts),
         ("hostname", format!("{}\n", node.name)),
-        // There is no DNS server. A query to a closed local port fails immediately instead of hanging.
+        // The lab has no DNS server. Point the resolver at localhost, where nothing is listening, so that lookups fail
+        // immediately instead of hanging.
         ("resolv.conf", "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n".to_owned()),
     ];
     let layer = Path::new("/run/.etc");

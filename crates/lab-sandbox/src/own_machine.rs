@@ -1,6 +1,6 @@
-//! Runs a node directly on this machine, with the machine's network, files and users. The node has its own PID
-//! namespace, so all its processes die when the process that launched it exits for any reason. The caller configures
-//! the daemon.
+//! Runs a node directly on this machine, with the machine's network, files and users. The caller configures the daemon.
+//! The node has its own PID namespace, so all of the node's processes die as soon as the launching process exits,
+//! whatever the reason.
 
 use std::fs;
 use std::io::Read;
@@ -24,13 +24,14 @@ use crate::{SandboxError, cgroup, io_error, process};
 /// The variable that names the descriptor on which the daemon signals readiness.
 const READY_FD: &str = "SWARMLAB_READY_FD";
 
-/// The directory in which the daemon bind-mounts network namespaces. It gets a private tmpfs, because these mounts must
-/// not outlive the daemon and because Docker uses the same path.
+/// The directory in which the daemon bind-mounts network namespaces. A private tmpfs is mounted there, so that the
+/// daemon's mounts disappear when it exits and don't conflict with Docker Engine, which uses the same path.
 const PINS: &str = "/var/run/docker/netns";
 
 const GROUPS: &str = "/sys/fs/cgroup";
 
-/// The signals that stop the node. A second signal kills it without waiting for the daemon.
+/// The signals that stop the node. The first signal lets the daemon shut down gracefully, and a second one kills the
+/// node immediately.
 const STOP_SIGNALS: [Signal; 3] = [Signal::SIGINT, Signal::SIGTERM, Signal::SIGHUP];
 
 /// Runs the daemon until it exits or this process is signalled, and calls the callback once the daemon is ready.
@@ -62,7 +63,8 @@ pub fn run(daemon: Command, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxEr
             Err(errno) => return Err(io_error("wait for the daemon")(errno)),
         }
         let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
-        // End of file means that the daemon has exited, which SIGCHLD reports too.
+        // The daemon writes one byte to this pipe when it is ready. End of file means that the daemon has exited; that
+        // case is handled below, when SIGCHLD arrives.
         if ready.get(1) == Some(&true)
             && let Some(mut ready_read) = ready_read.take()
             && ready_read.read(&mut [0]).is_ok_and(|count| count == 1)

@@ -49,7 +49,7 @@ pub fn open_null() -> Result<(), SandboxError> {
             return Err(io_error("open /dev/null")(Errno::last()));
         }
     }
-    // If the file itself got descriptor 0 or 1, it must stay open.
+    // If `/dev/null` was opened as descriptor 0 or 1, don't close it, because it is now stdin or stdout.
     if null.as_raw_fd() <= 1 {
         std::mem::forget(null);
     }

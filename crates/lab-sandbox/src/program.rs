@@ -1,9 +1,9 @@
 //! The binary that runs in a sandbox: a copy of the swarmlab binary with the book and labs erased, so that solutions
 //! and checks can't be read.
 //!
-//! The copy is made once per build, in the user's cache, and each sandbox has its own hard link to it. Every container
-//! bind-mounts the binary, and a deleted file can't be bind-mounted, so without the link a rebuild or update would
-//! break a running lab.
+//! The copy is made once per build, in the user's cache, and each sandbox has its own hard link to the copy. The link
+//! keeps a running lab working when a rebuild or update deletes the cached copy: every new container bind-mounts the
+//! binary, and a deleted file can't be bind-mounted.
 
 use std::fs::{self, File};
 use std::io::{self, Read, Seek, SeekFrom, Write};
@@ -23,8 +23,8 @@ const COPY: &str = "node-";
 /// copy can be made.
 pub fn put(dir: &Path) -> PathBuf {
     if embedded::is_empty() {
-        // This binary is already a copy without the book. It is booting a sandbox inside the container that runs a
-        // node.
+        // The running binary has no embedded book, so it needs no copy. This happens with the `docker` engine, where
+        // the erased copy boots a sandbox inside each node's container.
         return PathBuf::from("/proc/self/exe");
     }
     let here = dir.join(PROGRAM);
@@ -39,7 +39,8 @@ pub fn put(dir: &Path) -> PathBuf {
 }
 
 fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
-    /// Lets one thread make the copy while the others wait, when sandboxes boot concurrently, as in grading.
+    /// When several sandboxes boot concurrently, as during grading, this lock ensures that only one thread copies the
+    /// binary while the others wait.
     static COPYING: Mutex<()> = Mutex::new(());
     let Some(cache) = cache else { return copy_to(here) };
     let id = build_id()?;
@@ -58,7 +59,8 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     if fs::hard_link(&copy, here).is_ok() {
         return Ok(());
     }
-    // The state directory is on another file system, usually a tmpfs, so put the hard link in the cache.
+    // Hard links can't cross file systems, and the state directory is often on a tmpfs. Create the hard link in the
+    // cache instead, and symlink to it from the state directory.
     let link = cache.join(super::cgroup::id_of(dir));
     let _ = fs::remove_file(&link);
     fs::hard_link(&copy, &link)?;
@@ -121,8 +123,8 @@ fn range_in_file(bytes: &[u8]) -> io::Result<Range<u64>> {
 /// A string that differs between any two builds of this program.
 pub fn build_identity() -> &'static str {
     static IDENTITY: LazyLock<String> = LazyLock::new(|| {
-        // If the program can't be read at all, use an identity that is unique to this process, so that nothing stale is
-        // ever reused.
+        // If the program can't be read at all, use an identity that is unique to this process. Files that another build
+        // has cached are then never reused.
         let unique = |_| format!("{}-{}", std::process::id(), jiff::Timestamp::now());
         build_id().or_else(|_| program_digest()).unwrap_or_else(unique)
     });

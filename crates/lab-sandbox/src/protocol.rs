@@ -78,9 +78,10 @@ pub enum Request {
 pub enum Who {
     /// A user's program, which runs in the same namespaces as the node's shells.
     Guest,
-    /// The node's daemon, which users' programs can't reach.
+    /// The node's daemon. It is isolated from the programs that learners run in the node.
     Daemon,
-    /// A lab check that inspects the node. Users' programs can't reach it.
+    /// A command that inspects the node for one of the lab's checks. Programs that learners run in the node can't see
+    /// this command or interfere with it.
     Judge,
 }
 
@@ -175,8 +176,8 @@ pub fn send<T: Serialize>(fd: BorrowedFd<'_>, message: &T, files: &[BorrowedFd<'
 
 /// Receives one message with its files; `None` at the end of the connection.
 pub fn recv<T: DeserializeOwned>(fd: BorrowedFd<'_>) -> Result<Option<(T, Vec<OwnedFd>)>, SandboxError> {
-    // Allocate the buffer only after a message has arrived, because a node's init process can wait here for as long as
-    // the node runs.
+    // Wait for a message before allocating the buffer. A node's init process can wait here for as long as the node
+    // runs, and the buffer would waste memory during that time.
     let size = await_message(fd)?.min(MAX_MESSAGE + 1);
     let mut bytes = vec![0u8; size];
     let mut control = nix::cmsg_space!([RawFd; MAX_FILES]);

@@ -28,7 +28,7 @@ pub fn doors() -> std::path::PathBuf {
 pub const SHARED: &str = "/.handed";
 /// The first directory of `PATH`. It holds the swarmlab binary and the engine's tools.
 pub const TOOLS: &str = "/swarmlab/bin";
-/// The path at which a node sees the part of its state directory that it may access.
+/// The mount point, inside a node, of the only subdirectory of the node's state directory that the node may access.
 pub const NODE_STATE: &str = "/run/swarmlab";
 /// The mount point of the cgroup hierarchies.
 pub const CGROUP: &str = "/sys/fs/cgroup";
@@ -108,7 +108,8 @@ fn size_disks(state: &Path, spec: &SandboxSpec, disk: &Disk) -> Result<(), Sandb
         for name in state::DISKS {
             let (disk, sized) = (state::node_dir(state, &node.name).join(name), disks.join(&node.name).join(name));
             make_dir(&disks.join(&node.name))?;
-            // The disk is empty unless the sandbox boots from a snapshot.
+            // Copy the disk's existing contents to the tmpfs. There are only files to copy if the sandbox boots from a
+            // snapshot.
             super::tree_copy::copy_tree(&disk, &sized).map_err(io_error("copy the snapshot to a node's disk"))?;
             bind(&sized, &disk, MsFlags::empty())?;
         }
@@ -194,14 +195,15 @@ pub fn mount_devpts(dev: &Path) -> Result<(), SandboxError> {
     .map_err(io_error("mount /dev/pts"))
 }
 
-/// Mounts the cgroup hierarchies. If swarmlab runs without root privileges, the sandbox has no cgroups. Container
-/// runtimes then get an empty tmpfs, in which the cgroups that they create have no effect.
+/// Mounts the cgroup hierarchies. If swarmlab runs without root privileges, the sandbox has no cgroups and only an
+/// empty tmpfs is mounted. Container runtimes can create their cgroup directories in that tmpfs, but the directories
+/// have no effect.
 pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {
     if !mount_point.is_dir() {
         return Ok(());
     }
-    // A system with only cgroup v2 needs the tmpfs too: a node inherits the sandbox's mount, and the kernel won't mount
-    // a file system on itself.
+    // Mount a tmpfs first, even on a system with only cgroup v2. A node inherits the sandbox's cgroup mount at this
+    // path, and the kernel refuses to mount the same file system directly on top of it.
     mount_tmpfs(mount_point, "mode=755")?;
     for hierarchy in cgroups.into_iter().flatten() {
         let target = mount_point.join(&hierarchy.folder);

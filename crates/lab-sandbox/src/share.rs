@@ -21,15 +21,16 @@ use serde::{Deserialize, Serialize};
 use crate::protocol::{self, Reply};
 use crate::{Sandbox, SandboxError, SandboxSpec, io_error};
 
-/// The name of the socket on which the lab's coordinator (`switch`) waits for the node's machine to connect. It is in
-/// the socket directory, [`Share::doors`].
+/// The file name of the socket on which the lab's coordinator (`switch`) accepts the connection from the node's
+/// container. The socket is in [`Share::doors`].
 pub const SWITCH_SOCKET: &str = "switch.sock";
 /// The name of the socket of the sandbox's init process. It is in the socket directory, [`Share::doors`].
 pub const SANDBOX_SOCKET: &str = "sandbox.sock";
 /// The name of the socket of the node's init process. It is in the socket directory, [`Share::doors`].
 pub const NODE_SOCKET: &str = "init.sock";
 
-/// The name of the error log of the node's machine. It is in the socket directory, [`Share::doors`].
+/// The file name of the error log that is written by the node's container. The log is in the socket directory,
+/// [`Share::doors`].
 pub const LOG: &str = "log";
 
 /// The part of a lab that one sandbox holds.

@@ -17,7 +17,8 @@ use nix::unistd::Pid;
 pub use crate::process::privileged;
 use crate::{SandboxError, SandboxSpec, budget, cgroup, io_error, mapped_root, program, protocol};
 
-/// The file that marks a sandbox's disks to be kept after it exits. The engine defines its contents.
+/// The name of a file whose presence tells the cleanup to keep a sandbox's disks after the sandbox exits. The engine
+/// defines the file's contents.
 pub const KEPT: &str = "kept";
 /// The latest backup of a manager's swarm state. It is kept with the disks.
 pub const BACKUP: &str = "backup.tar";
@@ -25,8 +26,9 @@ pub const BACKUP: &str = "backup.tar";
 pub const SPEC: &str = "sandbox.json";
 /// The subdirectories that make up a node's disk: the daemon's data and `/root`.
 pub const DISKS: [&str; 2] = ["data", "home"];
-/// The subdirectory that a node sees at [`NODE_STATE`](super::NODE_STATE). The node can't reach the logs, configuration
-/// files and sockets next to this subdirectory, so those files are safe to open from outside.
+/// The subdirectory that a node sees at [`NODE_STATE`](super::NODE_STATE). The node's logs, configuration files and
+/// sockets are stored outside this subdirectory. The node therefore can't tamper with them, and processes outside the
+/// sandbox can safely open them.
 pub const INSIDE: &str = "inside";
 /// The name prefix of directories that are being removed.
 pub const REMOVING_PREFIX: &str = ".going-";
@@ -145,8 +147,9 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
         .mode(0o600)
         .open(dir.join("lock"))
         .map_err(io_error("create the lock file"))?;
-    // Don't use `Flock`, because dropping it would release the lock for every process that shares the file. Wait for
-    // the lock, because a process that checks whether the sandbox is running may hold it briefly.
+    // Call `flock` directly, because dropping nix's `Flock` guard would release the lock for every process that shares
+    // the file. Use a blocking call, because another process may hold the lock briefly while it checks whether the
+    // sandbox is running.
     #[allow(deprecated)]
     nix::fcntl::flock(std::os::fd::AsRawFd::as_raw_fd(&lock), FlockArg::LockExclusive)
         .map_err(io_error("lock the state directory"))?;
@@ -189,8 +192,8 @@ pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
         .map_err(io_error(format!("clean up {}", dir.display())))
 }
 
-/// Takes the lock that serializes creating state directories and removing stale ones, so that a new directory isn't
-/// removed before it is locked.
+/// Takes the lock that keeps state directories from being created while stale ones are being removed. Without it, a new
+/// directory that isn't locked yet could be mistaken for a stale one.
 pub fn serialize(base: &Path) -> Result<Flock<File>, SandboxError> {
     let file = File::create(base.join(".lock")).map_err(io_error("open the lock file that all sandboxes share"))?;
     Flock::lock(file, FlockArg::LockExclusive)
@@ -209,7 +212,8 @@ pub fn open_lock(dir: &Path) -> Result<Option<File>, SandboxError> {
 /// Returns `true` if no process holds the directory's lock.
 fn is_free(dir: &Path) -> bool {
     match open_lock(dir) {
-        // Use a shared lock, so that two concurrent checks don't mistake each other for the owner.
+        // Test with a shared lock. With an exclusive lock, two concurrent calls could block each other and wrongly
+        // report that the directory is in use.
         Ok(Some(file)) => Flock::lock(file, FlockArg::LockSharedNonblock).is_ok(),
         Ok(None) => true,
         Err(_) => false,
@@ -271,7 +275,8 @@ pub fn clean_up(dir: &Path) -> Result<(), SandboxError> {
 pub fn remove(dir: &Path) -> Result<(), SandboxError> {
     cgroup::remove_recorded(dir);
     program::forget(dir);
-    // Rename first, so that the name is free immediately and a new sandbox with that name doesn't lose files.
+    // Rename the directory before deleting it. A new sandbox can then use the same name immediately, and this deletion
+    // can't remove the new sandbox's files.
     let name = dir.file_name().unwrap_or_default().to_string_lossy();
     let removing = dir.with_file_name(format!("{REMOVING_PREFIX}{}-{name}", std::process::id()));
     let dir = match fs::rename(dir, &removing) {

@@ -1,6 +1,6 @@
-//! The *switch* coordinates a lab in which each node has its own machine, such as a Docker container. It listens in
-//! place of the sandbox's init process and relays requests to each machine's [sandbox](super::share), so clients see no
-//! difference. The caller provides the machines.
+//! The *switch* coordinates a lab in which each node has its own machine, such as a Docker container. Clients connect
+//! to the switch as they would to a single sandbox's init process, and the switch relays their requests to each
+//! machine's [sandbox](super::share). The caller provides the machines.
 
 use std::fs;
 use std::os::fd::{AsFd, AsRawFd, OwnedFd};
@@ -17,9 +17,10 @@ use crate::protocol::{self, FaultState, Reply, Request};
 use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SWITCH_SOCKET, Share, make_world_accessible};
 use crate::{SandboxError, SandboxSpec, etc, guard, io_error, process, program, root, state};
 
-/// How long a machine may take to start and connect, and then to boot its sandbox.
+/// The time limit for each of two startup phases: for a node's machine to start and connect, and for that machine to
+/// boot its sandbox.
 const MACHINE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How long to wait for a machine's reply, which may involve starting its node.
+/// How long to wait for a reply from a node's machine. A reply can be slow, because some requests start the node.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// The path of the socket directory inside a machine.
@@ -74,7 +75,7 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
 struct Machine {
     node: String,
     doors: PathBuf,
-    /// The connection to the node's machine, which shuts down when this connection closes.
+    /// The connection to the node's machine. Closing it shuts the machine down.
     connection: OwnedFd,
 }
 
@@ -202,7 +203,8 @@ impl Switch {
         Ok(all)
     }
 
-    /// Sends a fault change to every machine, starting with `first`. If one fails, the others are rolled back.
+    /// Sends a request that changes the faults to every node's machine, starting with `first`. If the request fails on
+    /// one machine, the change is rolled back on the others.
     fn broadcast_change(&self, first: Option<&str>, request: &Request) -> Result<(), SandboxError> {
         let before: Vec<Fault> = self.fault_state()?.faults;
         let mut nodes: Vec<&str> = self.machines.iter().map(|machine| machine.node.as_str()).collect();
@@ -210,8 +212,8 @@ impl Switch {
         for (done, node) in nodes.iter().enumerate() {
             let Err(error) = self.forward(node, request) else { continue };
             for node in &nodes[..done] {
-                // The rollback should succeed, because these faults were applied before. If it fails, the original
-                // error is still the one to report.
+                // Ignore errors from the rollback, so that the caller gets the original error. They are unlikely,
+                // because the previous faults were applied successfully before.
                 let _ = self.forward(node, &Request::Heal { node: None });
                 for fault in &before {
                     let _ = self.forward(node, &Request::Fault { fault: fault.clone() });
@@ -234,7 +236,7 @@ fn create_socket_dir(node: &Path) -> Result<PathBuf, SandboxError> {
     let socket_dir = node.join("doors");
     fs::DirBuilder::new().mode(0o700).create(&socket_dir).map_err(io_error("create the socket directory"))?;
     make_world_accessible(&socket_dir)?;
-    // Link the node's socket to the path where clients expect it.
+    // Create a symlink to the node's socket at the path where clients expect the socket.
     symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock"))
         .map_err(io_error("create a symlink to the node's socket"))?;
     Ok(socket_dir)
@@ -318,7 +320,8 @@ pub fn parts(dir: &Path) -> Result<Parts, SandboxError> {
     let etc = dir.join("etc");
     fs::create_dir(&etc)
         .and_then(|()| etc::copy(Path::new("/etc"), &etc))
-        // Docker mounts its own files over these.
+        // Create these files empty. They only serve as mount points for the versions that Docker mounts into each
+        // container.
         .and_then(|()| ["hosts", "hostname", "resolv.conf"].iter().try_for_each(|name| fs::write(etc.join(name), "")))
         .map_err(io_error("copy files from /etc"))?;
     parts.shown.push((etc, "/etc".into()));

@@ -52,8 +52,8 @@ pub fn copy_tree_as(from: &Path, to: &Path, owner: &dyn Fn(u32) -> u32) -> io::R
         };
         copy().map_err(|error| named(&source, error))?;
     }
-    // Process a directory's contents before the directory: adding files changes its modification time, and its mode may
-    // forbid adding files.
+    // Copy the metadata last, and in reverse order so that each directory comes after its contents. Adding files
+    // changes a directory's modification time, and the directory's final mode may forbid access to its contents.
     for (source, target, metadata) in copied.iter().rev() {
         copy_metadata(source, target, metadata, owner).map_err(|error| named(source, error))?;
     }

@@ -74,7 +74,8 @@ impl Users {
         if self == Self::Machine { 0 } else { nix::libc::CLONE_NEWUSER }
     }
 
-    /// Makes the sandbox's root user the owner of its directories and cgroups, if that user has a reserved ID.
+    /// If the sandbox uses a reserved ID range, makes the sandbox's root user the owner of the sandbox's directories
+    /// and cgroups.
     pub fn own(self, dir: &Path, spec: &SandboxSpec, groups: &[PathBuf]) -> Result<(), SandboxError> {
         let Self::Reserved { first } = self else { return Ok(()) };
         let mut folders = vec![dir.to_owned(), dir.join("root"), dir.join("nodes")];
@@ -126,9 +127,9 @@ impl Users {
     }
 }
 
-/// Keeps the guard process in a temporary mount namespace. In that namespace, the swarmlab binary and the directories
-/// to be bind-mounted appear under the working directory, where any user can reach them. Dropping this value leaves the
-/// namespace.
+/// While this value exists, the guard process is in a temporary mount namespace. There, the swarmlab binary and the
+/// directories that the sandbox will bind-mount are mounted under the working directory, so that the sandbox's
+/// unprivileged users can reach them. Dropping this value returns the process to its original namespace.
 pub struct StagingMounts {
     original_namespace: fs::File,
 }
@@ -156,7 +157,8 @@ impl StagingMounts {
         create_tap_device(&mount_point)?;
         let installed = dir.join(program::PROGRAM);
         let exe = if installed.exists() { installed } else { PathBuf::from("/proc/self/exe") };
-        // If the binary was replaced since this process started, the sandbox copies it instead.
+        // The path can't be resolved if the binary was replaced after this process started. In that case, skip the
+        // mount: the sandbox then copies the binary from `/proc/self/exe`.
         if let Ok(exe) = exe.canonicalize() {
             let program = mount_point.join(program::PROGRAM);
             fs::write(&program, "").map_err(io_error("create the mount point for the swarmlab binary"))?;
@@ -179,8 +181,9 @@ impl StagingMounts {
     }
 }
 
-/// Creates a world-accessible TUN/TAP device, as udev does. That is safe because a process that opens the device can
-/// only affect its own network namespaces. Without udev, only the machine's root can open the original device.
+/// Creates a copy of the TUN/TAP device node that every user can open. The copy is needed on machines without udev,
+/// where only root can open the original. udev grants the same access, which is safe because a process can only use the
+/// device in its own network namespaces.
 fn create_tap_device(mount_point: &Path) -> Result<(), SandboxError> {
     let Ok(device) = fs::metadata(Path::new("/dev").join(TAP)) else { return Ok(()) };
     let here = mount_point.join(TAP);
@@ -194,8 +197,9 @@ fn create_tap_device(mount_point: &Path) -> Result<(), SandboxError> {
 impl Drop for StagingMounts {
     fn drop(&mut self) {
         if setns(&self.original_namespace, CloneFlags::CLONE_NEWNS).is_err() {
-            // Abort, because the guard's cleanup would delete the files that are still bind-mounted in the state
-            // directory. The directory is cleaned up when the next sandbox starts instead.
+            // Directories are still bind-mounted inside the state directory, so the guard process's normal cleanup
+            // would delete their files. Abort to prevent that. The state directory is removed when the next sandbox
+            // starts.
             std::process::abort();
         }
     }

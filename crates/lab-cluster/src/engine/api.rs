@@ -61,8 +61,8 @@ fn send(
             .map_err(|error| ApiError::Transport(error.to_string()))?;
         runtime.block_on(with_timeout(timeout, exchange(socket, method, path, kind, body)))
     };
-    // Tokio runtimes can't nest, so use a separate thread if a runtime is already running. Otherwise avoid the thread,
-    // because starting it costs more than the request.
+    // Tokio runtimes can't nest, so send the request from a separate thread if a runtime is already running. Otherwise
+    // stay on this thread, because starting a thread takes longer than the request.
     if tokio::runtime::Handle::try_current().is_err() {
         return run();
     }
@@ -101,8 +101,8 @@ async fn exchange(socket: &Path, method: &str, path: &str, kind: &str, body: Byt
     let bytes =
         Limited::new(response.into_body(), MAX_BODY).collect().await.map_err(|error| transport(&error))?.to_bytes();
     let json: Value = serde_json::from_slice(&bytes).unwrap_or(Value::Null);
-    // Status 304 means that there was nothing to do, for example when starting a container that is already running
-    // because of its restart policy.
+    // Treat status 304 as success. Docker returns it when there is nothing to do, such as when asked to start a
+    // container that its restart policy has already started.
     if status.is_success() || status == hyper::StatusCode::NOT_MODIFIED {
         // A streaming response can report an error in any line, even after a success status.
         let error = |line: &Value| line["error"].as_str().map(str::to_owned);

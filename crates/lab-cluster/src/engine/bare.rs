@@ -1,5 +1,5 @@
-//! The `bare` engine, whose nodes run no daemon. It is used to test the sandbox and to measure the sandbox's share of
-//! the boot time.
+//! The `bare` engine, whose nodes run no daemon. It is used to test the sandbox and to measure how much of the boot
+//! time is spent on setting up the sandbox.
 
 use std::path::{Path, PathBuf};
 

@@ -42,7 +42,8 @@ struct Record {
 
 const RECORD: &str = "cluster.json";
 
-/// How long to keep reading after a command exits, because its background children may hold its output open.
+/// How long to keep reading a command's output after the command exits. A limit is needed because background processes
+/// that the command started may keep the output pipes open.
 const DRAIN: std::time::Duration = std::time::Duration::from_millis(50);
 
 /// A summary of a running cluster.
@@ -106,7 +107,7 @@ pub struct Layout {
     pub data_at: PathBuf,
     /// Programs to symlink into the first directory of each node's `PATH`.
     pub tools: Vec<(String, PathBuf)>,
-    /// Whether the root user in the nodes must be the machine's real root user when swarmlab runs as root.
+    /// Whether root in the nodes is the machine's real root user. This only applies when swarmlab runs as root.
     pub trusted: bool,
     /// The process that creates the nodes.
     pub supervisor: Supervisor,
@@ -168,7 +169,8 @@ pub fn boot(
     if let Some(saved) = saved {
         saved.restore(&cluster, booted);
     }
-    // Save the state only now, so that an interrupted first boot leaves nothing behind.
+    // Saving the state marks the disks to be kept. Do that only after the boot has succeeded, so that an interrupted
+    // first boot leaves no disks behind.
     if spec.persistent && cluster.daemon.keeps_disks() {
         SavedState::while_running(&cluster).write(&cluster.sandbox.disk_dir()?)?;
     }
@@ -211,8 +213,8 @@ struct SandboxCluster {
 }
 
 impl SandboxCluster {
-    /// Starts the daemons on the nodes not in `powered_off`. If `swarm` is set, forms a swarm with that heartbeat
-    /// period.
+    /// Starts the daemon on every node that isn't listed in `powered_off`. If `swarm` is set, also joins the nodes into
+    /// a swarm, using the value of `swarm` as the heartbeat period.
     fn bring_up(
         &self,
         powered_off: &[String],
@@ -278,8 +280,8 @@ impl SandboxCluster {
         Ok(())
     }
 
-    /// Updates a lab's saved state after a fault, so that the fault is still active after this machine loses power.
-    /// Clusters that aren't a learner's lab have no saved state.
+    /// Writes the current faults to the lab's saved state, so that they are reapplied when the lab resumes after this
+    /// machine loses power. Does nothing for a temporary cluster, which has no saved state.
     fn save_faults(&self) -> Result<(), EngineError> {
         let dir = self.sandbox.disk_dir()?;
         if dir.join(state::KEPT).exists() { SavedState::while_running(self).write(&dir) } else { Ok(()) }
@@ -455,7 +457,8 @@ impl Cluster for SandboxCluster {
         let copied = up
             .try_for_each(|node| daemon::run_beside(&self.sandbox, &node.name, checkpoint.clone()))
             .and_then(|()| disks::snapshot(&dir, to));
-        // Remove the checkpoints, so that a node doesn't boot from an outdated checkpoint after a later power loss.
+        // The checkpoints were only needed for the snapshot. Remove them from the running nodes' disks, or a node would
+        // boot from an outdated checkpoint after a later power loss.
         for node in &self.record.nodes {
             state::remove(&state::node_dir(&dir, &node.name).join(state::DISKS[0]).join(node_daemon::CHECKPOINT))?;
         }
@@ -496,7 +499,7 @@ struct Streams {
 impl Streams {
     fn new(input: Option<OwnedFd>, stdout: OwnedFd, stderr: Option<OwnedFd>, options: &ExecOptions) -> Self {
         if let Some(input) = &input {
-            // A command that doesn't read its input must not block this thread.
+            // Make writes non-blocking, so that this thread doesn't hang if the command never reads its input.
             let flags = nix::fcntl::FcntlArg::F_SETFL(nix::fcntl::OFlag::O_NONBLOCK);
             let _ = nix::fcntl::fcntl(input, flags);
         }
@@ -531,7 +534,8 @@ impl Streams {
                 }
                 timed_out = true;
                 let _ = running.signal(libc::SIGKILL);
-                // A killed command exits quickly, but a paused node never reports the exit, so limit the wait.
+                // Wait only briefly for the killed command to exit. It normally exits immediately, but if its node is
+                // paused, the exit is never reported.
                 deadline = Instant::now() + std::time::Duration::from_secs(2);
                 continue;
             }

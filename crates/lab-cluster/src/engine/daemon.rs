@@ -29,9 +29,9 @@ pub trait Daemon: Send + Sync {
         true
     }
 
-    /// Returns the command that saves a checkpoint of a node, if the daemon has such a command. With a checkpoint, a
-    /// node that boots from a copy of the disk starts with its swarm tasks running. The command writes the
-    /// [`node_daemon::CHECKPOINT`] directory in the daemon's data directory.
+    /// Returns the command that saves a checkpoint of a node, or `None` if the daemon has no such command. The
+    /// checkpoint is stored as [`node_daemon::CHECKPOINT`] in the daemon's data directory. If a node boots from a disk
+    /// that contains a checkpoint, the node starts with its swarm tasks running.
     fn checkpoint(&self) -> Option<Vec<String>> {
         None
     }
@@ -117,7 +117,8 @@ pub fn has_ended(sandbox: &Sandbox, node: &NodePlan) -> bool {
 }
 
 impl Starting {
-    /// Waits until the daemon responds. No retry is needed, because the socket was listening before the daemon started.
+    /// Waits until the daemon responds to a ping. One request is enough: the socket was listening before the daemon
+    /// started, so the request waits in the socket's queue until the daemon is ready.
     pub fn await_ready(self) -> Result<(), EngineError> {
         match api::call(&self.socket, "GET", "/_ping", None, READY_TIMEOUT) {
             Ok(_) => Ok(()),

@@ -97,7 +97,7 @@ impl Daemon for NodeDaemon {
             state_dir: PathBuf::from(STATE),
             socket: inside.join("docker.sock"),
             listener: daemon::LISTENER,
-            // A Docker container can see its cgroups but can't create any.
+            // Nodes that run inside Docker containers get no parent cgroup, because a container can't create cgroups.
             cgroup_parent: (*self == Self::Here && lab_sandbox::state::privileged()).then(|| "/docker".to_owned()),
             election_timeout_ms: node.election_timeout.map(|time| time.as_millis()),
             settings: node.settings.clone(),

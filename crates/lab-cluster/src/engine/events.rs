@@ -12,8 +12,8 @@ use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, soc
 /// The maximum number of reads from one node in each poll, so that an endless stream can't stall the caller.
 const MAX_READS: usize = 64;
 
-/// Returns the request path for events that change state. Exec events are excluded because every health check causes
-/// them.
+/// Returns the API path that subscribes to state-changing events. Exec events are filtered out, because every health
+/// check produces them.
 fn changes() -> String {
     let actions = ["connect", "create", "destroy", "die", "disconnect", "health_status", "remove", "start", "update"];
     lab::encode_query(&format!("/events?filters={}", serde_json::json!({ "event": actions })))

@@ -95,13 +95,13 @@ pub struct ClusterSpec {
     /// Whether the cluster is a learner's lab. Such a cluster's disks survive logout, reboot and power loss, and are
     /// kept until [`Cluster::shutdown`] deletes them.
     pub persistent: bool,
-    /// Whether a persistent cluster resumes from the disks that [`Cluster::halt`] kept. If not, those disks are
-    /// deleted.
+    /// Whether a persistent cluster resumes from the disks that were saved by [`Cluster::halt`]. If `false`, those
+    /// disks are deleted.
     pub resume: bool,
     /// A [snapshot](Cluster::snapshot) that the cluster boots from, instead of resuming.
     pub snapshot: Option<PathBuf>,
-    /// Whether the cluster runs untrusted commands. If so, it gets tight resource limits, fails to boot if they can't
-    /// be enforced, and doesn't keep its disks.
+    /// Whether the cluster runs untrusted commands. Such a cluster gets tight resource limits and doesn't keep its
+    /// disks. Its boot fails if the limits can't be enforced.
     pub strict: bool,
 }
 
@@ -310,8 +310,8 @@ pub struct ExecOptions {
     pub env: Vec<(String, String)>,
     /// The working directory, or `None` for `/root`.
     pub cwd: Option<PathBuf>,
-    /// Whether the command inspects the node for one of the lab's checks. If so, users on the node can't see or
-    /// influence the command, and the command changes nothing on the node.
+    /// Whether the command is part of a lab check. Such a command only inspects the node, and the node's users can't
+    /// see the command or influence it.
     pub judges: bool,
     /// Whether to run the command in a 24x80 terminal. All output then goes to `stdout`.
     pub tty: bool,
@@ -367,9 +367,9 @@ pub trait Engine: Send + Sync {
     /// kernel).
     fn lacks(&self, feature: &str) -> Option<String>;
 
-    /// Checks for name conflicts before the cluster boots. The argument holds every word that appears in the lab's
-    /// commands. An engine that uses an existing swarm returns an error if one of these words is the name of an object
-    /// in that swarm.
+    /// Checks, before the cluster boots, that the lab won't use a name that is already taken. The argument is the set
+    /// of all words in the lab's commands. An engine that uses an existing swarm returns an error if that swarm has an
+    /// object named after one of these words.
     fn check_name_conflicts(&self, _words: &BTreeSet<&str>) -> Result<(), EngineError> {
         Ok(())
     }
@@ -443,8 +443,8 @@ pub trait Cluster: Send + Sync {
     /// but its daemon was killed, restarts the daemon.
     fn start_node(&self, node: &str) -> Result<(), EngineError>;
 
-    /// Backs up the swarm state of a manager that is powered off. The cluster keeps the latest backup where the nodes
-    /// can't access it.
+    /// Backs up the swarm state of a manager that is powered off. Only the latest backup is kept, and the nodes can't
+    /// access it.
     fn back_up(&self, _node: &str) -> Result<(), EngineError> {
         Err(self.without_disks())
     }
@@ -490,9 +490,11 @@ pub trait Cluster: Send + Sync {
         EngineError::Spec(format!("`--engine {}` doesn't support network faults", self.engine()))
     }
 
-    /// Copies the cluster's disks and state to a new directory. The cluster must be idle and must not be [running
-    /// untrusted commands](Self::is_strict). A cluster that boots from the copy has the same swarm tasks, containers
-    /// and faults, but its processes are restarted. Returns `false` if the engine doesn't support snapshots.
+    /// Copies the cluster's disks and state to a new directory. Returns `false` if the engine doesn't support
+    /// snapshots. The cluster must be idle and must not be [running untrusted commands](Self::is_strict).
+    ///
+    /// A cluster that boots from the copy has the same swarm tasks, containers and faults as the original, but all
+    /// processes start afresh.
     fn snapshot(&self, _to: &Path) -> Result<bool, EngineError> {
         Ok(false)
     }

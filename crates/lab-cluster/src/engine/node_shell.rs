@@ -1,4 +1,5 @@
-//! Runs an interactive shell in a node, either on this process's terminal or on one that the caller displays.
+//! Runs an interactive shell in a node. The shell uses either this process's terminal or a new pseudoterminal whose
+//! output the caller displays.
 
 use std::io::{IsTerminal, PipeReader};
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
@@ -145,7 +146,7 @@ fn relay(terminal: &OwnedFd, stdin: BorrowedFd<'_>, stdout: BorrowedFd<'_>, size
 
 fn window_size(fd: BorrowedFd<'_>) -> libc::winsize {
     let mut size = libc::winsize { ws_row: 24, ws_col: 80, ws_xpixel: 0, ws_ypixel: 0 };
-    // SAFETY: `size` outlives the call. It keeps its defaults if the call fails.
+    // SAFETY: `size` outlives the call. If the call fails, `size` keeps its default values.
     unsafe { libc::ioctl(fd.as_raw_fd(), libc::TIOCGWINSZ, &raw mut size) };
     size
 }

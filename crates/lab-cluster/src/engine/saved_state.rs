@@ -28,8 +28,8 @@ pub struct SavedState {
     /// The engine that wrote the disks, or `None` for a lab saved by swarmlab 0.1.0, which didn't record the engine.
     #[serde(default)]
     pub engine: Option<String>,
-    /// Whether the lab was running when this state was saved. If this is set and the lab isn't running now, the lab
-    /// ended without `swarmlab stop`.
+    /// Whether the lab was running when this state was saved. If a lab is no longer running but this field is `true`,
+    /// the lab ended without `swarmlab stop`.
     #[serde(default)]
     pub running: bool,
     /// The standalone containers that were running at `swarmlab stop`, by node. Task containers aren't listed, because
@@ -62,7 +62,7 @@ impl SavedState {
         FORMAT.read(&dir.join(state::KEPT))
     }
 
-    /// Writes the state to a lab's disk directory. From then on the disks outlive the sandbox.
+    /// Writes the state to a lab's disk directory. Once this file exists, the disks are kept when the sandbox exits.
     pub fn write(&self, dir: &Path) -> Result<(), EngineError> {
         let path = dir.join(state::KEPT);
         let what = format!("save the lab's state to {}", path.display());
@@ -99,9 +99,9 @@ impl SavedState {
         }
     }
 
-    /// Returns the standalone containers that were running when the lab lost power. They are recognized by an exit time
-    /// at or after `booted`: when a daemon starts and finds such a container, it records its own startup time as the
-    /// container's exit time.
+    /// Returns the standalone containers that were running when the lab lost power. When a daemon starts, it marks such
+    /// containers as exited and uses the current time as their exit time. This function therefore selects the
+    /// containers whose exit time is at or after `booted`.
     fn interrupted(&self, cluster: &dyn Cluster, booted: Timestamp) -> BTreeMap<String, Vec<String>> {
         let mut containers = self.standalone(cluster, "/containers/json?all=1");
         for (node, ids) in &mut containers {
@@ -114,8 +114,8 @@ impl SavedState {
         containers
     }
 
-    /// Returns the IDs of the containers that the API request `path` lists, except for task containers. Nodes that are
-    /// down or don't respond are skipped.
+    /// Sends a container list request for `path` to each node and returns the IDs of the containers that don't belong
+    /// to swarm tasks. Nodes that are down or don't respond are skipped.
     fn standalone(&self, cluster: &dyn Cluster, path: &str) -> BTreeMap<String, Vec<String>> {
         let up = cluster.nodes().iter().filter(|node| !self.broken.nodes.iter().any(|down| down.name == node.name));
         up.filter_map(|node| {

@@ -1,8 +1,8 @@
 //! Runs a program in a node and relays this process's standard streams through pipes.
 //!
-//! If redirected files were passed directly, a process in the node could reopen them and erase their contents. Stdin is
-//! passed directly when it isn't a regular file, so that the program consumes only the input that it needs and leaves
-//! the rest for the next reader.
+//! The pipes protect files that the streams are redirected to: if such a file were passed directly, a process in the
+//! node could reopen the file and erase it. Stdin needs no pipe unless it is a regular file. Passing stdin directly
+//! lets the program read only the input that it needs and leave the rest for the next command.
 
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 

@@ -1,6 +1,6 @@
-//! Opens sockets in the sandbox's network for a process outside the sandbox. The sandbox's init process (sandbox-init)
-//! creates the sockets and sends them to that process. This works because a socket stays in the network namespace in
-//! which it was created.
+//! Lets a process outside the sandbox open sockets in the sandbox's network. The sandbox's init process creates each
+//! socket and passes it to the outside process. This works because a socket stays in the network namespace in which it
+//! was created.
 
 use std::net::{IpAddr, SocketAddr};
 use std::os::fd::OwnedFd;
@@ -11,7 +11,7 @@ use tokio::net::{TcpSocket, TcpStream, UdpSocket};
 
 use lab_sandbox::{InitConnection, Protocol, SandboxError};
 
-/// The connection timeout. A node that is powered off never responds.
+/// The timeout for connecting to a node. It is needed because a powered-off node never responds.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// An error from connecting to the sandbox's init process or to a node.

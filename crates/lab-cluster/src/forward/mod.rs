@@ -198,8 +198,9 @@ impl Listeners {
     }
 }
 
-/// Returns the local ports to try, in order: `port` itself, `port` + 8000 if it is privileged (80 becomes 8080), `port`
-/// + 10000, which is still easy to recognize, and finally any free port.
+/// Returns the local ports to try for a published port. The first is `port` itself. Next comes `port` + 8000 if `port`
+/// is privileged (80 becomes 8080), then `port` + 10000, which still resembles the original. The last choice is any
+/// free port.
 fn candidates(port: u16) -> impl Iterator<Item = u16> {
     let alike = (port < 1024).then(|| port + 8000);
     let recognized = port.checked_add(10_000);

@@ -83,7 +83,8 @@ pub fn containers(node: &str, containers: &Value) -> Ports {
     let mut ports = Ports::new();
     for container in list(containers) {
         for entry in list(&container["Ports"]) {
-            // A port that is published on the node's loopback address isn't reachable from outside.
+            // Skip ports that are published only on the node's loopback address, because they aren't reachable from
+            // outside the node.
             let inward =
                 entry["IP"].as_str().and_then(|ip| ip.parse::<IpAddr>().ok()).is_some_and(|ip| ip.is_loopback());
             let (Some(port), Some(protocol), false) = (port(&entry["PublicPort"]), protocol(&entry["Type"]), inward)
@@ -103,7 +104,7 @@ pub fn containers(node: &str, containers: &Value) -> Ports {
 pub struct NodeView {
     /// Whether the node's socket is responding.
     pub connected: bool,
-    /// The sequence number of the report that the `swarm` field came from.
+    /// The sequence number of the report that last set the `swarm` field.
     pub sequence: u64,
     /// The node's view of its swarm, if it is a manager.
     pub swarm: Option<SwarmView>,

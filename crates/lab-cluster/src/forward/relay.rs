@@ -189,7 +189,8 @@ async fn udp(socket: UdpSocket, published: u16, targets: SharedTargets, dialer: 
                 continue;
             }
         };
-        // A receive error only means that an earlier client has closed its socket, so continue.
+        // Ignore receive errors. They only mean that an earlier reply was sent to a client that had already closed its
+        // socket.
         let Ok((length, from)) = received else { continue };
         if !clients.contains_key(&from) {
             if clients.len() >= MAX_CLIENTS
@@ -287,7 +288,8 @@ mod tests {
             }
             let relay = Relay::open(&[v4, v6], 0, Protocol::Tcp, 80, &targets, &context).unwrap();
             assert!(std::net::TcpStream::connect((v4, relay.port)).is_ok());
-            // Without IPv6, a client is refused immediately and falls back to 127.0.0.1.
+            // On a machine without IPv6, the connection to the IPv6 address must fail, so that clients fall back to
+            // 127.0.0.1.
             let machine_has = std::net::TcpListener::bind((v6, 0)).is_ok();
             assert_eq!(std::net::TcpStream::connect((v6, relay.port)).is_ok(), machine_has);
         });

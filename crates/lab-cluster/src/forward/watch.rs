@@ -22,10 +22,11 @@ const RECONNECT_INTERVAL: Duration = Duration::from_secs(1);
 const DEBOUNCE: Duration = Duration::from_millis(30);
 /// The polling interval while a port is being allocated. Some daemons send no event when the allocation is complete.
 const PENDING_INTERVAL: Duration = Duration::from_millis(200);
-/// The minimum interval between periodic queries. These queries are needed in addition to events, because a slow reader
-/// loses events.
+/// The minimum interval between periodic queries. Events alone aren't enough, because the daemon drops events if they
+/// are read too slowly.
 const MIN_POLL_INTERVAL: Duration = Duration::from_secs(10);
-/// On a slow machine, the polling interval grows to this multiple of a query's duration, up to [`MAX_POLL_INTERVAL`].
+/// The polling interval is the duration of the last query multiplied by this factor, so that a slow machine is polled
+/// less often. The interval never exceeds [`MAX_POLL_INTERVAL`].
 const POLL_BACKOFF_FACTOR: u32 = 1000;
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(120);
 
@@ -122,8 +123,8 @@ async fn subscribe(socket: &Path) -> Result<Incoming, SubscribeError> {
     tokio::time::timeout(TIMEOUT, open).await.map_err(|_| SubscribeError::Timeout)?
 }
 
-/// Waits for a burst of events or a timeout, and returns `false` if the stream has ended. Node events only matter while
-/// the routing mesh has ports.
+/// Waits for a burst of events or a timeout, and returns `false` if the stream has ended. Node events are ignored
+/// unless `nodes_matter` is set, because they only affect ports that are published on the routing mesh.
 async fn wait_for_change(events: &mut Incoming, max_wait: Duration, nodes_matter: bool) -> bool {
     let mut end = Instant::now() + max_wait;
     loop {

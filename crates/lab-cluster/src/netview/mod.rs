@@ -1,8 +1,9 @@
 //! `netview` shows a node's kernel network configuration without needing iproute2 or nft.
 //!
-//! It is installed on every node. `netview` shows the node's own namespace, `netview NETWORK` an overlay network's
-//! namespace or a local network's bridge, and `netview --container NAME` a container's namespace. `swarmlab net` runs
-//! it in a node. It uses netlink, so it also works with Docker Engine.
+//! It is installed on every node, and `swarmlab net` runs it there. Without arguments, it shows the node's own
+//! namespace. `netview NETWORK` shows an overlay network's namespace or a local network's bridge, and `netview
+//! --container NAME` shows a container's namespace. It reads the configuration through netlink, so it also works with
+//! Docker Engine.
 
 mod target;
 mod text;

@@ -128,8 +128,8 @@ async fn node_namespace() -> Result<Target, TargetError> {
     })
 }
 
-/// Returns network names by ID. This includes the networks that containers are attached to, because a node may have a
-/// namespace for a network that is missing from its network list.
+/// Returns a map from network IDs to names. The names come from both the node's network list and its containers,
+/// because a container can be attached to a network that is missing from that list.
 async fn networks() -> Result<BTreeMap<String, String>, ApiError> {
     let (listed, containers) = (get("/networks").await?, get("/containers/json").await?);
     let mut names = BTreeMap::new();

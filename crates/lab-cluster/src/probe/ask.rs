@@ -14,7 +14,7 @@ const TIMEOUT: Duration = Duration::from_secs(120);
 pub enum Answer<T> {
     /// The parsed output lines.
     Lines(Vec<T>),
-    /// The container that should have sent the requests has exited.
+    /// The container from which the requests were to be sent has exited.
     NoContainer,
     /// The probe failed for this reason.
     Failed(String),

@@ -95,7 +95,8 @@ async fn replies(url: &str, count: u32, inside: Option<&Container>) -> Option<()
         };
         print_json(&reply)?;
         if matches!(reply, Reply::Err(_)) {
-            // One failed request decides the check's result, so further requests would only waste time.
+            // Stop at the first failed request. It already decides the lab check's result, so further requests would
+            // only waste time.
             break;
         }
     }

@@ -161,7 +161,8 @@ fn transmit(options: &Options, url: &str, output: Option<&str>, transfer: &mut T
     }
     let unwritten = |_| CurlError(23, "Failure writing output to destination".into());
     let mut sink: Box<dyn Write> = match output {
-        // Don't lock stdout, because the main thread must be able to print after a timeout.
+        // Don't hold the stdout lock during the transfer. If the transfer times out, the main thread must still be able
+        // to print.
         None | Some("-") => Box::new(io::stdout()),
         Some(path) => Box::new(File::create(path).map_err(unwritten)?),
     };

@@ -1,9 +1,9 @@
 //! The commands in the built-in images: `nslookup`, `ping`, `curl`, `nc`, `tcpdump`, `promtool` and `htpasswd`.
 //!
-//! They come first on the images' `PATH`, even if the learner's machine has programs with the same names. That way a
-//! lab prints the same output on every machine, and the real programs don't have to be installed. These commands don't
-//! use the C library's resolver, because it sorts addresses and would hide the order in which the DNS server returned
-//! them.
+//! These commands come first on the images' `PATH`, so they take precedence over the learner's programs with the same
+//! names. A lab therefore prints the same output on every machine, and the real programs don't have to be installed.
+//! The commands don't use the C library's resolver, which sorts addresses and would hide the order in which the DNS
+//! server returned them.
 //!
 //! Only the options that the labs use are implemented. Other options are rejected, never ignored.
 

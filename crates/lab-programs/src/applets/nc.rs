@@ -81,7 +81,7 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
             ExitCode::FAILURE
         }
         Err(error) => {
-            // OpenBSD's `nc` also prints nothing without `-v`.
+            // Report the failure only with `-v`, as OpenBSD's `nc` does.
             if options.verbose {
                 eprintln!("nc: connect to {at} ({kind}) failed: {}", describe(&error));
             }

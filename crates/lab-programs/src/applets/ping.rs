@@ -149,7 +149,7 @@ fn milliseconds(time: Duration) -> String {
 }
 
 struct Pinger {
-    /// An ICMP socket, wrapped in `UdpSocket` because it uses the same system calls.
+    /// The ICMP socket. The `UdpSocket` type works for it, because ICMP and UDP sockets use the same system calls.
     socket: UdpSocket,
     to: IpAddr,
     id: u16,
@@ -186,13 +186,15 @@ impl Pinger {
             let until = end.map_or(now + pause, |end| end.min(now + pause));
             while let Some((bytes, ttl)) = self.receive(until) {
                 let Some(sequence) = reply(&bytes, self.to, self.raw.then_some(self.id)) else { continue };
-                // The 16-bit sequence number wraps around, so match the most recent request with that number.
+                // The 16-bit sequence number wraps around, so several requests can have the same number. Match the
+                // reply to the most recent of them.
                 let newest = sent.len() - 1;
                 let back = usize::from((newest as u16).wrapping_sub(sequence));
                 let Some(at) = newest.checked_sub(back) else { continue };
                 let (Some(begin), true) = (sent.get(at), answered.insert(at)) else { continue };
                 let time = begin.elapsed();
-                // Count the reply before printing it, so that the summary after a signal includes every printed line.
+                // Count the reply before printing it. If a signal interrupts `ping` in between, the summary must not
+                // count fewer replies than were printed.
                 let mut tally = tally.lock().unwrap_or_else(PoisonError::into_inner);
                 tally.times.push(time);
                 if !options.quiet {

@@ -1,7 +1,7 @@
 //! Translates the changes that a user can make in the web console into Docker API requests, without I/O.
 //!
-//! Each update carries the object version that the user saw, so the managers reject the update if the object has
-//! changed since.
+//! Each update request includes the version of the object that was displayed to the user. The managers reject the
+//! update if the object has changed since that version.
 
 use serde::Deserialize;
 use serde_json::{Value, json};

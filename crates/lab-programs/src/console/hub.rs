@@ -22,7 +22,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const ACTIVE_INTERVAL: Duration = Duration::from_millis(500);
 const IDLE_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_INTERVAL: Duration = Duration::from_secs(5);
-/// The pause between polls as a multiple of the time that a poll takes.
+/// The pause after each poll lasts this many times as long as the poll itself took.
 const ACTIVE_PAUSE_FACTOR: u32 = 4;
 const IDLE_PAUSE_FACTOR: u32 = 100;
 /// The interval between full refreshes, which happen regardless of events.
@@ -48,7 +48,8 @@ pub struct Hub {
 struct State {
     board: Board,
     pages: usize,
-    /// Whether the stored state is up to date. It goes out of date while no browser page is connected.
+    /// Whether the stored state is up to date. It becomes outdated when no browser page is connected, because polling
+    /// then stops.
     fresh: bool,
     /// The entries of [`LISTS`] that need to be refetched.
     stale: BTreeSet<&'static str>,
@@ -142,8 +143,8 @@ impl Hub {
                     state.stale.extend(LISTS.map(|(kind, _)| kind));
                     next_refresh = Instant::now() + FULL_REFRESH_INTERVAL;
                     last.clear();
-                    // Forget entries that were removed before the previous full refresh. A browser page that hasn't
-                    // fetched those removals within a minute must have disconnected.
+                    // Forget the removals that happened before the previous full refresh. Every browser page that is
+                    // still connected has had a minute to receive them.
                     let before = std::mem::replace(&mut seen, state.board.since(u64::MAX).0);
                     state.board.forget(before);
                 }
@@ -232,8 +233,8 @@ impl Hub {
 
     /// Polls the swarm's tasks. Returns whether any task has just changed or is changing state.
     ///
-    /// If `idle` is set, this first fetches only the tasks that should be running and compares them with `last`, the
-    /// previous response. This avoids fetching the full task history, which is much larger.
+    /// The full task history is large. If `idle` is set, this function first fetches only the tasks that should be
+    /// running. If the response equals the previous one (`last`), the history isn't fetched.
     fn tasks(&self, last: &mut Vec<u8>, idle: bool) -> Result<bool, ApiError> {
         let engine = self.engine();
         if idle {
@@ -293,7 +294,7 @@ impl Hub {
         let mut state = self.state();
         match LISTS.iter().find(|(kind, _)| event["Type"] == *kind) {
             Some((kind, _)) => drop(state.stale.insert(kind)),
-            // A container event may mean that its task has changed.
+            // Refetch the swarm's tasks, because a container event may mean that the container's task has changed.
             None => drop(state.stale.insert("task")),
         }
         state.events += 1;

@@ -21,7 +21,8 @@ use crate::server::{self, Connections, Request};
 
 /// The maximum number of concurrent connections.
 const MAX_CLIENTS: usize = 64;
-/// The interval between keepalive messages. It limits how long it takes to detect that a browser page was closed.
+/// The interval between keepalive messages. A closed browser page is only detected when a write fails, so this interval
+/// also limits how long the detection takes.
 const KEEPALIVE_INTERVAL: Duration = Duration::from_secs(15);
 /// The timeout for requests to the engine.
 const TIMEOUT: Duration = Duration::from_secs(60);
@@ -45,7 +46,8 @@ pub struct AppState {
     pub key: String,
     /// Whether services and nodes may be changed.
     pub changes: bool,
-    /// The listening port, if only requests addressed to `localhost` or `127.0.0.1` are accepted.
+    /// The listening port that a request's `Host` header must name, together with `localhost` or `127.0.0.1`. If
+    /// `None`, any host is accepted.
     pub local: Option<u16>,
 }
 
@@ -176,8 +178,8 @@ fn logs(hub: &Hub, request: &Request, stream: &TcpStream) -> io::Result<()> {
     sent
 }
 
-/// Pins the image to its tag's current digest, if the registry provides one. As with `docker service`, this makes all
-/// nodes run the same image.
+/// Adds to `image` the digest that its tag currently points to, if the registry provides a digest. The `docker service`
+/// commands do the same, so that all nodes run the same image.
 fn pin(engine: &Docker, image: &mut String) {
     let name = image.trim().to_owned();
     let known = |c: char| c.is_ascii_alphanumeric() || "._-/:".contains(c);

@@ -72,8 +72,8 @@ impl Task {
     pub fn part(&self) -> (String, Value) {
         let status = &self.status;
         let why = match status.err.is_empty() {
-            // Show the message of a pending task. In other states, the message only repeats the state, such as
-            // "preparing".
+            // For a pending task, show the status message, which says why the task is waiting. In other states, the
+            // message only repeats the state, such as "preparing".
             true if status.state == "pending" => &status.message,
             _ => &status.err,
         };
@@ -161,7 +161,8 @@ pub fn event(event: &Value) -> Value {
         Some(format!("{}: {from}{}", short(&what.replace("updatestate", "update")), text(value)))
     });
     let name = attributes["name"].as_str().or_else(|| event["Actor"]["ID"].as_str()).unwrap_or_default();
-    // Strip the task ID from a container's name, and also the node ID for a global service.
+    // Shorten the name of a task's container by removing the task ID at its end. For a global service, remove the node
+    // ID too.
     let name = ["com.docker.swarm.task.id", "com.docker.swarm.node.id"].iter().fold(name, |name, id| {
         let id = attributes[*id].as_str().unwrap_or_default();
         name.strip_suffix(id).and_then(|name| name.strip_suffix('.')).unwrap_or(name)

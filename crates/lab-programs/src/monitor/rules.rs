@@ -65,7 +65,8 @@ impl Alert {
 pub struct Rules {
     all: Vec<(Rule, Query)>,
     alerts: BTreeMap<Labels, Alert>,
-    /// The series that the last evaluation wrote. They are remembered so that they can be marked as stale later.
+    /// The series that were written by the last evaluation. If the next evaluation doesn't write one of them again,
+    /// that series is marked as stale.
     written: BTreeSet<Labels>,
 }
 

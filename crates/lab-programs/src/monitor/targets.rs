@@ -30,8 +30,8 @@ pub struct Target {
     pub labels: Labels,
     /// The series from the last scrape.
     pub series: BTreeSet<Labels>,
-    /// The time of the last scrape, in milliseconds since the Unix epoch. The `took` field below is that scrape's
-    /// duration in seconds.
+    /// The time of the last scrape, in milliseconds since the Unix epoch. The next field, `took`, is how many seconds
+    /// that scrape lasted.
     pub scraped: i64,
     pub took: f64,
     pub error: Option<String>,

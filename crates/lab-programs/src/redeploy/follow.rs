@@ -97,18 +97,19 @@ pub fn split(image: &str) -> (&str, Option<String>) {
 impl Followed {
     /// Returns the next action, given that the tag currently resolves to the digest `now`.
     ///
-    /// `back` allows returning to an image that the service ran before, which is useful because rebuilding the same
-    /// source code gives the same digest. `back` never allows an image that the service was rolled back from.
+    /// If `back` is set, the service may return to an image that it ran before. This is useful because rebuilding the
+    /// same source code gives the same digest. Even with `back`, the service doesn't return to an image that it was
+    /// rolled back from.
     ///
-    /// `moved` means that this program saw the tag change to `now`. Someone moved the tag deliberately, so the service
-    /// is updated regardless of which images it ran before.
+    /// Set `moved` if this program saw the tag change to `now`. Such a change is deliberate, so the service is then
+    /// updated regardless of which images it ran before.
     pub fn step(&self, now: &str, tasks: &Tasks, back: bool, moved: bool) -> Step {
         let ran_before = tasks.digests.contains(now);
         match self.update.as_str() {
             "updating" | "rollback_started" => Step::Wait,
             _ if self.digest.as_deref() == Some(now) => match tasks.running.iter().any(|running| running != now) {
-                // Some tasks run a different image than the spec names. Either the managers have paused the update, or
-                // they haven't started it yet.
+                // Some tasks aren't running the image that is in the service's spec. The managers have either paused
+                // the update or not started it yet.
                 true if self.update.ends_with("paused") => Step::Stuck,
                 true => Step::Wait,
                 false => Step::Nothing,

@@ -1,9 +1,9 @@
-//! Updates services when their image tag points to a new image in the registry. Docker's rolling update does the rest.
-//! Services opt in with the autoredeploy label of Swarmpit, a third-party Swarm UI.
+//! Updates services when their image tag points to a new image in the registry. Docker then rolls out the update. A
+//! service opts in by setting the autoredeploy label that is defined by Swarmpit, a third-party Swarm UI.
 //!
-//! Registries are queried through the Docker engine, so the engine's certificates, insecure registries and network
-//! access apply, and the nodes can pull any image that is found. A service's history is derived from its tasks, so the
-//! only state kept here is each tag's digest at the last poll.
+//! Registries are queried through the Docker engine, using the engine's certificates, insecure registries and network
+//! access. Any image that is found can therefore also be pulled by the nodes. The images that a service ran before are
+//! read from its tasks, so this program only has to remember each tag's digest at the last poll.
 
 mod credentials;
 mod follow;
@@ -21,8 +21,8 @@ use follow::{Followed, Step, Tasks};
 use crate::docker::{ApiError, Docker, SOCKET, printable, query};
 use crate::server;
 
-/// A filter that matches the services that opt in to automatic updates. They opt in with the same label as for
-/// Swarmpit, a third-party Swarm UI.
+/// An API filter that selects the services with automatic updates enabled. The label is the one that Swarmpit, a
+/// third-party Swarm UI, uses for this purpose.
 const LABEL: &str = "swarmpit.service.deployment.autoredeploy=true";
 /// The timeout for requests to the engine, which may itself be waiting for a registry.
 const TIMEOUT: Duration = Duration::from_secs(30);
@@ -128,7 +128,8 @@ struct Redeploy {
     services: Vec<String>,
     /// The last message logged for each service, used to suppress repeats.
     last_logged: BTreeMap<String, String>,
-    /// For each service, its tag's digest at the last poll, and whether the tag has moved since the last update.
+    /// Maps each service to the digest that its image tag pointed to at the last poll, and to whether that digest has
+    /// changed since the service was last updated.
     last_digests: BTreeMap<String, (String, bool)>,
 }
 
@@ -305,8 +306,9 @@ impl Redeploy {
     }
 }
 
-/// The result of checking one service. The overall result is the maximum of all services' results, in the order of
-/// these variants. That way the program waits for updates in progress even if another service's update has failed.
+/// The result of checking one service. The variants are in increasing order of priority, and the overall result for all
+/// services is the one with the highest priority. `InProgress` outranks `Failed`, so that the program waits for a
+/// running update even if another service's update has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Outcome {
     Done,

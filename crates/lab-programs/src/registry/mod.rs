@@ -42,8 +42,8 @@ use crate::server::{self, Connections, Head};
 const MAX_CLIENTS: usize = 256;
 /// The interval between purges of abandoned uploads.
 const PURGE_INTERVAL: Duration = Duration::from_secs(24 * 3600);
-/// The maximum time and number of bytes to spend on reading and discarding the rest of a rejected request. Reading the
-/// rest allows the client to receive the error response.
+/// Limits on draining a rejected request: how long to keep reading, and how many bytes to read. A client may miss the
+/// error response unless the server first reads and discards the rest of the request.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(5);
 const MAX_DRAIN_BYTES: u64 = 64 << 20;
 
@@ -145,7 +145,8 @@ fn connection(registry: &Registry, stream: &TcpStream, tls: Option<Arc<ServerCon
         None => exchange(registry, &mut stream.try_clone()?, stream)?,
     };
     if !consumed {
-        // Drain the request first. Closing while the client is still sending could discard the response.
+        // Read and discard the rest of the request before closing. If the connection closed while the client was still
+        // sending, the client could lose the response.
         stream.shutdown(Shutdown::Write)?;
         let (end, mut stream) = (Instant::now() + DRAIN_TIMEOUT, stream.take(MAX_DRAIN_BYTES));
         let mut piece = vec![0; 16 << 10];

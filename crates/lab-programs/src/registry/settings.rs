@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 
-/// The `REGISTRY_*` variables that are supported or have no visible effect.
+/// The `REGISTRY_*` variables that aren't reported as unsupported. Each is either implemented or has no visible effect.
 const KNOWN: [&str; 9] = [
     "REGISTRY_HTTP_ADDR",
     "REGISTRY_HTTP_SECRET",
@@ -48,7 +48,8 @@ impl Settings {
         let users = both("REGISTRY_AUTH_HTPASSWD_REALM", "REGISTRY_AUTH_HTPASSWD_PATH")?;
         let users = match (of("REGISTRY_AUTH").as_deref(), users) {
             (Some("htpasswd") | None, Some((realm, path))) => {
-                // Remove characters that would break the quoted string in which the realm is sent in an HTTP header.
+                // The realm is sent as a quoted string in an HTTP header, so remove the characters that would break the
+                // quoting.
                 let realm = realm.chars().filter(|c| !c.is_control() && !matches!(c, '"' | '\\')).collect();
                 Some((realm, path.into()))
             }

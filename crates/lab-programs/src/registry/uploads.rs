@@ -13,7 +13,8 @@ use ring::digest::{Context, SHA256};
 use super::disk::Store;
 use super::names::{Digest, Name, UploadId};
 
-/// The maximum number of uploads whose hash state is cached. The hash of any other upload is recomputed from its file.
+/// The maximum number of uploads whose running hash is kept in memory. If an upload's hash isn't in memory, it is
+/// recomputed from the upload's file.
 const MAX_CACHED: usize = 1000;
 /// Uploads that have been idle for this long are purged, as in Docker's registry.
 const MAX_IDLE_TIME: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -105,7 +106,8 @@ impl Uploads {
     /// Removes abandoned uploads.
     pub fn clean(store: &Store) {
         let old = |folder: &PathBuf| {
-            // The data file is missing if the registry was killed just after moving it into the blob store.
+            // Use the directory's timestamp if the data file is missing. That happens if the registry was killed just
+            // after moving the file into the blob store.
             let data = fs::metadata(folder.join("data")).or_else(|_| fs::metadata(folder));
             let touched = data.and_then(|data| data.modified());
             touched.is_ok_and(|at| SystemTime::now().duration_since(at).is_ok_and(|age| age > MAX_IDLE_TIME))

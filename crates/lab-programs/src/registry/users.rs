@@ -15,7 +15,8 @@ use super::names::Digest;
 /// The maximum size of the htpasswd file, and the maximum length of a username or password, in bytes.
 const MAX_FILE_SIZE: usize = 1 << 20;
 const MAX_CREDENTIAL_LENGTH: usize = 1024;
-/// A dummy hash, so that an unknown user takes as long to reject as a wrong password.
+/// The hash that a password is checked against if the user doesn't exist. Rejecting an unknown user then takes as long
+/// as rejecting a wrong password.
 const DUMMY_HASH: &str = "$2b$05$CCCCCCCCCCCCCCCCCCCCC.E5YPO9kmyuRGyh0XouQYb4YMJKvyOeW";
 /// The bcrypt cost factor, as in Apache's `htpasswd -B`.
 const COST: u32 = 5;

@@ -28,8 +28,8 @@ const UPLINK: &str = "eth0";
 const IMAGE: &str = "swarmlab/machine";
 /// The label on swarmlab's networks.
 const LABEL: &str = "org.swarmlab.lab";
-/// The state directory in a container. It is a tmpfs, because overlayfs can't be stacked on the container's own file
-/// system.
+/// The path of the state directory inside a node's container. A tmpfs is mounted there, because the node needs overlay
+/// mounts and those can't be created on the container's own file system.
 const STATE: &str = "/state";
 /// The mount options of the tmpfs at [`STATE`].
 const STATE_OPTIONS: &str = "exec,mode=755";
@@ -106,15 +106,16 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
     forget_networks(&docker).await;
     let network = NetworkCreateRequest {
         name: lab.to_owned(),
-        // Nodes may only reach each other. The bridge gets no address, so they can't reach this machine either.
+        // Make the network internal, so that nodes can reach only each other. The network's bridge gets no IP address,
+        // so the nodes can't reach this machine either.
         internal: Some(true),
         options: Some(HashMap::from([("com.docker.network.bridge.inhibit_ipv4".to_owned(), "true".to_owned())])),
         ipam: Some(Ipam {
             config: Some(vec![IpamConfig {
                 subnet: Some("10.77.0.0/24".into()),
                 gateway: Some("10.77.0.1".into()),
-                // Docker also gives each container an address, which the lab doesn't use. Keep those addresses out of
-                // the range that the nodes use.
+                // The lab assigns the nodes' addresses itself, but Docker also gives each container an address. Limit
+                // Docker to a separate range, so that the addresses don't collide.
                 ip_range: Some("10.77.0.128/25".into()),
                 ..IpamConfig::default()
             }]),
@@ -136,7 +137,8 @@ async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
     Ok(tag)
 }
 
-/// Removes the networks that killed labs left behind. Docker refuses to remove those in use.
+/// Removes the Docker networks left over from labs that were killed. Running labs are unaffected, because Docker
+/// refuses to remove a network that is in use.
 async fn forget_networks(docker: &Docker) {
     let filters = HashMap::from([("label", vec![LABEL])]);
     let options = ListNetworksOptionsBuilder::default().filters(&filters).build();

@@ -29,7 +29,7 @@ impl Engine for Docker {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
-        // The kernel and the daemon are the same as for the `embedded` engine.
+        // This engine uses the same kernel and daemon as the `embedded` engine, so it lacks the same features.
         machine::kernel_lacks(feature)
     }
 

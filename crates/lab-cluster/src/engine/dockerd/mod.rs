@@ -49,7 +49,8 @@ impl Engine for Dockerd {
             "encryption" => (!has_module("esp4")).then(|| {
                 "Docker Engine needs IPsec (ESP) for encrypted networks, and this kernel doesn't support it".to_owned()
             }),
-            // The lab's own network has the same kernel requirements on every engine.
+            // The remaining features belong to the network between the nodes, which has the same kernel requirements on
+            // every engine.
             other => machine::kernel_lacks(other),
         }
     }
@@ -103,7 +104,8 @@ fn program(name: &str) -> Option<PathBuf> {
         .find(|path| path.is_file() && fs::canonicalize(path).ok() != current_exe)
 }
 
-/// The contents of `daemon.json`. Docker Engine has no setting for the election timeout.
+/// The contents of `daemon.json`. The lab's Raft election timeout is left out, because Docker Engine has no setting for
+/// it.
 #[derive(Serialize)]
 struct Config<'a> {
     #[serde(flatten)]
@@ -144,7 +146,8 @@ impl Daemon for Daemons {
             SandboxError::Remote(format!("couldn't write the daemon configuration for {}: {error}", node.name))
         })?;
         let socket = format!("unix://{NODE_STATE}/docker.sock");
-        // Socket activation (sd_listen_fds(3)) requires `LISTEN_PID` to be the daemon's PID, so a shell sets it.
+        // For socket activation (sd_listen_fds(3)), `LISTEN_PID` must be the daemon's PID. A shell therefore sets the
+        // variable to its own PID and then execs the daemon.
         let argv = [
             "sh",
             "-c",

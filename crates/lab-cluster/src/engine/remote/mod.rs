@@ -107,8 +107,8 @@ fn find() -> Result<Upstream, EngineError> {
     found.map(Upstream).map_err(EngineError::Spec)
 }
 
-/// Blocks until `work`, which sends requests to the swarm, is done. Errors are prefixed with a note that the swarm
-/// couldn't be used.
+/// Blocks until the future `work` has finished its requests to the swarm. Any error is prefixed with a note that the
+/// swarm couldn't be used.
 fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, EngineError> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(|error| EngineError::Spec(format!("couldn't start the async runtime: {error}")))?;
@@ -117,8 +117,9 @@ fn wait<T>(work: impl Future<Output = Result<T, RemoteError>>) -> Result<T, Engi
         .map_err(|why| EngineError::Spec(format!("couldn't use the swarm that `docker` connects to: {why}")))
 }
 
-/// Compares the swarm's nodes with those that the lab expects. If the swarm has a single node and lacks the lab images,
-/// loads them. The returned `bool` is `true` if the images were loaded.
+/// Prepares the remote swarm for a lab. Compares the swarm's nodes with the nodes that the lab expects, and loads the
+/// lab images if the swarm has a single node and doesn't have the images yet. The returned `bool` is `true` if the
+/// images were loaded.
 async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(ExternalSwarm, bool), RemoteError> {
     let (status, nodes) = swarm.ask(&Method::GET, "/nodes", Bytes::new()).await?;
     let Value::Array(nodes) = nodes else {
@@ -194,7 +195,8 @@ impl Cluster for RemoteCluster {
     }
 
     fn shutdown(&self) -> Result<(), EngineError> {
-        // Stop the commands first, so that nothing is created during the cleanup.
+        // Stop the lab's commands first, so that they can't create new objects while the proxy is removing the lab's
+        // objects from the swarm.
         let sandbox_result = self.sandbox.shutdown();
         self.proxy.close().map_err(|error| EngineError::Spec(error.to_string()))?;
         sandbox_result

@@ -25,7 +25,8 @@ use super::upstream::{Upstream, read_json};
 
 /// The maximum size of a spec in a request.
 const MAX_SPEC_BYTES: usize = 4 << 20;
-/// How long the cleanup may take. A network can't be removed until its last task has exited.
+/// The time limit for removing the lab's objects from the swarm. Removal can be slow, because a network can't be
+/// removed until the last task that uses it has exited.
 const CLEANUP_TIMEOUT: Duration = Duration::from_secs(60);
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
@@ -175,8 +176,8 @@ impl State {
             ApiCall::List(kind) => self.list(kind, &format!("{version}{path}{query}")).await,
             ApiCall::Create(kind) => {
                 let spec = self.with_run_label(kind, body).await?;
-                // Use a separate Tokio task, so that the cleanup waits for this object to be created even if the client
-                // disconnects.
+                // Create the object in a separate Tokio task, which keeps running if the client disconnects. The task
+                // holds the `creating` lock, so the cleanup waits for the new object and doesn't miss it.
                 let creating = tokio::spawn(async move {
                     let _creating = self.creating.lock().await;
                     self.swarm.ask(&method, &format!("{version}{path}{query}"), spec).await
@@ -197,7 +198,8 @@ impl State {
                 }
                 let spec = if rest == "update" { self.with_run_label(kind, body).await? } else { Bytes::new() };
                 let rest = if rest.is_empty() { String::new() } else { format!("/{rest}") };
-                // Use the object's ID, because its name may refer to a different object by now.
+                // Use the object's ID in the request, because the name may have been reused for a different object
+                // since the lookup.
                 let path = format!("{version}/{}/{}{rest}{query}", kind.path(), kind.id(&object));
                 Ok(self.swarm.send(&method, &path, spec).await.map_err(bad_gateway)?.map(BodyExt::boxed))
             }
@@ -310,7 +312,8 @@ impl State {
             None => Ok(true),
             Some(why) if Instant::now() > deadline => Err(why),
             Some(_) => {
-                // The last task that uses the object is still exiting, and there is no event to wait for.
+                // The object is still in use by a swarm task that is shutting down. No event reports the task's exit,
+                // so sleep and retry.
                 tokio::time::sleep(RETRY_INTERVAL).await;
                 Ok(false)
             }

@@ -82,8 +82,8 @@ impl Kind {
         named["Name"].as_str().unwrap_or_default()
     }
 
-    /// Returns the ID of the lab run that owns an object, if any. Swarm tasks don't carry this ID, because they belong
-    /// to their service.
+    /// Returns the ID of the lab run that owns an object, if any. Swarm tasks don't have this ID; look it up on the
+    /// task's service instead.
     pub fn run(self, object: &Value) -> Option<&str> {
         let labelled = if self == Self::Network { object } else { &object["Spec"] };
         labelled["Labels"][LABEL].as_str()
@@ -97,7 +97,8 @@ impl Kind {
 
 /// Classifies a request, or returns `None` if it is forbidden. `path` must not include the API version or query.
 pub fn classify<'a>(method: &str, path: &'a str) -> Option<ApiCall<'a>> {
-    // Object names never contain these patterns, and the server might normalize such a path into a different one.
+    // Reject paths that the server might normalize into a different path. Valid object names never contain these
+    // patterns.
     if ["..", "//", "%"].iter().any(|pattern| path.contains(pattern)) {
         return None;
     }
@@ -154,8 +155,8 @@ pub enum Forbidden {
     Feature(&'static str),
 }
 
-/// Returns the reason for rejecting a spec that requests access to a node's files, extra privileges or too many
-/// replicas. Also collects the networks that the spec refers to.
+/// Checks a spec for access to a node's files, extra privileges or too many replicas, and returns the violation if
+/// there is one. Also collects in `networks` every network that the spec refers to.
 fn find_violation(value: &Value, networks: &mut Vec<String>) -> Option<Forbidden> {
     let entries = match value {
         Value::Array(all) => return all.iter().find_map(|item| find_violation(item, networks)),
@@ -236,7 +237,7 @@ pub fn with_run_label(kind: Kind, body: Value, run: &str) -> Result<(Value, Vec<
     Ok((spec, networks))
 }
 
-/// Removes the label that identifies the lab run from a response, so that the output matches the output in the book.
+/// Removes the lab run's label from an API response, so that commands print the same output as in the book.
 pub fn strip_run_label(value: &mut Value) {
     match value {
         Value::Array(all) => all.iter_mut().for_each(strip_run_label),

@@ -156,7 +156,8 @@ fn print(socket: &OwnedFd, options: &Options, captured: &AtomicU64) -> io::Resul
             line.push_str(&show::text(bytes));
             line.push('\n');
         }
-        // Count the packet before printing it, so that the summary after a signal includes every printed line.
+        // Count the packet before printing it. If a signal interrupts `tcpdump` in between, the summary must not count
+        // fewer packets than were printed.
         captured.fetch_add(1, Ordering::Relaxed);
         let mut out = io::stdout().lock();
         out.write_all(line.as_bytes())?;

@@ -212,8 +212,9 @@ fn operate(binary: &Binary, store: &Store, at: i64) -> Result<Value, String> {
     let (left, right) = (value(&binary.left, store, at)?, value(&binary.right, store, at)?);
     let compares = matches!(*operator, "==" | "!=" | "<" | ">" | "<=" | ">=");
     let group = |one: &Labels| one.grouped(*on, labels);
-    // An arithmetic operator yields the computed value. A comparison yields 0 or 1 if it has the `bool` modifier.
-    // Otherwise, it keeps the sample if the comparison is true and drops it if not.
+    // Computes the result for one sample. An arithmetic operator gives the computed value, and a comparison with the
+    // `bool` modifier gives 0 or 1. A comparison without `bool` acts as a filter: the sample is kept only if the
+    // comparison is true.
     let result = |a: f64, b: f64, sample_value: f64| match (compares, compute(operator, a, b)) {
         (false, value) => Some(value),
         (true, holds) if *as_number => Some(holds),
