@@ -1,10 +1,10 @@
-//! Finds answer sheets that are similar enough to need a teacher's review. It can't tell copying from permitted
-//! collaboration; it only reports overlap that is unlikely to be a coincidence.
+//! Finds answer sheets that are similar enough to need a teacher's review. This module can't tell copying from
+//! permitted collaboration; it only reports overlap that is unlikely to be a coincidence.
 //!
 //! Correct answers are often short and identical, so a shared line or word is weighted by its rarity in the class. A
 //! line or word that appears in an eighth of the sheets has a weight of three bits (log2 of 8), and text from the
-//! assignment itself has no weight. Two sheets are reported when the weight that they share is too high to be chance,
-//! given the number of pairs in the class. Integer arithmetic keeps the result the same on every machine.
+//! assignment itself has no weight. Two sheets are reported when the total weight of their shared text is too high to
+//! be chance, given the number of pairs in the class. Integer arithmetic keeps the result the same on every machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,7 +20,8 @@ use crate::text::cut;
 pub struct Alike {
     /// The ids of the two students who submitted the sheets.
     pub students: [String; 2],
-    /// The percentage of the shorter sheet's content, weighted by rarity, that also appears in the other sheet.
+    /// The percentage of the shorter sheet's content that also appears in the other sheet. Rare text counts for more
+    /// than common text.
     pub percent: u32,
     /// Up to five of the rarest shared lines.
     pub lines: Vec<String>,
@@ -28,19 +29,20 @@ pub struct Alike {
 
 /// The minimum number of sheets needed to estimate how rare a line or word is.
 const MIN_SHEETS: usize = 5;
-/// Two sheets are only reported if the rarity weights of their shared lines and words add up to at least this many
-/// bits, plus log2 of the number of pairs of sheets in the class.
+/// The minimum overlap for reporting two sheets as similar, in bits. The rarity weights of their shared lines and words
+/// must add up to this value plus log2(number of sheet pairs in the class).
 const MIN_EXTRA_BITS: u32 = 18;
 /// Two sheets are only reported if at least this percentage of the shorter sheet also appears in the other.
 const MIN_PERCENT: u32 = 33;
 
-/// A line or word of a submission: whether it's a whole line, its exercise id (`""` for attached files), and its text.
+/// A line or word of a submission. The fields are: `true` for a line or `false` for a word, the id of the exercise
+/// (`""` in attached files), and the text.
 type Feature<'a> = (bool, &'a str, String);
 
 /// The lines and words (features) of one student's submission.
 struct StudentFeatures<'a> {
     student: &'a str,
-    /// The sorted indexes of the features that have a nonzero weight and also appear in other sheets.
+    /// The sorted indexes of this student's lines and words that have a nonzero weight and also appear in other sheets.
     shared: Vec<usize>,
     /// The sum of the rarity weights of the student's lines.
     weight: u32,
@@ -140,11 +142,11 @@ fn quarter_bits(total: u64, count: u64) -> u32 {
     (total.pow(4) / count.pow(4)).checked_ilog2().unwrap_or(0)
 }
 
-/// Returns the lines and words of a submission. Values that differ from student to student, such as a port number, are
-/// replaced by the placeholders that they came from.
+/// Returns the lines and words of a submission. Values that differ from student to student are replaced by their
+/// placeholders, for example a port number by `@port@`.
 fn features<'a>(assignment: &Assignment, submission: &'a Submission) -> Vec<Feature<'a>> {
     let values = assignment.values(&submission.student.id);
-    // Don't replace short values such as `3`, because they also occur by coincidence.
+    // Don't turn short values such as `3` back into placeholders, because such text also occurs by coincidence.
     let names: Vec<(String, &String)> =
         values.iter().filter(|(_, value)| value.len() > 2).map(|(name, value)| (format!("@{name}@"), value)).collect();
     let plain =

@@ -15,8 +15,8 @@ pub struct Row {
 
 /// Parses all non-empty rows. An unclosed quote is reported, because it swallows the remaining rows.
 pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
-    // The parser silently accepts an unclosed quote. To detect one, this extra line is appended to the input: if the
-    // line doesn't come back as a row, an unclosed quote has swallowed it.
+    // The CSV parser silently accepts an unclosed quote. To detect such a quote, this extra line is appended to the
+    // input. If the line doesn't come back as a row of its own, it became part of an unclosed quoted cell.
     const END: &str = "\nend";
     // Excel can declare the separator in a `sep=` line.
     let declared = text.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
@@ -27,7 +27,8 @@ pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
     let mut rows = Vec::new();
     // Parsing can't fail: the input is valid UTF-8 in memory, and rows may have any length.
     for record in parser.from_reader(input.as_bytes()).into_records().flatten() {
-        // The parser reports a record's position as the end of the previous record, so add any empty lines in between.
+        // The parser's position for a record is where the previous record ended. Skip any empty lines after that point
+        // to get the line on which this record really starts.
         let (byte, line) = record.position().map_or((0, 1), |at| (at.byte() as usize, at.line() as usize));
         let skipped = input.as_bytes().iter().skip(byte).take_while(|byte| **byte == b'\n').count();
         rows.push(Row { line: line + skipped, cells: record.iter().map(str::to_owned).collect() });
@@ -49,8 +50,8 @@ pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
     (rows.filter(|row| row.cells.iter().any(|cell| !cell.is_empty())).collect(), found)
 }
 
-/// Removes the blanks that people type before an opening quote, as in `7, "Lovelace, Ada"`. The parser would take such a
-/// quote literally.
+/// Removes the spaces that people type before an opening quote, as in `7, "Lovelace, Ada"`. After a space, the CSV
+/// parser would treat the quote as an ordinary character.
 fn unpad_quotes(text: &str, separator: u8) -> String {
     let separator = char::from(separator);
     let parts = text.split('"').enumerate().map(|(at, part)| {
@@ -73,8 +74,8 @@ fn separator(text: &str) -> u8 {
 /// as OWASP advises (<https://owasp.org/www-community/attacks/CSV_Injection>).
 pub fn row<'a>(cells: impl IntoIterator<Item = &'a str>) -> String {
     let cells: Vec<String> = cells.into_iter().map(defuse_formula).collect();
-    // In many locales, spreadsheets also split cells at `;` and tabs, so quote cells that contain them. Otherwise the
-    // second half of `a;=1+1` would become a formula.
+    // In many locales, spreadsheets also split cells at `;` and tabs, so quote any cell that contains one of those
+    // characters. Otherwise the second half of `a;=1+1` would become a formula.
     let fragile = cells.iter().any(|cell| cell.contains([';', '\t']) || cell.trim() != cell);
     let style = if fragile { QuoteStyle::Always } else { QuoteStyle::Necessary };
     let mut writer = WriterBuilder::new().quote_style(style).terminator(Terminator::CRLF).from_writer(Vec::new());

@@ -2,7 +2,8 @@
 
 use sha2::{Digest, Sha256};
 
-/// Returns the hex digest of `parts`. Each part is length-prefixed, so different lists never encode to the same input.
+/// Returns the hex digest of `parts`. Each part is prefixed with its length, so `["ab", "c"]` and `["a", "bc"]` get
+/// different digests.
 pub(crate) fn hex(parts: &[&[u8]]) -> String {
     let mut digest = Sha256::new();
     for part in parts {

@@ -87,7 +87,7 @@ impl LateRule {
     /// Returns the lateness of a submission made at `submitted`, or `None` if it was on time.
     pub fn judge(&self, due: &Due, submitted: Timestamp) -> Option<Lateness> {
         let late = submitted.as_second().checked_sub(due.at.as_second()).and_then(|late| u64::try_from(late).ok())?;
-        // A submission up to 59 seconds after the deadline is on time, because people take 23:59 to include that whole
+        // Always allow 59 seconds after the deadline, because people expect a deadline of 23:59 to include that whole
         // minute.
         if late <= self.grace.as_secs().max(59) {
             return None;

@@ -101,8 +101,8 @@ pub struct Grade {
     pub exercises: Vec<ExerciseGrade>,
     /// Problems with the submission, each with a line number and a fix.
     pub notes: Vec<Diagnostic>,
-    /// The students whose placeholder values match this submission better than the submitter's own values do, which
-    /// suggests copying.
+    /// The students from whom the answers may have been copied. The answers match these students' individual values
+    /// (such as a port number) better than the submitter's own.
     pub fits: Vec<String>,
 }
 
@@ -147,8 +147,8 @@ pub struct CheckGrade {
 }
 
 impl Assignment {
-    /// Grades a submission from `replays`, the results of running its answers on fresh clusters. Unanswered exercises
-    /// need no such result. `variants` holds the placeholder values of every student in the class.
+    /// Grades a submission from `replays`, the results of running its answers on fresh clusters. `replays` may omit
+    /// unanswered exercises. `variants` holds the placeholder values of every student in the class.
     pub fn grade(&self, edition: &Edition, variants: &Variants, submission: &Submission, replays: &[Replay]) -> Grade {
         let mut notes = submission.notes.clone();
         let Some(sheet) = &submission.sheet else {
@@ -169,8 +169,8 @@ impl Assignment {
         notes.extend(commands.filter_map(|ran| advice_for(&submission.sheet_path, ran)));
         let late = self.lateness(submission.submitted);
         let earned: Points = exercises.iter().filter_map(|exercise| exercise.points).sum();
-        // If this machine can't run an exercise's checks, that isn't the student's fault, so it's treated like an
-        // infrastructure error.
+        // An exercise also has no points if this machine can't run its checks. That isn't the student's fault, so treat
+        // it like an infrastructure error.
         let has_infra_error = exercises.iter().any(|exercise| exercise.points.is_none());
         let points = earned.less_percent(late.as_ref().map_or(0, |late| late.percent));
         let fits = self.fits(edition, &sheet.written(), variants);

@@ -29,7 +29,7 @@ pub const CHOICES: usize = 200;
 pub const VALUE_CHARS: usize = 100;
 /// The maximum weight of a check.
 pub const WEIGHT: i64 = 1000;
-/// The maximum value of `attempts`.
+/// The maximum value of an assignment's `attempts` setting, which limits the graded submissions per student.
 pub const ATTEMPTS: i64 = 1000;
 /// The maximum number of characters of a command's output in a report.
 pub const SHOWN_CHARS: usize = 1500;

@@ -9,7 +9,7 @@ use crate::{csv, limits, text};
 /// One student.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Student {
-    /// The student's unique id, from which their placeholder values in an assignment are derived.
+    /// The student's unique id. It also determines which values this student gets for an assignment's placeholders.
     pub id: String,
     /// The full name. Empty if unknown.
     pub name: String,
@@ -210,8 +210,8 @@ impl Roster {
                 student.name.split_whitespace().rev().collect::<Vec<_>>().join(" "),
                 student.name.split_whitespace().rev().collect(),
             ];
-            // Don't match on short numeric ids, because file names also contain participant numbers, submission numbers
-            // and dates.
+            // Don't search the file name for a short numeric id. It could match an unrelated number, such as a
+            // participant number, a submission number or a date.
             let is_distinctive =
                 |key: &&String| key.len() > 2 && (key.len() > 4 || key.contains(|c: char| !c.is_ascii_digit()));
             let keys = keys.iter().filter(is_distinctive).map(|key| normalize_words(key));

@@ -57,8 +57,8 @@ pub struct Submission {
     pub submitted: Option<Timestamp>,
     /// The 1-based attempt number.
     pub attempt: u32,
-    /// Whether to grade this submission. False if a later submission replaces it, or if it exceeds the attempt limit,
-    /// arrived after the cutoff or is unreadable.
+    /// Whether to grade this submission. False if the submission was replaced by a later one, exceeds the attempt
+    /// limit, arrived after the cutoff or is unreadable.
     pub counts: bool,
     /// The sheet's path for messages, including the submission's name.
     pub sheet_path: String,
@@ -74,8 +74,8 @@ pub struct Submission {
 
 /// Unpacks all submissions and matches them to students. The result is sorted in roster order, and then by attempt.
 ///
-/// `edition` can be any student's version of the assignment. The input is consumed lazily, so it doesn't need to be in
-/// memory all at once.
+/// `edition` can be any student's version of the assignment. The raw submissions are consumed one at a time, so they
+/// don't all need to be in memory at once.
 pub fn collect(
     assignment: &Assignment,
     edition: &Edition,
@@ -100,7 +100,7 @@ pub fn collect(
         let others = attempts.len() - 1;
         for (submission, claimed) in attempts.iter_mut().filter(|_| others > 0) {
             if *claimed {
-                // Students see this note too, so it doesn't name the other submissions.
+                // Don't name the other submissions in this note, because it also appears in the student's report.
                 let what = format!(
                     "this submission might not be from `{id}`: only its sheet names that student, \
                      and {others} other submission(s) use the same id"
@@ -142,8 +142,8 @@ fn number_attempts<'a>(assignment: &Assignment, attempts: impl Iterator<Item = &
     }
 }
 
-/// Unpacks and parses one submission. The returned `bool` is true if the student was identified only by the id in the
-/// sheet, not by the submission's name.
+/// Unpacks and parses one submission. The returned `bool` is true if the student's identity comes only from the id
+/// written in the answer sheet, and not from the submission's file or folder name.
 fn parse_submission(
     assignment: &Assignment,
     edition: &Edition,
@@ -175,7 +175,7 @@ fn parse_submission(
                     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
                     attachments = files.below(folder);
                     let file_name = path.rsplit('/').next().unwrap_or_default();
-                    // Files from the handout aren't part of the answers.
+                    // Leave out files that came with the handout, because they aren't the student's work.
                     attachments
                         .keep(|path| path != file_name && path != "assignment.toml" && !path.starts_with("exercises/"));
                     sheet = Some(read);
@@ -241,7 +241,7 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
             let has_sheet = entries.iter().any(|(path, _)| is_markdown(path));
             for (path, entry) in entries.into_iter().take(limits::ENTRIES) {
                 match entry {
-                    // An archive may exceed the per-file limit as long as its contents don't.
+                    // Apply the per-file size limit to the files inside an archive, not to the archive itself.
                     Entry::File(bytes) if !has_sheet && is_archive(&bytes) => {
                         let (inner, diagnostics) = unpack(&format!("{name}/{path}"), &bytes);
                         notes.extend(diagnostics);
@@ -280,8 +280,8 @@ fn is_markdown(path: &str) -> bool {
     (path.ends_with(".md") || path.ends_with(".markdown")) && !path.contains("__macosx")
 }
 
-/// Returns the path of the file that is most likely the answer sheet. It prefers the standard file name, then files
-/// that contain answers, and then the shallowest path.
+/// Returns the path of the file that is most likely the answer sheet. Candidates are ranked first by having the
+/// standard file name, then by containing answers, and then by being in the fewest nested folders.
 fn find_sheet(files: &Files) -> Option<String> {
     let texts = files.iter().filter(|(path, content)| {
         // Some editors save every text file as `.txt`.

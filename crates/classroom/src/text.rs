@@ -22,7 +22,7 @@ pub fn decode(file: &str, bytes: &[u8]) -> Result<String, Diagnostic> {
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8_lossy(rest).into_owned(),
         [0xff, 0xfe, rest @ ..] => utf_16(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => utf_16(rest, u16::from_be_bytes),
-        // Without a byte order mark, UTF-16 is recognised by every other byte being zero in mostly ASCII text.
+        // Detect UTF-16 that has no byte order mark: if the text is mostly ASCII, every other byte is zero.
         [a, 0, b, 0, ..] if *a != 0 && *b != 0 => utf_16(bytes, u16::from_le_bytes),
         [0, a, 0, b, ..] if *a != 0 && *b != 0 => utf_16(bytes, u16::from_be_bytes),
         _ => match core::str::from_utf8(bytes) {

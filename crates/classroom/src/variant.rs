@@ -100,11 +100,11 @@ pub fn fill_toml(text: &str, choices: &Choices, values: &Values) -> String {
     fill(&bare, values)
 }
 
-/// Returns the students whose placeholder values match the commands in `written` better than the submitter's own values
-/// do, which suggests copying.
+/// Detects likely copying. Returns the other students whose placeholder values match the commands in `written` better
+/// than the submitter's own values do.
 ///
-/// `right` is the model solution with the submitter's values, and determines which placeholders are relevant. `others`
-/// holds the other students' values.
+/// `right` is the model solution with the submitter's values filled in. Only the placeholders that it uses are
+/// compared. `others` holds the other students' values.
 ///
 /// A match means little if a placeholder has few possible values: a student who mistypes 3 as 4 may hit another
 /// student's value. A match is therefore only reported if its odds of occurring by chance are at most one in 256.
@@ -117,8 +117,8 @@ pub fn fits<'a>(
 ) -> Vec<&'a str> {
     let relevant: BTreeSet<&String> =
         own_values.iter().filter(|(_, value)| has_word(right, value)).map(|(name, _)| name).collect();
-    // Most values are a single word, and a class has many values to look for, so a set lookup is faster than searching
-    // the text for each.
+    // Collect the words of the answer into a set. Every student's values must be looked for, and most values are a
+    // single word, so set lookups are faster than repeated text searches.
     let words: BTreeSet<&str> = written.split(|c: char| !c.is_alphanumeric()).collect();
     let has = |value: &String| {
         words.contains(value.as_str()) || (value.contains(|c: char| !c.is_alphanumeric()) && has_word(written, value))

@@ -40,7 +40,7 @@ fn every_student_gets_the_expected_grade() {
         assert_eq!(points, student.points, "{student:?}: {grade:#?}");
         assert_eq!(grade.fits, student.fits.iter().cloned().collect::<Vec<_>>(), "{student:?}");
         let message: String = grade.notes.iter().map(|note| format!("{note}\n")).collect();
-        // Notes about a command's behaviour only appear when the command is run, and this test runs no commands.
+        // Don't expect notes about how a command behaved, because this test never runs the commands.
         let expected_note =
             student.says.as_ref().filter(|_| !student.form.is_empty() || student.standing.as_deref() != Some("graded"));
         assert!(expected_note.is_none_or(|says| message.contains(says)), "{student:?}: {message}");

@@ -26,7 +26,7 @@ pub enum ContentError {
         /// The underlying error.
         why: io::Error,
     },
-    /// The command was run on a lab's node. The copy of the binary there has no embedded book or labs.
+    /// swarmlab was run on one of a lab's nodes, where its binary doesn't include the book or the labs.
     #[error("this command needs the book's files, which a lab's nodes don't have; run it on your own machine")]
     Inside,
     /// No chapter has this name.
@@ -54,8 +54,7 @@ pub enum Content {
     Assignment(PathBuf),
 }
 
-/// The name of the file that identifies an assignment folder, and the line in that file that marks the folder as the
-/// students' copy.
+/// The name of an assignment's settings file, and the line that this file contains if the folder is a student's copy.
 const ASSIGNMENT: (&str, &str) = ("assignment.toml", "handout = true");
 
 /// Parses a lab like [`Source::parse`], and also validates the commands and checks that run on the learner's own
@@ -106,8 +105,8 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
 }
 
 impl Content {
-    /// Locates the chapters and labs. Uses `labs_dir` (`--labs DIR`) if it's set, or else the assignment handout or Git
-    /// checkout that contains the current directory, or else the content embedded in the binary.
+    /// Locates the chapters and labs. The first available source is used: `labs_dir` (`--labs DIR`), then the
+    /// assignment handout or Git checkout that contains the current directory, then the content embedded in the binary.
     pub fn find(labs_dir: Option<&Path>) -> Result<Self, ContentError> {
         let is_handout = |folder: &Path| {
             let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
@@ -269,7 +268,7 @@ impl Content {
     }
 
     /// Returns the directory with a lab's fixtures (the files that nodes see in `/lab`), or `None` if the lab has none.
-    /// Embedded fixtures are extracted to `dest`, which must exist for as long as they are used.
+    /// Fixtures that are embedded in the binary are extracted to `dest`, so don't delete `dest` while they are in use.
     pub fn fixtures(&self, id: &str, dest: &Path) -> Result<Option<PathBuf>, ContentError> {
         match self {
             Self::Folder(folder) => {
@@ -289,7 +288,8 @@ impl Content {
         }
     }
 
-    /// Returns a directory with the whole tree, as mdBook requires. Embedded content is extracted to `dest`.
+    /// Returns a directory that contains the book and the labs, because mdBook can only read from disk. Content that is
+    /// embedded in the binary is extracted to `dest`.
     pub fn tree(&self, dest: &Path) -> Result<PathBuf, ContentError> {
         match self {
             Self::Folder(folder) => Ok(folder.clone()),

@@ -6,8 +6,8 @@ use std::process::ExitCode;
 use crate::content::ContentError;
 use lab_cluster::engine::EngineError;
 
-/// A parent process sets this environment variable to say that it will ask the learner for confirmation.
-/// [`CliError::NeedsConsent`] then prints only the objects that would be discarded, and the exit code is
+/// The environment variable that a parent process sets if it will ask the learner to confirm discarding work. With this
+/// variable set, [`CliError::NeedsConsent`] prints only the objects that would be discarded, and the exit code is
 /// [`NEEDS_CONSENT`].
 pub const PARENT_ASKS: &str = "SWARMLAB_PARENT_ASKS";
 /// The exit code that tells a parent process to ask the learner for confirmation; see [`PARENT_ASKS`].
@@ -25,8 +25,8 @@ pub enum CliError {
     /// An error from a crate that depends on this one.
     #[error(transparent)]
     Other(Box<dyn std::error::Error + Send + Sync>),
-    /// Continuing would discard the objects listed in the string, and there is no terminal on which to ask for
-    /// confirmation.
+    /// The command needs confirmation to discard the objects listed in the string, but can't ask because there is no
+    /// terminal.
     #[error("{0}\nThe lab wasn't changed. Pass `--yes` to discard the objects listed above.")]
     NeedsConsent(String),
     /// An invalid command line, an unknown name, or any other error that consists only of a message.

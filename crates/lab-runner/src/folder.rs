@@ -79,8 +79,8 @@ pub fn list_submissions(folder: &Path, one: bool, student: Option<&str>) -> Resu
     if one {
         let (submitter, submitted) = gradescope_metadata(&canonical);
         let mut one = unread(canonical, submitted);
-        // A Git checkout is named after its repository, not the student, so use the folder name only if the student's
-        // name isn't known.
+        // Prefer the student's name to the folder name, because the folder may be a Git checkout that is named after
+        // its repository.
         one.name = student.map(str::to_owned).or(submitter).unwrap_or(one.name);
         return Ok(vec![one]);
     }
@@ -203,8 +203,8 @@ fn gradescope_metadata(submission: &Path) -> (Option<String>, Option<Timestamp>)
     )
 }
 
-/// Returns whether `path` is a single submission rather than a folder of submissions. If the caller `expected` a single
-/// submission, a folder with exactly one visible entry also counts.
+/// Returns whether `path` is a single submission rather than a folder of submissions. A folder with exactly one visible
+/// entry could be either, so it counts as a single submission only if `expected` is true.
 pub fn is_single_submission(path: &Path, expected: bool) -> bool {
     let packed = || {
         let entries = fs::read_dir(path).into_iter().flatten().flatten();
@@ -213,8 +213,8 @@ pub fn is_single_submission(path: &Path, expected: bool) -> bool {
     path.is_file() || path.join(sheet::FILE).is_file() || (expected && packed())
 }
 
-/// Reads the files to submit: the answer sheet and the files next to it, except for files that came with the assignment
-/// and archives of earlier submissions.
+/// Reads the files to submit: the answer sheet and the other files in its folder. Skips files that came with the
+/// assignment, and archives of earlier submissions.
 pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, CliError> {
     let mut all = Vec::new();
     walk(folder, "", 0, &mut all);

@@ -1,9 +1,9 @@
 //! Replays a student's answer: runs its commands again, on a fresh cluster. The replay is repeated if a failure may be
 //! the grading machine's fault.
 //!
-//! Only a failure to reach the exercise's starting state counts as an infrastructure error. If the cluster starts
-//! correctly and breaks after the same commands on every attempt, the answer fails. Otherwise, a student could avoid a
-//! failing grade by breaking the cluster.
+//! Only a failure to reach the exercise's starting state counts as an infrastructure error. If the student's commands
+//! break the cluster on every attempt, the answer fails. Treating that as an infrastructure error would let students
+//! avoid a failing grade by breaking the cluster.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -30,8 +30,9 @@ const ATTEMPTS: u32 = 3;
 /// An exercise's starting state is saved as a snapshot if at least this many answers start from it.
 const SHARED_BY: usize = 3;
 
-/// Returns the wait policy for grading. It waits longer than the policy for learners, because the student can't rerun
-/// the check. Checks that don't use the Docker API get extra time, because DNS and connections converge last.
+/// Returns the wait policy for grading. The grader waits longer than `swarmlab check` does, because the student can't
+/// rerun the check. Checks that don't use the Docker API get extra time, because DNS and network connections lag behind
+/// the state that the API reports.
 fn wait_policy(step: &Step) -> WaitPolicy {
     let only_api = step.checks.iter().all(|check| matches!(check.kind, CheckKind::Api { .. }));
     WaitPolicy::WhileConverging {
@@ -57,18 +58,23 @@ pub struct Replayer<'a> {
 
 impl Drop for Replayer<'_> {
     fn drop(&mut self) {
-        // Delete the snapshots explicitly, because they contain files that belong to the sandbox's user ids and that
-        // `TempDir` can't delete.
+        // Delete the snapshots explicitly. `TempDir` can't delete them, because their files are owned by the sandbox's
+        // user ids.
         self.starts.values().for_each(|(snapshot, _)| snapshot.discard());
     }
 }
 
-/// Returns whether to snapshot an exercise's starting state.
+/// Returns whether to snapshot an exercise's starting state. Three conditions must hold, none of which depends on
+/// measured time.
 ///
-/// A snapshot pays off if an earlier step waits for a rolling update, because that wait takes up most of the grading
-/// time. Processes restart in a restored cluster and the answer runs immediately, so the checks of the starting state
-/// (`given`) must probe the running application, not just the API. Only the book's exercises qualify, because `verify`
-/// tests them by grading their example answers in the same way. The decision doesn't depend on measured time.
+/// First, an earlier step must wait for a rolling update. That wait takes up most of the grading time, and a snapshot
+/// avoids it.
+///
+/// Second, the checks of the starting state (`given`) must probe the running application, not just the API. Otherwise,
+/// the answer could run while a restored cluster's processes are still restarting.
+///
+/// Third, the exercise must be from the book. `verify` tests those exercises by grading their example answers in the
+/// same way.
 fn is_worth_saving(exercise: &Exercise) -> bool {
     let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
     let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
@@ -87,8 +93,8 @@ fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
 /// How long it took to run and check one answer.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ReplayTiming {
-    /// The time from booting the cluster to the exercise's starting state, excluding the wait for other clusters to
-    /// boot.
+    /// The time from the start of the cluster's boot until the exercise's starting state was reached. Time spent
+    /// queueing behind other booting clusters isn't included.
     pub start: Duration,
     /// The total time.
     pub all: Duration,
@@ -128,7 +134,7 @@ impl<'a> Replayer<'a> {
         })
     }
 
-    /// Snapshots each starting state that is slow to reach and that several of the answers to be graded start from.
+    /// Saves a snapshot of each starting state that takes long to reach and is needed by several answers.
     pub fn prepare_snapshots<'e>(
         &mut self,
         replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>,
@@ -157,8 +163,8 @@ impl<'a> Replayer<'a> {
         exercise: &Exercise,
         fixtures: Option<&Files>,
     ) -> Option<(Snapshot, ExecutorState)> {
-        // Boot without `strict` (resource limits for untrusted commands), because the disks of a strict cluster can't
-        // be read from outside it. This is safe because only the lab author's steps run here.
+        // Boot this cluster with `strict` off, because the disks of a strict cluster can't be copied from outside.
+        // Strict mode limits untrusted commands, and only the lab author's commands run here.
         let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
         let lacks = |feature: &str| self.engine.lacks(feature);
         let (mut executor, before) = (Executor::for_grading(&*cluster, &lacks), exercise.before());
@@ -169,8 +175,8 @@ impl<'a> Replayer<'a> {
         Some((snapshot?, executor.state()))
     }
 
-    /// Runs and checks an answer on a fresh cluster, repeating that if a failure may be the grading machine's fault.
-    /// Also returns how long it took.
+    /// Runs and checks an answer on a fresh cluster, and tries again if a failure may be the grading machine's fault.
+    /// Also returns the time taken.
     pub fn replay(&self, answer: &Answer<'_>) -> (Replay, ReplayTiming) {
         let (began, mut timing) = (Instant::now(), ReplayTiming::default());
         let replay = self.replay_until_reliable(answer, &mut timing.start);
@@ -259,7 +265,7 @@ impl<'a> Replayer<'a> {
             None => executor.prepare(&before, Some(exercise.step()), &mut |_| {}),
         };
         let result = prepared.and_then(|()| work(&mut executor, &*cluster, began.elapsed()).map_err(StartError::from));
-        // A failed shutdown says nothing about the answer, and the next boot removes any leftovers.
+        // Ignore a failed shutdown: it doesn't affect the grade, and the next boot removes any leftovers.
         let _ = cluster.shutdown();
         result
     }
@@ -335,8 +341,8 @@ fn copy_submitted_files(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<()
     Ok(())
 }
 
-/// Adapts the result of running one answer so that it can be reused for another answer sheet with equivalent commands.
-/// The line numbers and object ids in that sheet may differ.
+/// Reuses the result of running one student's answer for another student who gave equivalent commands. The result gets
+/// the line numbers and command text of the second answer sheet, whose object ids may differ.
 pub fn adapt_to_sheet(mut replay: Replay, exercise: &str, commands: &[Command]) -> Replay {
     exercise.clone_into(&mut replay.exercise);
     for (ran, command) in replay.commands.iter_mut().zip(commands) {

@@ -1,7 +1,7 @@
 //! Runs many jobs in parallel, each with its own cluster.
 //!
-//! Jobs mostly wait for a swarm, so the pool runs more of them than there are CPUs, and adds more while the CPUs are
-//! idle. Booting is CPU-bound, so a semaphore limits it separately.
+//! Jobs spend most of their time waiting for a swarm, so the pool runs more jobs than there are CPUs, and adds more
+//! while the CPUs are idle. Booting a cluster is CPU-bound, so a semaphore separately limits how many boot at once.
 
 use std::fs;
 use std::num::NonZero;
@@ -15,8 +15,8 @@ const JOBS_PER_CPU: u64 = 5;
 const MAX_BASE_JOBS: u64 = 32;
 /// The maximum number of jobs in total.
 const MAX_JOBS: usize = 96;
-/// How often to consider starting an extra job. The next constant is the fraction of CPU time that must have been idle
-/// for the job to start.
+/// How often to consider starting an extra job. One starts if the CPUs were idle for at least [`MIN_IDLE_FRACTION`] of
+/// this interval.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 const MIN_IDLE_FRACTION: f64 = 0.25;
 /// The memory that a cluster may need while an answer is graded on it, in bytes.
@@ -146,8 +146,8 @@ fn run_with_idle_test<T: Sync, R: Send>(
             let (sender, run_next) = (sender.clone(), &run_next);
             scope.spawn(move || while run_next(&sender).is_some() {});
         }
-        // This sender is dropped once work on every item has started, so that the channel closes when the last thread
-        // exits.
+        // Keep a sender for threads that start later. It's dropped once every item has been started, so that the
+        // channel closes when the last thread exits.
         let mut spare_sender = (jobs.max > jobs.base).then_some(sender);
         let mut last_poll = Instant::now();
         loop {

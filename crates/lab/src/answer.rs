@@ -68,7 +68,8 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
         while let Some((_, next)) = lines.get(index) {
             let quoted = next.strip_prefix("> ").or((*next == ">").then_some(""));
             let open = command.ends_with('\\') || in_here_document(&command);
-            // A prompt ends an unterminated command, so that one missing delimiter doesn't swallow all later commands.
+            // A line with a prompt always starts a new command, even inside a here-document. Otherwise, one missing
+            // delimiter would swallow all later commands.
             let Some(more) = quoted.or((open && parse_prompt(next).is_none()).then_some(*next)) else { break };
             command.push('\n');
             command.push_str(more);

@@ -98,8 +98,8 @@ pub(crate) fn read(
     Some(blocks)
 }
 
-/// Returns the text between the braces on a code fence's opening line, such as `console {step=a}`, if that text has a
-/// `step` attribute.
+/// Extracts the attributes from a code fence's opening line, such as `step=a` from `console {step=a}`. Returns `None`
+/// if there is no `step` attribute.
 fn attributes(info: &str) -> Option<&str> {
     let open = info.find('{')?;
     let inner = info.get(open + 1..)?;
@@ -304,7 +304,7 @@ fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink
 
 /// Returns the offset after the last line, where the closing fence starts.
 fn end_of(lines: &[(usize, &str)], default: usize) -> usize {
-    // This assumes "\n" line endings rather than "\r\n", because recorded output is only rewritten in files as Git
-    // stores them.
+    // Add one byte for the line ending. "\r\n" needn't be handled, because this offset is only used to rewrite recorded
+    // output in chapters that have "\n" endings, as they do in Git.
     lines.last().map_or(default, |(o, l)| o + l.len() + 1)
 }

@@ -131,7 +131,7 @@ fn read(
     })
 }
 
-/// Reads the keys that control how a check's result is worded: `wanted`, `unit` and `values`.
+/// Reads the keys that control how a check's result is described to the learner: `wanted`, `unit` and `values`.
 fn feedback(table: &Table<'_, '_>, expect: &mut Option<Predicate>, sink: &mut Sink<'_>) {
     if !["wanted", "unit", "values"].iter().any(|key| table.has(key)) {
         return;

@@ -1,5 +1,6 @@
-//! Decides whether a step that passes is the learner's own work. The state of a cluster can't show that by itself: solving one
-//! exercise may make a later demo's checks pass, and "remove all services" passes in a lab that never had any.
+//! Decides whether a step that passes is the learner's own work. Passing checks alone don't prove that. For example,
+//! solving one exercise may make a later demo's checks pass, and "remove all services" passes in a lab that never had
+//! any services.
 
 use crate::{Step, StepKind};
 
@@ -19,8 +20,8 @@ pub enum Typed {
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 #[non_exhaustive]
 pub struct Evidence {
-    /// The learner asked for the step to be checked. This is accepted in place of shell history, because a Docker
-    /// client outside the lab leaves no history on the nodes.
+    /// The learner asked for the step to be checked. The request counts as evidence even if the commands aren't in the
+    /// nodes' shell histories, because the learner may have used a Docker client outside the lab.
     pub claimed: bool,
     /// The step's checks failed while the learner was working on it.
     pub saw_failing: bool,
@@ -37,8 +38,8 @@ impl Evidence {
             (StepKind::Exercise, _) => self.started,
             (StepKind::Demo, Typed::Exact) => true,
             (StepKind::Demo, Typed::No) if !self.claimed => false,
-            // Require the checks to have failed earlier, unless the demo is read-only and has no check that could have
-            // failed.
+            // Give credit only if the checks failed earlier, which shows that the learner changed something. A
+            // read-only demo is exempt, because it has no check that could have failed.
             (StepKind::Demo, _) => self.saw_failing || !step.is_observable(),
         }
     }

@@ -6,8 +6,8 @@ use crate::{CheckResult, Eventually, Status};
 
 /// Measures how long a condition has been continuously true.
 ///
-/// Only part of a long gap between observations is counted, because a crash-looping task may happen to be running at
-/// both ends of the gap.
+/// A long gap between two observations isn't counted in full, because the condition may have been false in between. For
+/// example, a crash-looping task may happen to be running both times.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Held {
     last: Option<Duration>,
@@ -51,8 +51,8 @@ impl Watch {
         Self { rule, started: None, passing: None, extension: Duration::ZERO }
     }
 
-    /// Makes the check keep passing for `extension` longer, if it has a nonzero `stable_for`. Use this when nodes
-    /// report their state late, because the check may then pass on stale data.
+    /// Adds `extension` to the time for which the check must keep passing, unless its `stable_for` is zero. Use this
+    /// when nodes are slow to report their state, because the check could otherwise pass on stale data.
     pub fn hold_longer(&mut self, extension: Duration) {
         self.extension = extension;
     }

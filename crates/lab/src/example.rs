@@ -20,7 +20,8 @@ pub const SURVIVOR_KEYS: &[&str] = &["mutant", "reason"];
 pub struct Examples {
     /// The wrong answers, followed by the alternative correct answers.
     pub answers: Vec<Example>,
-    /// Patterns for the names of mutants (altered solutions) that are still correct, each with the reason why.
+    /// The mutants (altered solutions) that are expected to pass. Each entry is a pattern for the mutant's name, and
+    /// the reason why that mutant is still correct.
     survivors: Vec<(String, String)>,
 }
 
@@ -145,8 +146,8 @@ pub(crate) struct Nodes<'n> {
     pub(crate) all: &'n [String],
 }
 
-/// Reads the example answers of a `[[step]]`, and attaches the advice for each wrong answer to the check that the
-/// answer fails. A lab that is handed out to students contains the advice but not the commands.
+/// Reads the example answers of a `[[step]]`. A wrong answer can come with advice, which is attached to the check that
+/// the answer fails. In a lab that is handed out to students, wrong answers have only their advice and no commands.
 pub(crate) fn read(
     step: &Table<'_, '_>,
     nodes: &Nodes<'_>,

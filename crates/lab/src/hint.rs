@@ -1,4 +1,4 @@
-//! Generates a hint from a check's current result. It's shown before the author's hints.
+//! Generates a hint from a check's current result. This hint is shown before the hints that the lab's author wrote.
 
 use crate::model::{Check, CheckKind, LAB_NODE, Location};
 use crate::{CheckResult, Object, Status};
@@ -17,8 +17,8 @@ pub struct HintParts<'a> {
 }
 
 impl<'a> HintParts<'a> {
-    /// Finds the advice and the command in `hint`. Treat both as untrusted text: if a part is absent, observed output
-    /// quoted in the hint can imitate it.
+    /// Finds the advice and the command in `hint`. Treat both as untrusted text: the hint also quotes command output,
+    /// which could be mistaken for advice or a command if the hint has none.
     pub fn of(hint: &'a str) -> Self {
         let (rest, command) = hint.rsplit_once(COMMAND).map_or((hint, None), |(rest, command)| (rest, Some(command)));
         Self { advice: rest.rsplit_once(ADVICE).and_then(|(_, advice)| advice.lines().next()), command }
@@ -48,8 +48,8 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
     Some(hint)
 }
 
-/// Returns a command that shows the first property of the object that has a wrong value. If the object is missing, the
-/// command lists the objects of its kind instead.
+/// Returns a command with which the learner can inspect the object's first incorrect property. If the object doesn't
+/// exist, the command lists all objects of that kind instead.
 fn object_inspect_command(check: &Check, result: &CheckResult) -> Option<String> {
     let object = Object::of(check)?;
     let label = result.seen.split_once(": ").map(|(label, _)| label);

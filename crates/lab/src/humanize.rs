@@ -1,8 +1,8 @@
 //! Describes a check's expected and observed values in plain language, such as `8 running tasks` or `5 running, 1
 //! pending`.
 //!
-//! This covers lists like those of `docker node ls` or `docker service ps`, which most checks test. Other checks fall
-//! back to the description of their predicate.
+//! This works for checks on a list of objects, such as the nodes in `docker node ls` or the tasks in `docker service
+//! ps`. Most checks are of that kind. For the others, the predicate's own description is used.
 
 use serde_json::Value;
 

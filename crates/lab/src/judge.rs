@@ -113,8 +113,8 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
     }
 }
 
-/// Returns the check's predicate, or `None` if the predicate has no conditions and only holds settings for the wording
-/// of the result.
+/// Returns the check's predicate if it tests anything. A predicate can also be empty, and exist only to hold settings
+/// for the check's messages.
 fn conditions(check: &Check) -> Option<&Predicate> {
     check.expect.as_ref().filter(|predicate| !predicate.conditions().is_empty())
 }
@@ -134,7 +134,7 @@ fn describe_seen(check: &Check, value: Option<&Value>) -> String {
 enum Seen {
     /// The value to test with the predicate.
     Value(Option<Value>),
-    /// A description of a result that fails regardless of the predicate.
+    /// The check fails without testing the predicate. The string describes what was observed.
     Other(String),
     Trouble(String),
 }
@@ -211,7 +211,7 @@ fn read(text: &str, parse: Parse, select: &Pointer) -> Seen {
     }
 }
 
-/// Converts a whole number to an integer, so that messages show `3` rather than `3.0`.
+/// Converts a float without a fractional part to an integer, so that messages show `3` rather than `3.0`.
 fn integer_if_whole(number: serde_json::Number) -> Value {
     match number.as_f64() {
         Some(n) if n.fract() == 0.0 && n.abs() < 9e15 => Value::from(n as i64),
@@ -306,7 +306,8 @@ fn expected(check: &Check) -> String {
     describe_expected(check, None)
 }
 
-/// Describes the expected value. For a swarm object that exists, only the properties with wrong values are listed.
+/// Describes the expected value. If the check is about a swarm object and that object exists, only its incorrect
+/// properties are listed.
 fn describe_expected(check: &Check, observed: Option<&Value>) -> String {
     if let Some(wanted) = check.expect.as_ref().and_then(|predicate| predicate.feedback.wanted.clone()) {
         return wanted;

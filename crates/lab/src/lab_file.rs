@@ -220,7 +220,8 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
     let given = check_file::list(&table, "given", &id, sink);
     let errors_before = sink.found.len();
     let mut checks = check_file::list(&table, "check", &id, sink);
-    // Example wrong answers refer to checks by number, and the numbers are unreliable if a check failed to parse.
+    // Only read the example answers if the checks parsed without errors. Examples refer to checks by number, and a
+    // check that failed to parse would shift the numbers.
     let examples = match sink.found.len() == errors_before {
         true => example::read(
             &table,

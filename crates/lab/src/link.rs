@@ -144,7 +144,7 @@ fn build_step(
         config.node.clone().or_else(|| commands.last().map(|c| c.node.clone()).filter(|n| n != LAB_NODE));
     let (mut given, mut checks) = (config.given, config.checks);
     for check in given.iter_mut().chain(&mut checks).filter(|c| c.node.is_empty()) {
-        // Most API checks read swarm state, which only managers serve.
+        // API checks default to a manager, because most of them read swarm state, which workers don't serve.
         let is_api = matches!(check.kind, crate::CheckKind::Api { .. });
         check.node = match &default_node {
             Some(node) if !is_api || config.node.is_some() || node.starts_with("manager") => node.clone(),
@@ -244,7 +244,7 @@ fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &
             check_node(lab_path, command.source_line, &command.node, true);
         }
         for check in step.given.iter().chain(&step.checks) {
-            // A check may run on the learner's own machine only if it sends HTTP requests to a published port.
+            // The only kind of check that may run on the learner's own machine is an HTTP request to a published port.
             let is_http = matches!(check.kind, crate::CheckKind::Http { from: crate::Location::Node, .. });
             check_node(lab_path, check.line, &check.node, is_http);
         }

@@ -14,8 +14,8 @@ pub const ENGINES: &[&str] = &["embedded", "docker", "dockerd", "remote"];
 /// engine supplies the reason.
 pub const FEATURES: &[&str] = &["vip", "delay", "encryption"];
 
-/// The name that stands for the learner's own machine, outside the cluster, in a prompt such as `lab$ swarmlab fault
-/// ...`.
+/// The name that stands for the learner's own machine, which is outside the cluster. It's used in prompts, as in `lab$
+/// swarmlab fault ...`.
 pub const LAB_NODE: &str = "lab";
 
 /// A chapter's lab.
@@ -198,7 +198,7 @@ pub struct Command {
     pub source_line: usize,
     /// The expected exit code.
     pub exit: i32,
-    /// An environment variable that stores the command's trimmed output for later commands.
+    /// The name of an environment variable in which to save the command's trimmed output, for use by later commands.
     pub save: Option<String>,
     /// The output recorded in the chapter, or `None` for a command from `lab.toml`.
     pub recording: Option<Recording>,
@@ -251,7 +251,7 @@ pub struct Check {
     pub expect: Option<Predicate>,
     /// The retry policy. If it's `None`, the first observation is final.
     pub eventually: Option<Eventually>,
-    /// If the check also passes before the step, the author's explanation of why.
+    /// Set if the check is expected to pass even before the step. The text is the author's explanation.
     pub always: Option<String>,
     /// Whether the expected and observed values are hidden from the learner, because they would give away the answer.
     pub riddle: bool,
@@ -319,7 +319,7 @@ pub enum CheckKind {
     },
     /// Query a container's DNS server.
     Dns {
-        /// A container name prefix. The query is sent from the first running container on the node whose name matches.
+        /// The query is sent from the node's first running container whose name starts with this prefix.
         container: String,
         /// The name to resolve, or an address for [`RecordKind::Ptr`].
         name: String,
@@ -355,7 +355,7 @@ impl RecordKind {
 pub enum Location {
     /// The node itself.
     Node,
-    /// The first running container on the node whose name has this prefix.
+    /// The node's first running container whose name starts with this prefix.
     Container(String),
 }
 

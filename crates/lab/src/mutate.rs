@@ -8,7 +8,7 @@ use regex::Regex;
 
 use crate::{Command, LAB_NODE};
 
-/// Flags that only change what the client prints or waits for, so dropping them can't make an answer wrong.
+/// Flags that only change what the client prints or waits for. A solution is still correct without them.
 const CLIENT_FLAGS: [&str; 6] = ["-d", "--detach", "-q", "--quiet", "--format", "--no-trunc"];
 /// Flags of `docker` that take no value.
 const SWITCHES: &[&str] = &[
@@ -71,7 +71,8 @@ pub(crate) fn mutants(solution: &[Command], nodes: &[String]) -> Vec<(String, Ve
         if solution.len() > 1 {
             add("drop the command", None);
         }
-        // A command has the same result on every manager, so only try another node for commands that run on a worker.
+        // Also try running the command on a different node, but only if it runs on a worker. All managers would give
+        // the same result.
         if let Some(node) = other_node(&command.node, nodes).filter(|_| command.node.starts_with("worker")) {
             add(&format!("run on {node}"), Some(Command { node: node.clone(), ..command.clone() }));
         }

@@ -42,7 +42,7 @@ impl StepState {
 pub struct StepProgress {
     /// Whether and how the step was finished.
     pub state: StepState,
-    /// The number of hints shown plus one, or 0 if the learner hasn't asked for a hint yet.
+    /// 0 if the learner hasn't asked for a hint yet. Otherwise, one more than the number of hints shown.
     pub hints: usize,
     /// The number of times that `swarmlab check` failed for this step.
     #[serde(skip_serializing_if = "is_default")]
@@ -53,8 +53,8 @@ pub struct StepProgress {
     /// The learner has injected the fault that this demo calls for, such as powering off a node.
     #[serde(skip_serializing_if = "is_default")]
     pub struck: bool,
-    /// The demo's checks were seen to fail in this cluster when no exercise before the demo was still unsolved. So if
-    /// they pass later, that can't be a side effect of solving an earlier exercise.
+    /// The demo's checks were seen to fail in this cluster while the learner had no exercise left to solve before the
+    /// demo. If the checks pass later, that can't be a side effect of solving an earlier exercise.
     #[serde(skip_serializing_if = "is_default")]
     pub seen_failing: bool,
 }
@@ -69,8 +69,8 @@ fn is_default<T: Default + PartialEq>(value: &T) -> bool {
 pub enum ProgressEvent<'a> {
     /// The learner asked about a step.
     Selected(&'a Step),
-    /// The learner asked for a hint. If hints cost points, the first request shows no hint, so that the learner finds
-    /// out the cost first.
+    /// The learner asked for a hint. If hints cost points, the first request only tells the learner about the cost and
+    /// shows no hint.
     HintRequested {
         /// The step.
         step: &'a Step,
@@ -87,13 +87,13 @@ pub enum ProgressEvent<'a> {
     Failing(&'a Step),
     /// The learner asked for the step to be checked, and it failed.
     CheckFailed(&'a Step),
-    /// A [`StepJudge`](crate::StepJudge) found that the step that the learner is working on passes.
+    /// The learner's current step passes, according to a [`StepJudge`](crate::StepJudge).
     Passed(&'a Step, Evidence),
     /// A [`StepJudge`](crate::StepJudge) found that a demo passes, although the learner didn't ask for it to be
     /// checked.
     Noticed(&'a Step, Evidence),
-    /// The shell history was searched for a demo's commands. For a demo that the learner has moved past, the history
-    /// alone is enough evidence, because the state that the demo's checks describe may be gone.
+    /// The shell history was searched for a demo's commands. If the learner has already moved past the demo, finding
+    /// the commands is enough to give credit, because later steps may have undone the demo's effects.
     Typed(&'a Step, Typed),
     /// `swarmlab solve` did a step for the learner.
     Solved(&'a Step),
@@ -115,8 +115,8 @@ pub struct Progress {
     pub steps: BTreeMap<String, StepProgress>,
     /// The step that the learner worked on last.
     pub last: Option<String>,
-    /// The step whose starting state the cluster was brought to. It stays the current step until it's finished, even if
-    /// it was done before.
+    /// The step that swarmlab prepared the cluster for. This step stays the current one until the learner finishes it,
+    /// even if they have finished it before.
     pub prepared_for: Option<String>,
     /// A demo that was marked as done automatically, and that the learner hasn't been told about yet.
     pub unannounced: Option<String>,
@@ -156,7 +156,8 @@ impl Progress {
         let recorded = self.step(step);
         evidence.saw_failing |= recorded.seen_failing;
         evidence.started |= recorded.begun;
-        // Commands on the learner's own machine leave no shell history, so count an injected fault as a typed command.
+        // Count a demo as typed if it consists only of fault commands and its fault was injected. Those commands run on
+        // the learner's own machine, so they never appear in the nodes' shell histories.
         if recorded.struck && step.faults().count() == step.commands.len() {
             evidence.typed = Typed::Exact;
         }
@@ -187,8 +188,8 @@ impl Progress {
             ProgressEvent::Passed(step, evidence) if self.credits(step, evidence) => {
                 self.finish(lab, step, StepState::Done);
             }
-            // Only accept this event if the step is still unfinished. The learner may have checked the step and moved
-            // on while it was being checked in the background.
+            // Ignore this event if the step is already finished. While the background check was running, the learner
+            // may have checked the step themselves and moved on.
             ProgressEvent::Noticed(step, evidence)
                 if step.kind == StepKind::Demo && self.is_open(step) && self.credits(step, evidence) =>
             {
@@ -248,8 +249,8 @@ impl Progress {
         }
     }
 
-    /// Records a fault that the learner injected, against the next step that calls for that kind of fault. Does nothing
-    /// if the fault is one of several in a step that has already started.
+    /// Records that the learner injected a fault, and attributes it to the next step that calls for that kind of fault.
+    /// A step with several faults is only recorded once, for its first fault.
     fn fault(&mut self, lab: &Lab, action: &str) {
         let same_verb = |fault: &str| fault.split(' ').next() == action.split(' ').next();
         let owner = self.remaining_steps(lab).iter().find(|step| match self.step(step).struck {
@@ -270,8 +271,7 @@ impl Progress {
     }
 
     fn finish(&mut self, lab: &Lab, step: &Step, state: StepState) {
-        // When a step is finished, mark the unfinished demos before it as passed by, unless one of them changes the
-        // cluster.
+        // Mark the unfinished demos before this step as `PassedBy`, but only if none of them changes the cluster.
         let before = self.demos_before(lab, step);
         if before.iter().all(|demo| !demo.is_observable() && demo.faults().next().is_none()) {
             self.skip_demos(before);
@@ -284,8 +284,8 @@ impl Progress {
         self.last = Some(step.id.clone());
     }
 
-    /// Returns the unfinished demos before `step`, back to the last finished demo or the step that the cluster was
-    /// prepared for.
+    /// Returns the unfinished demos before `step`. The search goes backwards, and stops at a finished demo or at the
+    /// step that the cluster was prepared for.
     fn demos_before<'l>(&self, lab: &'l Lab, step: &Step) -> Vec<&'l Step> {
         let before = lab.steps[..step.number - 1].iter().rev();
         let before = before.take_while(|step| self.prepared_for.as_ref() != Some(&step.id));

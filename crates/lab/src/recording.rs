@@ -1,13 +1,13 @@
 //! Compares recorded output with observed output.
 //!
 //! A chapter shows real output, including ids, because that is what a learner will see. Ids, times, tokens and the
-//! widths of their columns differ between runs, so both sides are normalised before comparison ([`normalise`]). Authors
-//! can elide anything else that varies: `[..]` matches text within a line, and a `...` line matches any number of
-//! lines.
+//! widths of their columns differ between runs, so both outputs are normalised before comparison ([`normalise`]).
+//! Authors can elide anything else that varies: `[..]` matches text within a line, and a `...` line matches any number
+//! of lines.
 //!
 //! Docker redraws its progress display (`overall progress: 1 out of 3 tasks`) repeatedly. Without a terminal, each
-//! redraw prints new lines, and their number depends on timing. [`tidy`] keeps only the final state, as a terminal
-//! would.
+//! redraw prints new lines, so the number of lines depends on timing. [`tidy`] keeps only the final state, as a
+//! terminal would.
 
 /// Cleans up output for recording. Removes colours, carriage returns, trailing whitespace and all but the final state
 /// of a progress display.
@@ -21,7 +21,7 @@ pub fn tidy(output: &str) -> String {
 /// The first and last words of notices that the Docker client prints. A notice spans up to four lines plus a blank
 /// line. Notices are dropped because they depend on the engine and are irrelevant to the chapter.
 const NOTICES: [(&str, &str); 2] = [
-    // Printed when a lab has no registry, which it may not need because its images are already on every node.
+    // Printed when a lab has no registry. A lab doesn't need one if its images are already on every node.
     ("could not be accessed on a registry to record", "versions of the image."),
     // Printed by a client without the buildx plugin.
     ("DEPRECATED: The legacy builder is deprecated", "https://docs.docker.com/go/buildx/"),
@@ -32,8 +32,8 @@ fn drop_notices(lines: &mut Vec<&str>) {
         while let Some(at) = lines.iter().position(|line| line.contains(first)) {
             let end = lines.iter().skip(at).take(4).position(|line| line.contains(last)).unwrap_or(0);
             lines.drain(at..=at + end);
-            // The notice goes to stderr and the new object's id to stdout, so the id may appear before the notice's
-            // blank line.
+            // Remove the blank line that ends the notice. The id of a newly created object may come before that line,
+            // because stdout (the id) and stderr (the notice) are interleaved.
             if let Some(empty) = lines.iter().skip(at).take(2).position(|line| line.is_empty()) {
                 lines.remove(at + empty);
             }
@@ -76,8 +76,8 @@ fn mixed(text: &str) -> bool {
     text.bytes().any(|b| b.is_ascii_digit()) && text.bytes().any(|b| b.is_ascii_lowercase())
 }
 
-/// Returns whether `text` contains digits, and so can't be an ordinary word. Text that is all digits counts too,
-/// because it may be an id: one in 280 short hex ids has no letter, and a chapter can have a hundred ids.
+/// Returns whether `text` contains digits, and so may be an id rather than an ordinary word. This includes text that is
+/// all digits, because one in 280 short hex ids has no letter, and a chapter can have a hundred ids.
 fn cannot_be_word(text: &str) -> bool {
     mixed(text) || digits(text)
 }
@@ -112,8 +112,9 @@ pub fn normalise(line: &str) -> String {
     squeeze(&joined(&pieces(line, None)))
 }
 
-/// Normalises an observed line for comparison with a `recorded` line that contains a short id. One in a hundred short
-/// ids has only letters, so a 12-letter word is treated as an id unless `recorded` contains it too.
+/// Normalises an observed line for comparison with a `recorded` line that contains a short (12-character) id. One in a
+/// hundred short ids has only letters and looks like a word. Any 12-letter word is therefore treated as an id, unless
+/// the same word is in `recorded`.
 fn normalise_against(recorded: &str, line: &str) -> String {
     squeeze(&joined(&pieces(line, Some(recorded))))
 }
@@ -204,7 +205,8 @@ fn token(text: &str) -> Option<(usize, &'static str)> {
 }
 
 /// Matches an object id: 25 alphanumerics for swarm objects, 64 hex digits for containers and images, or 12 characters
-/// when truncated. A word of twelve letters counts as an id only if `known_words` is set and doesn't contain the word.
+/// when truncated. Twelve letters without a digit could also be an ordinary word. They count as an id only if
+/// `known_words` is set and doesn't contain them.
 fn id(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
     let len = run(text, |b| b.is_ascii_lowercase() || b.is_ascii_digit());
     let ends = text.as_bytes().get(len).is_none_or(|b| !b.is_ascii_alphanumeric());
@@ -215,7 +217,7 @@ fn id(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
         64 if word.bytes().all(|b| b.is_ascii_hexdigit()) => "<long-id>",
         _ => return None,
     };
-    // Anything longer than 12 characters must be an id, because no ordinary word has 25 letters.
+    // A match longer than 12 characters has at least 25, which is too long for an ordinary word.
     let known = len > 12 || cannot_be_word(word) || known_words.is_some_and(|words| !words.contains(word));
     (ends && known).then_some((len, class))
 }

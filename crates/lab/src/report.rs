@@ -102,7 +102,8 @@ pub struct CommandReport {
 /// One check's result.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct CheckReport {
-    /// An id such as `step-id/1`. The second command's implicit checks are `step-id/exit-2` and `step-id/recording-2`.
+    /// An id such as `step-id/1`. The automatic checks of a command's exit code and output have ids such as
+    /// `step-id/exit-2` and `step-id/recording-2`, where 2 is the command's number.
     pub id: String,
     /// `api`, `command`, `http`, `file`, `dns`, `exit` or `recording`.
     pub kind: String,
@@ -166,8 +167,8 @@ impl StepReport {
         }
     }
 
-    /// Returns whether later steps can run after this result. They can even if this step's output differed from the
-    /// output recorded in the chapter.
+    /// Returns whether later steps can run: either this step passed, or its only failure was output that differs from
+    /// the output shown in the chapter.
     pub fn holds(&self) -> bool {
         match self.status {
             Status::Pass => true,

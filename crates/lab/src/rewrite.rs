@@ -19,15 +19,16 @@ pub struct NewOutput {
 /// Returns the chapter with its recordings (the recorded output of each command) updated.
 ///
 /// A recording that still matches the output is left unchanged. In any other recording, lines that still match keep
-/// their `[..]` wildcards, the remaining lines are replaced, and `...` lines are removed for the author to restore.
+/// their `[..]` wildcards, and the remaining lines are replaced. `...` lines are removed, so the author has to add them
+/// back.
 ///
-/// Ids and tokens stay consistent across the chapter. New output uses the values from unchanged recordings, and
-/// commands that quote a replaced value get the new value.
+/// Ids and tokens stay consistent across the chapter. If one appears in an unchanged recording, new output uses that
+/// old value too. Otherwise, commands that contain the old value are updated to the new one.
 pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutput]) -> Result<String, Vec<Diagnostic>> {
     let mut problems = Vec::new();
     let mut changed: Vec<(core::ops::Range<usize>, String)> = Vec::new();
-    // Two lists of (recorded, observed) ids and tokens: one for the recordings that stay unchanged, and one for the
-    // rest.
+    // Pairs of (old value, new value) for ids and tokens. `unchanged` has the pairs from command output that stays as
+    // it is in the chapter, and `replaced` has all the others.
     let mut unchanged: Vec<(String, String)> = Vec::new();
     let mut replaced: Vec<(String, String)> = Vec::new();
     for new in outputs {
@@ -71,7 +72,8 @@ pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutpu
     if !problems.is_empty() {
         return Err(problems);
     }
-    // Skip short ids, which could be substrings of something else. `substitute` handles truncated long ids.
+    // Drop the pairs of short ids, because replacing a short id could alter part of some other text. `substitute` still
+    // replaces a short id if it's the start of a long id in the list.
     let retain_long = |pairs: &mut Vec<(String, String)>| pairs.retain(|(old, new)| old.len() >= 25 && new.len() >= 25);
     retain_long(&mut unchanged);
     retain_long(&mut replaced);

@@ -12,11 +12,11 @@ use core::time::Duration;
 
 use crate::{Check, CheckKind, CheckResult, Status, Step, StepKind};
 
-/// The maximum time between two rounds of observation that counts towards `stable_for`. A crash-looping task may happen
-/// to be running during two rounds that are far apart.
+/// A gap between two observations counts as at most this long towards the time that a check must keep passing
+/// (`stable_for`). A longer gap proves little, because a crash-looping task may happen to be running both times.
 const MAX_GAP: Duration = Duration::from_secs(1);
-/// The maximum time to wait for the swarm to converge once an exercise's checks pass, so that an unrelated restart loop
-/// can't block the exercise.
+/// The maximum time to wait for the swarm to converge after an exercise's checks pass. Without this limit, an unrelated
+/// task that keeps restarting could stop the exercise from ever passing.
 const MAX_CONVERGENCE: Duration = Duration::from_secs(30);
 /// How long logs, DNS and connections may lag behind the managers' state.
 pub const PROPAGATION: Duration = Duration::from_secs(3);
@@ -35,7 +35,7 @@ pub struct Round {
     pub results: Vec<CheckResult>,
     /// A description of a change that is still in progress in the swarm and affects the step, if there is one.
     pub activity: Option<String>,
-    /// How long the managers took to report `activity`, as a measure of the machine's load.
+    /// How long the API requests that determined `activity` took. This indicates how busy the machine is.
     pub latency: Duration,
 }
 
@@ -75,7 +75,7 @@ struct History {
     passing: Option<Duration>,
     /// When the check started passing.
     since: Duration,
-    /// Whether the wait had already expired when the check started passing.
+    /// Whether the check only started passing after the time allowed for the step had run out.
     late: bool,
     /// How much of the check's timeout is used up.
     waited: Duration,
@@ -125,8 +125,8 @@ impl StepJudge {
         &self.checks
     }
 
-    /// Returns whether the caller must fill in [`Round::activity`] for a round with these results. Determining it takes
-    /// extra API requests.
+    /// Returns whether the caller must fill in [`Round::activity`] for a round with these results. The caller should
+    /// otherwise skip that field, because it takes extra API requests.
     pub fn needs_activity(&self, results: &[CheckResult]) -> bool {
         match results.iter().all(passes) {
             true => self.is_exercise,
@@ -170,8 +170,8 @@ impl StepJudge {
             }
             WaitPolicy::Forever => false,
         };
-        // A check that started passing before the wait expired may complete its `stable_for` period, so that the result
-        // doesn't depend on exactly when the wait ends.
+        // If a check started passing before the deadline, keep waiting until it completes its `stable_for` period. This
+        // way, the result doesn't depend on the exact deadline.
         let mut unconfirmed = all.filter(|index| self.history[*index].passing.is_some() && !self.has_lasted(*index));
         match all_pass {
             true if !self.expired || unconfirmed.clone().all(|index| !self.history[index].late) => Standing::Confirming,
@@ -201,8 +201,8 @@ impl StepJudge {
     fn has_lasted(&self, index: usize) -> bool {
         let skipped = self.results.get(index).is_some_and(|result| result.status == Status::Skip);
         let (History { passing, since, .. }, stable_for) = (&self.history[index], self.stable_for(index));
-        // Measure the allowance for late task reports (`lag`) in elapsed time, not observed time. Each round adds at
-        // most `MAX_GAP` to the observed time, so a slow machine would need many more rounds.
+        // The check must pass for an extra `lag`, in case nodes report task failures late. Measure that by the clock.
+        // `passing` grows by at most `MAX_GAP` per round, so using it would take many more rounds on a slow machine.
         let elapsed = self.previous.unwrap_or_default().saturating_sub(*since);
         let lasted = |observed| observed >= stable_for && elapsed >= stable_for + self.lag;
         passing.is_some_and(|observed| skipped || stable_for.is_zero() || lasted(observed))
@@ -210,8 +210,8 @@ impl StepJudge {
 
     fn has_converged(&self, now: Duration) -> bool {
         let Some(last_activity) = self.last_activity.filter(|_| self.is_exercise) else { return true };
-        // A check such as "no request has failed" passes from the start, and a failure may only show up after the
-        // managers report that the swarm has converged.
+        // Wait a little longer after the swarm converges if the step has a check such as "no request has failed". Such
+        // a check passes from the start, and a failed request may only show up after a delay.
         let lags = |check: &Check| check.always.is_some() && !matches!(check.kind, CheckKind::Api { .. });
         let quiet = if self.checks.iter().any(lags) { now >= last_activity + PROPAGATION } else { now > last_activity };
         quiet || self.all_since.is_some_and(|since| now >= since + MAX_CONVERGENCE)

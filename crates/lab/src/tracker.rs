@@ -1,7 +1,7 @@
 //! Chooses the steps to watch while a learner works. [`Progress`](crate::Progress) decides what the observations mean.
 //!
-//! If a demo injects a fault, later demos aren't watched until the learner has injected it, because the cluster may
-//! look the same before and after that demo. For an exercise, only the starting state is watched, because the learner
+//! If a demo asks the learner to inject a fault, later demos aren't watched until that has happened, because their
+//! checks might also pass before the fault. For an exercise, only the starting state is watched, because the learner
 //! decides when to have the exercise checked.
 
 use std::collections::BTreeSet;
@@ -39,8 +39,8 @@ pub struct Known {
 }
 
 impl Step {
-    /// Returns whether the cluster's state can show that the learner did this step. If not, the step is read-only or
-    /// can only be recognised by the faults that it injects.
+    /// Returns whether polling the cluster can show that the learner did this step. This is false, for example, for a
+    /// read-only step, or for a step that can only be recognised by the faults that it injects.
     pub fn is_observable(&self) -> bool {
         !observable_checks(self).is_empty()
     }
@@ -51,8 +51,8 @@ impl Step {
         self.is_observable()
     }
 
-    /// Returns whether the exercise has a check that requires something to stay unchanged. Such a check passes from the
-    /// start, so it's meaningless until the learner's commands have taken effect.
+    /// Returns whether the exercise has a check that requires something to stay unchanged. Such a check already passes
+    /// before the exercise, so its result only means something after the learner's commands have taken effect.
     #[deprecated(note = "use `StepJudge` instead, which waits for an exercise's commands to take effect")]
     pub fn denies(&self) -> bool {
         self.kind == StepKind::Exercise && self.checks.iter().any(|check| check.always.is_some())
@@ -67,8 +67,8 @@ impl Step {
 }
 
 impl Tracker {
-    /// Returns the steps to poll, each with its relevant checks: the demos after the last finished step, and the
-    /// starting states of exercises that haven't begun.
+    /// Returns the steps to poll, each with the checks to run. For the demos after the last finished step, these checks
+    /// detect completion. For exercises that haven't begun, they detect the starting state.
     pub fn asks<'l>(lab: &'l Lab, known: &dyn Fn(&str) -> Known) -> Vec<(&'l Step, Vec<&'l Check>)> {
         let front = lab.steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
         let ahead = lab.steps.iter().skip(front);
@@ -103,8 +103,8 @@ impl Tracker {
     }
 }
 
-/// Returns the step's checks that are expected to fail until the step is done, provided that all of them are cheap
-/// enough to poll continuously. An empty list means that polling can't detect when the step is done.
+/// Returns the checks to poll in order to detect that the step is done: those that are expected to fail until then.
+/// Returns an empty list if there are none, or if any of them is too expensive to poll continuously.
 fn observable_checks(step: &Step) -> Vec<&Check> {
     let cheap = |check: &&Check| matches!(check.kind, CheckKind::Api { .. });
     let checks: Vec<&Check> = step.checks.iter().filter(|check| check.always.is_none()).collect();

@@ -14,7 +14,8 @@ const WAITS: [WaitPolicy; 3] = [
     WaitPolicy::Forever,
 ];
 
-/// Builds an exercise with one check for each `stable_for`, given in ticks.
+/// Builds an exercise with one check per element of `stable_for`. The element is the number of ticks for which that
+/// check must keep passing.
 fn exercise(stable_for: &[u32]) -> Step {
     let check = |ticks: &u32| {
         let rule = format!("{{ timeout = \"5s\", stable_for = \"{}ms\" }}", (TICK * *ticks).as_millis());

@@ -83,7 +83,7 @@ fn too_large(name: &str) -> Diagnostic {
     Diagnostic::new(name, 1, found, "only the files that you wrote for the exercises, without images or binaries")
 }
 
-/// Returns the diagnostic for a link, device or pipe in an archive or folder.
+/// Returns the diagnostic for an archive or folder entry that isn't a regular file, such as a link, device or pipe.
 pub(crate) fn not_regular_file(within: &str, path: &str, what: &str) -> Diagnostic {
     let found = format!("`{}` is {what}", shown(path));
     Diagnostic::new(within, 1, found, "a regular file; links and devices are ignored")

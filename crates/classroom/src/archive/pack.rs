@@ -16,7 +16,7 @@ pub fn pack(top: &str, files: &Files) -> Vec<u8> {
 }
 
 /// Like [`pack`], but also adds files that are too large for [`Files`], such as binaries. The large files are stored
-/// uncompressed. If two files have the same path, the first is kept.
+/// uncompressed. If two files have the same path, only the first is added.
 pub fn pack_with(top: &str, files: &Files, large: &[(&str, &[u8])]) -> Vec<u8> {
     let prefix = if top.is_empty() { String::new() } else { format!("{top}/") };
     let options =

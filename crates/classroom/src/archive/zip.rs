@@ -27,7 +27,7 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
         )
     };
     let mut archive = ZipArchive::new(Cursor::new(bytes)).map_err(corrupt)?;
-    // All decompressed bytes count towards the limit, even if the entry is discarded.
+    // All decompressed bytes count towards the size limit, even those of entries that are then discarded.
     let mut left = limits::FILES_BYTES;
     for index in 0..archive.len().min(limits::ENTRIES) {
         let entry = archive.by_index_data(index).map_err(corrupt)?;

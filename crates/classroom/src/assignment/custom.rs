@@ -43,7 +43,7 @@ fn chapter(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
 }
 
 fn lab_toml(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
-    // The fallback is unreachable, because the lab was parsed successfully above.
+    // This parse can't fail, because the same `lab.toml` was parsed successfully above.
     let text: Table = source.lab.parse().unwrap_or_default();
     let mut out = Table::new();
     for key in ["format_version", "title", "cluster"] {
@@ -53,7 +53,8 @@ fn lab_toml(lab: &Lab, source: &Source, wanted: &[&str]) -> String {
     let steps = steps.filter_map(|table| {
         let id = table.get("id")?.as_str().filter(|id| wanted.contains(id))?;
         let mut table = table.clone();
-        // Write `needs` explicitly: it defaults to the previous step, which may be a different step in the copy.
+        // Write each step's prerequisites (`needs`) explicitly. By default a step needs the previous step, and in the
+        // copy a different step may come before it.
         let needs = lab.step(id)?.needs.iter().map(|need| Value::from(need.as_str()));
         table.insert("needs".into(), Value::Array(needs.collect()));
         Some(Value::Table(table))

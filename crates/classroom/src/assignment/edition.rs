@@ -105,7 +105,8 @@ impl Assignment {
     ) -> BTreeMap<String, Vec<Check>> {
         let toml = fill_toml(&self.toml, &self.choices, values);
         let mut sink = Sink::new(FILE, &toml, found);
-        // The TOML was valid before the placeholders were filled in, and their values can't break it.
+        // This parse can't fail: the TOML was valid with its placeholders, and placeholder values contain no characters
+        // that are special in TOML.
         let Ok(document) = DeTable::parse(&toml) else { return BTreeMap::new() };
         let top = Table::new(FILE, 1, document.get_ref());
         let mut all = BTreeMap::new();
@@ -130,9 +131,10 @@ impl Assignment {
     }
 }
 
-/// Adds weights for checks that didn't exist in the swarmlab release that the assignment was written for.
+/// Extends an exercise's list of check weights if the assignment was written for an older swarmlab release.
 ///
-/// New releases may append checks to the book's exercises. Each added check gets the smallest nonzero weight.
+/// A newer release may append checks to an exercise in the book. Each added check gets the smallest nonzero weight in
+/// the list.
 fn with_added_checks(mut weights: Vec<u32>, exercise: &str, visible: usize, hidden: usize) -> Vec<u32> {
     let listed = weights.len().saturating_sub(hidden);
     let released = format!("{exercise} {listed}");

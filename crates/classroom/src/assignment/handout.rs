@@ -1,6 +1,6 @@
 //! Generates the handout: the answer sheet and the files that `swarmlab start` needs to create the student's lab.
 //!
-//! Only the TOML keys in an allowlist are copied into the handout, so a key that was overlooked stays private.
+//! Only the TOML keys in an allowlist are copied into the handout, so forgetting about a key can't leak it to students.
 
 use lab::{Diagnostic, Source};
 use toml::{Table, Value};
@@ -31,8 +31,8 @@ impl Assignment {
     /// Returns the files to hand out to `student`. If the assignment is the same for all students, pass `None` to get
     /// one handout for everyone.
     ///
-    /// The diagnostics report any solutions or hidden checks that leak into the handout, for example through the
-    /// teacher's text.
+    /// Also returns a diagnostic for each solution or hidden check that the handout reveals, for example in text that
+    /// the teacher wrote.
     pub fn handout(&self, edition: &Edition, student: Option<&str>) -> (Files, Vec<Diagnostic>) {
         let mut files = Files::new();
         files.text(sheet::FILE, sheet::write(self, edition, student, &Default::default(), &Default::default()));
@@ -112,8 +112,8 @@ impl Assignment {
                 known.insert("wrong".into(), Value::Array(advice(step)));
             }
             if exercise && self.hints {
-                // Leave out hints that quote the solution, as the last hint often does, because students can read this
-                // file.
+                // Students can read the generated file, so leave out any hint that quotes the solution. The last hint
+                // often does.
                 let solution = lines(step.get("solution"));
                 let hints = step.get("hints").and_then(Value::as_array).into_iter().flatten();
                 let gives_away =
@@ -122,7 +122,7 @@ impl Assignment {
                 known.insert("hints".into(), Value::Array(hints));
             }
             known.retain(|_, value| !matches!(value, Value::Array(list) if list.is_empty()));
-            // Keep `needs = []`, because a missing `needs` defaults to the previous step.
+            // Copy `needs` even if the list is empty. A step without that key would depend on the previous step.
             known.extend(step.get("needs").map(|needs| ("needs".to_owned(), needs.clone())));
             Value::Table(known)
         });
@@ -171,9 +171,11 @@ fn is_riddle(check: &Value) -> bool {
     check.get("riddle").and_then(Value::as_bool) == Some(true)
 }
 
-/// Returns the advice that a step gives for known wrong answers. The commands of those answers are omitted, because
-/// they are often close to the solution. Checks are renumbered, because the handout omits the checks that would reveal
-/// the answer (those marked `riddle`).
+/// Returns the advice that a step gives for known wrong answers, for inclusion in the handout. The commands of those
+/// answers are omitted, because they are often close to the solution.
+///
+/// Each piece of advice refers to a check by number. These numbers are adjusted, because the handout omits the checks
+/// that would reveal the answer (those marked `riddle`).
 fn advice(step: &Table) -> Vec<Value> {
     let list = |key: &str| step.get(key).and_then(Value::as_array).into_iter().flatten();
     let handed_out: Vec<i64> =
@@ -203,7 +205,8 @@ fn lines(solution: Option<&Value>) -> Vec<String> {
     texts.map(|text| text.split_once("$ ").map_or(text, |(_, line)| line).trim().to_owned()).collect()
 }
 
-/// Strips `<!-- ... -->` comments, which aren't rendered but can be read in the file. Comments in code blocks are kept.
+/// Strips `<!-- ... -->` comments, because students could read them in the Markdown source. Comments in code blocks are
+/// kept.
 fn without_comments(chapter: &str) -> String {
     use pulldown_cmark::{Event, Parser};
     let html = Parser::new(chapter)

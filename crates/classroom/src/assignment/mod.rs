@@ -78,7 +78,8 @@ pub struct Assignment {
     /// The book's URL without a trailing `/`. If it's empty, reports name chapters and sections without linking to
     /// them.
     pub book: String,
-    /// A digest of the text that students see, used to detect sheets from an earlier version of the assignment.
+    /// A digest of the text that students see. It's used to detect answer sheets that were written for an earlier
+    /// version of the assignment.
     pub edition: String,
     /// Whether this is the students' copy (a handout), which has no solutions, `secret.txt` or placeholders.
     pub handed_out: bool,
@@ -93,8 +94,8 @@ pub struct Assignment {
     book_digest: String,
     custom_labs: BTreeMap<String, Source>,
     fixtures: BTreeMap<String, Files>,
-    /// The text of `assignment.toml`. It's parsed again for each student, because hidden checks can contain
-    /// placeholders.
+    /// The text of `assignment.toml`. The text is parsed again for each student, because the teacher's hidden checks
+    /// can contain placeholders whose values differ per student.
     toml: String,
 }
 
@@ -120,8 +121,8 @@ pub struct Edition {
     pub values: Values,
     /// The exercises in order.
     pub exercises: Vec<Exercise>,
-    /// The files that nodes see in `/lab`, keyed by the id of the custom lab. Labs from the book supply their own
-    /// files.
+    /// The files that nodes see in `/lab`, for each lab that the teacher wrote, keyed by lab id. The book's labs aren't
+    /// included, because their files come with the book.
     pub fixtures: BTreeMap<String, Files>,
 }
 
@@ -221,8 +222,9 @@ impl Assignment {
         Variants(ids.map(|id| (id.clone(), self.values(id))).collect())
     }
 
-    /// Returns the students whose placeholder values match these commands better than the submitter's own values do,
-    /// which suggests copying. The list is usually empty.
+    /// Detects likely copying. Each student gets different values (such as a port number) in the assignment. This
+    /// returns the other students whose values match these commands better than the submitter's do, and is usually
+    /// empty.
     pub(crate) fn fits(&self, edition: &Edition, written: &str, variants: &Variants) -> Vec<String> {
         let solutions = edition.exercises.iter().flat_map(|exercise| &exercise.step().solution);
         let right: Vec<&str> = solutions.map(|command| command.line.as_str()).collect();

@@ -40,7 +40,8 @@ pub mod keys {
     pub const LATE: &[&str] = &["grace", "each", "costs", "most", "closes"];
     /// The keys of `[[exercise]]`.
     pub const EXERCISE: &[&str] = &["id", "from", "title", "points", "weights", "read_on", "hidden"];
-    /// The keys of a number range in `[variant]`.
+    /// The keys of a TOML table that defines a placeholder as a range of numbers, such as `port = { from = 8100, to =
+    /// 8999 }`.
     pub const NUMBER: &[&str] = &["from", "to"];
 }
 
@@ -142,8 +143,8 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         assignment.edition = edition(&assignment);
     }
     if found.is_empty() {
-        // Validate only one student's version of the assignment. If it's valid, all versions are, because placeholder
-        // values can only contain characters that are safe anywhere in the text.
+        // It's enough to validate one student's version of the assignment. Versions differ only in their placeholder
+        // values, and those contain no characters that could cause a syntax error.
         found.extend(assignment.edition_of("").err().into_iter().flatten());
     }
     Some(assignment)

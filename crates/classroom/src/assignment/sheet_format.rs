@@ -1,4 +1,5 @@
-//! The format version of an answer sheet: a line `- Format: N` above the first exercise. A sheet without one is version 1.
+//! Checks the format version of an answer sheet, which a `- Format: N` line above the first exercise declares. A sheet
+//! without that line is version 1.
 
 use lab::Diagnostic;
 

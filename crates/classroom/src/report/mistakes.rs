@@ -13,7 +13,8 @@ use crate::limits;
 pub struct Mistake<'a> {
     /// The exercise's index in the assignment.
     pub exercise: usize,
-    /// The check's description, with the placeholder values of the first student who failed the check.
+    /// The check's description. Descriptions can contain per-student values, so this is the version for the first
+    /// student who failed the check.
     pub words: &'a str,
     /// The number of students whose answer failed the check.
     pub count: usize,

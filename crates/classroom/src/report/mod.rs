@@ -157,8 +157,9 @@ impl ClassGrades {
     }
 }
 
-/// Selects a student's final grade from the grades of their attempts, which are in attempt order. An attempt that has
-/// no score yet could still turn out to be the best, so it is selected unless another attempt has full points.
+/// Selects a student's final grade from the grades of their attempts, which are in attempt order. When looking for the
+/// best attempt, one that has no score yet ranks above all but a perfect score, because it could still turn out to be
+/// the best.
 fn select_grade(keep: Keep, mut grades: Vec<Grade>) -> Grade {
     let last = grades.len() - 1;
     let best = || {

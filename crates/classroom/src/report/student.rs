@@ -154,8 +154,8 @@ fn check_item(check: &CheckGrade) -> String {
                 value(&report.expected),
                 value(&report.seen)
             );
-            // A command's output could be crafted to look like a hint, so the hint is formatted as code, like any other
-            // output.
+            // Treat the hint as untrusted and format its parts as code. The hint quotes command output, which a student
+            // could craft to imitate those parts.
             let hint = lab::HintParts::of(report.hint.as_deref().unwrap_or_default());
             if let Some(why) = hint.advice {
                 out.push_str(&format!("  - why: {}\n", code(why.trim())));

@@ -1,7 +1,8 @@
 //! Exports grades in the formats of other grading systems.
 //!
-//! An infrastructure error must not become a grade. If the other system can rerun a submission, the export function
-//! returns [`None`] after such an error, and the caller exits with an error to trigger the rerun.
+//! An infrastructure error must not become a grade. For a system that can rerun a submission, the export function
+//! returns [`None`] after an infrastructure error. The caller then exits with a failure status, which triggers the
+//! rerun.
 
 use lab::Status;
 use quick_junit::{NonSuccessKind, Report, TestCase, TestCaseStatus, TestSuite};
@@ -12,25 +13,25 @@ use super::{Badge, ClassGrades, result};
 use crate::grade::{ExerciseGrade, Grade, Standing};
 use crate::text::cut;
 
-/// The environment variables that the Classroom 50 grading system passes to a grader. Classroom 50 checks the fields
-/// that identify the submission against the submission's repository.
+/// The values that the Classroom 50 grading system passes to a grader in environment variables. They are copied into
+/// the result, and Classroom 50 checks that they identify the right submission and repository.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Repository {
-    /// `CLASSROOM`
+    /// The `CLASSROOM` environment variable.
     pub classroom: String,
-    /// `ASSIGNMENT`
+    /// The `ASSIGNMENT` environment variable.
     pub assignment: String,
-    /// `ASSIGNMENT_TYPE`: `individual` or `group`
+    /// The `ASSIGNMENT_TYPE` environment variable: `individual` or `group`.
     pub assignment_type: String,
-    /// `OWNER`
+    /// The `OWNER` environment variable.
     pub owner: String,
-    /// `SUBMISSION_TAG`
+    /// The `SUBMISSION_TAG` environment variable.
     pub submission: String,
-    /// `COMMIT_URL`
+    /// The `COMMIT_URL` environment variable.
     pub commit: String,
-    /// `RELEASE_URL`
+    /// The `RELEASE_URL` environment variable.
     pub release: String,
-    /// `REVIEW_URL`
+    /// The `REVIEW_URL` environment variable.
     pub review: String,
     /// The submission time (RFC 3339, UTC).
     pub datetime: String,
@@ -182,7 +183,7 @@ fn status(exercise: &ExerciseGrade) -> TestCaseStatus {
         Status::Error => NonSuccessKind::Error,
     };
     let mut status = TestCaseStatus::non_success(kind);
-    // Omit the cause of an error, because it may name a hidden check.
+    // Don't include the error's cause in the message, because the cause may name a check that is hidden from students.
     status.set_message(Badge::of(exercise).word);
     status.set_description(brief(exercise));
     status

@@ -13,11 +13,12 @@ use crate::Points;
 use crate::grade::{End, ExerciseGrade, Grade, Ran, Standing};
 use crate::text::cut;
 
-/// The maximum number of characters of output shown per command. It is low because this page covers a whole class; each
-/// student's own report shows more.
+/// The maximum number of characters of output shown per command. The limit is low because the teacher's report covers a
+/// whole class. Each student's own report shows more.
 const MAX_OUTPUT_CHARS: usize = 400;
 
-/// A list of items that need attention starts collapsed if its HTML is longer than this, in bytes.
+/// The teacher's report lists the items that need attention. Such a list is initially collapsed if its HTML is longer
+/// than this many bytes.
 const MAX_OPEN_LIST: usize = 4000;
 
 /// Renders the teacher's page.

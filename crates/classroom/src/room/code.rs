@@ -2,9 +2,11 @@
 //! authentication.
 //!
 //! As in Docker's join tokens, one part of the code identifies the server's certificate and the other is a secret that
-//! admits students. The code must be short enough to copy from a projector. The first part is 60 bits of the
-//! certificate's digest, which the caller computes with a deliberately slow hash. The certificate is created on the day
-//! of the class. The secret has 40 bits, and each guess at it requires a request to the server.
+//! admits students. The code must be short enough to copy from a projector, so both parts are small.
+//!
+//! The first part is 60 bits of the certificate's digest. Forging a matching certificate is impractical, because the
+//! caller uses a deliberately slow hash and the certificate is only created on the day of the class. The secret has 40
+//! bits. Guessing it is slow, because each guess requires a request to the server.
 
 use core::fmt;
 use core::str::FromStr;

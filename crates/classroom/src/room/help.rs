@@ -33,9 +33,9 @@ pub enum Why {
 impl Room {
     /// Returns the students who may need help, most urgent first.
     ///
-    /// Raised hands come first, oldest first. Then come students with repeated failures, longest stuck first, and then
-    /// slow students, furthest behind first. Nobody advances during a lecture or a break, so a student only counts as
-    /// slow if the others have moved on.
+    /// The order is: students with a raised hand (longest waiting first), students with repeated failures (longest
+    /// stuck first), and slow students (furthest behind first). A student only counts as slow if the others have moved
+    /// on. Otherwise, a lecture or a break would make everyone look slow.
     pub fn calls(&self, now: i64) -> Vec<Call<'_>> {
         let majority_step = self.majority_step();
         let mut calls: Vec<Call<'_>> =

@@ -12,5 +12,5 @@ pub const STEPS: usize = 1000;
 pub const MESSAGE: usize = 64 << 10;
 /// The maximum length of a `host:port` address, in characters.
 pub const ADDRESS: usize = 260;
-/// The maximum recorded number of failed checks or hints per step.
+/// The upper limit on the number of failed checks, and of hints, that is recorded for a student on one step.
 pub const COUNT: u32 = 999;

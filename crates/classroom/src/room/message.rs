@@ -58,8 +58,8 @@ pub struct State {
     /// The student's progress by step id. Steps without any progress are omitted.
     #[serde(default)]
     pub steps: BTreeMap<String, Mark>,
-    /// Zero if the student's hand is down. Otherwise, the number of times that the student has raised it to ask for
-    /// help.
+    /// Zero if the student isn't asking for help. Otherwise, the number of the current request: 1 the first time that
+    /// the student raises their hand, 2 the second time, and so on.
     #[serde(default)]
     pub hand: u32,
 }
@@ -104,8 +104,8 @@ pub type Is = StepStatus;
 /// The class server's response to a message from a student's machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reply {
-    /// The number of the last request for help ([`State::hand`]) that the teacher has responded to. The student's
-    /// machine can lower the student's hand unless it has sent a newer request.
+    /// The number of the student's last request for help ([`State::hand`]) that the teacher has responded to. If that
+    /// is still the current request, the student's machine can stop asking for help.
     #[serde(default)]
     pub helped: u32,
 }

@@ -22,7 +22,7 @@ use plan::Plan;
 
 /// The maximum interval between heartbeats from a student's machine, in seconds.
 pub const BEAT: i64 = 20;
-/// A student is marked as silent after this many seconds without a message, for example because their machine is asleep
+/// A student is marked as silent after this many seconds without a message. This can happen if their machine is asleep
 /// or offline.
 const SILENT_AFTER: i64 = 4 * BEAT;
 
@@ -32,7 +32,8 @@ pub struct Room {
     /// The steps that the class works on.
     pub plan: Plan,
     students: Vec<Student>,
-    /// The ids of students who have left, so that an in-flight message can't add them again.
+    /// The ids of students who have left. Messages from these ids are rejected, so that a delayed message can't add the
+    /// student again.
     left: VecDeque<String>,
     /// The total number of students who have ever joined.
     joined: u32,
@@ -43,7 +44,7 @@ pub struct Room {
 /// A student in the room.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Student {
-    /// The random id of the student's machine. It acts as a credential, so it never appears on a web page.
+    /// The random id of the student's machine. The id acts as a credential, so it never appears on a web page.
     id: String,
     /// The public number that identifies the student on the teacher's page.
     pub number: u32,
@@ -227,8 +228,8 @@ impl Room {
         true
     }
 
-    /// Sets the presence of students whose heartbeats have stopped to `Silent`. Call this before rendering the room, so
-    /// that it doesn't show them as connected.
+    /// Marks students as `Silent` if their heartbeats have stopped. Call this before rendering the teacher's page, so
+    /// that those students aren't shown as connected.
     pub fn mark_silent(&mut self, now: i64) {
         let version = self.version + 1;
         let silent =
@@ -273,7 +274,8 @@ impl Room {
         self.students.iter().filter(|student| student.presence == Presence::Here).count()
     }
 
-    /// Returns, for each step in the plan, how many connected students are on it and how many students have solved it.
+    /// Returns two counts for each step in the plan: the connected students who are on the step, and the students who
+    /// have solved it.
     pub fn crowd(&self) -> Vec<Crowd> {
         let mut crowd = vec![Crowd::default(); self.plan.steps.len()];
         for student in &self.students {
@@ -305,8 +307,9 @@ pub struct Crowd {
     pub solved: usize,
 }
 
-/// Maps the step that a student's machine reports to a position among the class's steps. If the reported step isn't one
-/// of an assignment's exercises, the student is placed on their first unfinished exercise.
+/// Maps the step that a student's machine reports to a position among the class's steps. An assignment uses only some
+/// of a chapter's steps. A student who is on any other step of that chapter is placed on their first unfinished
+/// exercise.
 fn position(plan: &Plan, state: &State, marks: &BTreeMap<usize, Mark>) -> Position {
     if let Some(at) = state.at.as_ref().and_then(|step| plan.find(&state.chapter, step)) {
         return Position::At(at);

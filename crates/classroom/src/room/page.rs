@@ -15,7 +15,7 @@ use crate::report::html::{commas, live_page, message, render};
 
 /// The maximum number of stuck students to list. A teacher couldn't visit more.
 const MAX_STUCK_SHOWN: usize = 8;
-/// The maximum number of steps that the summary names. It names the steps with the most students.
+/// The maximum number of steps in the sentence that tells the teacher which steps most students are on.
 const MAX_BUSIEST_STEPS: usize = 3;
 const STYLE: &str = concat!(include_str!("../report/teacher.css"), include_str!("room.css"));
 const KEY: [(&str, &str, &str); 6] = [
@@ -71,8 +71,8 @@ impl Room {
         live_page(&self.plan.title, STYLE, include_str!("room.js"), &render(body))
     }
 
-    /// Returns the update for a web page that shows version `since` of the room: all parts of the summary, and the
-    /// students' rows that have changed.
+    /// Returns what an open web page needs to catch up from version `since` of the room's state: the whole summary, and
+    /// the rows of the students who have changed.
     pub fn changes(&self, since: u64, now: i64) -> Value {
         let names = self.names();
         let all = self.students();

@@ -64,8 +64,8 @@ impl Plan {
         }
     }
 
-    /// Creates a plan from an assignment's exercises. The whole class shares the plan, so don't pass exercises that
-    /// contain one student's placeholder values.
+    /// Creates a plan from an assignment's exercises. The plan is for the whole class, so the exercises must not have
+    /// one student's values filled in for their placeholders.
     pub fn of_assignment(title: &str, exercises: &[Exercise]) -> Self {
         let plan_step = |(at, exercise): (usize, &Exercise)| PlanStep {
             chapter: exercise.lab.id.clone(),

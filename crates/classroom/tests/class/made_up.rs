@@ -84,8 +84,8 @@ pub fn grade(assignment: &Assignment, submission: &Submission, checks: &[&str]) 
 /// A command that attempts HTML and Markdown injection.
 pub const NASTY: &str = "docker service create --name \"</pre><script>alert(1)</script>\" `x` ``` wrong";
 
-/// Builds a graded class. Ada has full points, Bob's submission is half right and late, grading Cy's submission hit an
-/// infrastructure error, Di's submission is unreadable, and Eve submitted nothing.
+/// Builds a graded class of five students. Ada has full points. Bob is half right and late. Cy has no score because of
+/// an infrastructure error. Di's submission is unreadable. Eve submitted nothing.
 pub fn graded_class() -> ClassGrades {
     let assignment = super::assignment();
     let answers = |id: &str, open: &str| {

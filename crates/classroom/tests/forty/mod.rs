@@ -1,7 +1,7 @@
 //! The synthetic class in `tests/fixtures/forty`: its assignment, the students' submissions and their expected grades.
 //!
-//! It's used by tests with and without clusters. It depends only on `classroom`, `lab`, `toml` and `serde`, so that
-//! other crates can include it by path.
+//! Some tests grade this class on real clusters, and others use no cluster. This module depends only on `classroom`,
+//! `lab`, `toml` and `serde`, so that other crates can include it with `#[path]`.
 #![allow(dead_code, clippy::unwrap_used)]
 
 use std::collections::BTreeMap;
@@ -26,7 +26,7 @@ const FOLDER: &[(&str, &str)] = &[
     fixture!("exercises/shop/lab.toml"),
 ];
 
-/// One student of `class.toml`.
+/// One student's entry in the `class.toml` fixture.
 #[derive(Debug, Clone, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Student {
@@ -41,7 +41,7 @@ pub struct Student {
     /// How the submission is packaged or corrupted. The default is a single sheet.
     #[serde(rename = "as", default)]
     pub form: String,
-    /// The student whose placeholder values the answers use.
+    /// If set, the answers are written with this other student's placeholder values, as if copied from that student.
     pub of: Option<String>,
     #[serde(default)]
     pub files: BTreeMap<String, String>,
@@ -53,7 +53,7 @@ pub struct Student {
     pub points: Option<f64>,
     /// The expected grading status. Defaults to `graded`.
     pub standing: Option<String>,
-    /// The student whom the report should name as the likely origin of these copied answers.
+    /// For copied answers, the student that the report should name as their likely source.
     pub fits: Option<String>,
     /// Text that one of the submission's diagnostics must contain.
     pub says: Option<String>,

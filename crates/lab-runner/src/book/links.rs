@@ -47,7 +47,7 @@ fn read_pages(root: &Path, folder: &Path, pages: &mut BTreeMap<PathBuf, Page>) -
         if path.is_dir() {
             read_pages(root, &path, pages)?;
         } else if path.extension().is_some_and(|e| e == "html") {
-            // The pages include `toc.html`, a frame that has the same links as every page's sidebar.
+            // This also reads `toc.html`, which contains the same links as the sidebar of every page.
             let name = path.strip_prefix(root).unwrap_or(&path).to_owned();
             pages.insert(name, read_page(&fs::read_to_string(&path)?));
         }

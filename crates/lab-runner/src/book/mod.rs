@@ -11,8 +11,8 @@ use crate::content::Content;
 use crate::error::CliError;
 use crate::preprocessor::Swarmlab;
 
-/// Builds the book as HTML and returns the output directory. Programs that `book.toml` names, such as mdBook plugins,
-/// run only if the book is `trusted`.
+/// Builds the book as HTML and returns the output directory. `book.toml` can name external programs, such as mdBook
+/// plugins, which are run only if the book is `trusted`.
 pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<PathBuf, CliError> {
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let root = content.tree(scratch.path())?;
@@ -31,7 +31,7 @@ pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<Pa
         let cwd = std::env::current_dir().map_err(CliError::io("cannot get the current directory"))?;
         book.config.build.build_dir = cwd.join(dest);
     }
-    // The built-in preprocessor replaces the external command that `book.toml` configures for mdBook.
+    // Run swarmlab's preprocessor in-process, instead of as the external command that `book.toml` configures.
     book.with_preprocessor(Swarmlab);
     book.build().map_err(to_error)?;
     Ok(book.build_dir_for("html"))

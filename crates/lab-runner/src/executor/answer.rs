@@ -1,4 +1,5 @@
-//! Runs the commands of a student's answer for grading, as they were typed and whether or not they succeed.
+//! Runs the commands of a student's answer for grading. The commands run as the student typed them, and a failed
+//! command doesn't stop the rest.
 
 use std::time::{Duration, Instant};
 
@@ -18,11 +19,11 @@ use lab_cluster::host_command;
 const ENDLESS_COMMAND_TIMEOUT: Duration = Duration::from_secs(10);
 /// The time limit for a whole answer, as a multiple of the step's timeout for one command.
 const TOTAL_TIMEOUT_FACTOR: u32 = 4;
-/// The extra time that an answer gets for commands that the student interrupted with Ctrl-C, on top of its own time
-/// limit. If that limit is longer, it's used instead of this value.
+/// A separate time budget for the commands in an answer that the student interrupted with Ctrl-C. These commands don't
+/// count towards the answer's normal time limit. The budget is raised to that limit if the limit is longer.
 const INTERRUPTED_TOTAL: Duration = Duration::from_secs(120);
-/// The minimum time that a `docker` command runs before the grader interrupts it, so that it can send its request even
-/// on a busy machine.
+/// The minimum time that a `docker` command runs before the grader simulates Ctrl-C. This gives the command time to
+/// send its request, even on a busy machine.
 const INTERRUPT_EARLIEST: Duration = Duration::from_secs(3);
 /// How long an interrupted command may take to exit before it is killed.
 const INTERRUPT_GRACE: Duration = Duration::from_secs(2);
@@ -35,8 +36,8 @@ const MAX_RETRIES: u32 = 5;
 const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
-/// The maximum number of ids from this cluster to try when a command fails because it has an id from the student's
-/// cluster.
+/// A student's command may contain an id that only existed in the student's cluster. This is the maximum number of
+/// other ids from the grading cluster to try if the first replacement fails.
 const MAX_ALTERNATIVE_IDS: usize = 4;
 /// The heartbeat period for exercises in which a node goes down. A node is marked down after three missed heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(1500);
@@ -51,9 +52,9 @@ impl Executor<'_> {
     /// Shortens the heartbeat period, so that managers notice a lost node in a few seconds instead of fifteen. Returns
     /// `false` if there is no swarm yet.
     ///
-    /// This speeds up the grading of exercises in which a node goes down. Use it only for those exercises: on a busy
-    /// machine, healthy nodes sometimes miss such a short deadline, and the managers then report the wrong state for
-    /// those nodes' tasks.
+    /// This speeds up the grading of exercises in which a node goes down. Don't use it for other exercises: on a busy
+    /// machine, a healthy node can miss such a short deadline, and the managers then report the wrong state for its
+    /// tasks.
     pub(super) fn shorten_heartbeat(&self) -> bool {
         let Some(manager) = self.cluster.nodes().first() else { return false };
         let Ok(socket) = self.cluster.socket(&manager.name) else { return false };
@@ -80,8 +81,8 @@ impl Executor<'_> {
             / u32::try_from(commands.iter().filter(|other| interrupted(other)).count().max(1)).unwrap_or(u32::MAX);
         let (mut results, mut all_started) = (Vec::new(), true);
         for (index, command) in commands.iter().enumerate() {
-            // Wait for any promotion or demotion to finish. In the student's lab, it finished while the student was
-            // reading the previous command's output.
+            // Wait for any promotion or demotion to finish. The student didn't need an explicit wait, because a person
+            // pauses between commands to read the output.
             let deadline = (Instant::now() + ROLE_CHANGE_TIMEOUT).min(overall_deadline);
             while index > 0 && Instant::now() < deadline && convergence::pending_role_change(self.cluster).is_some() {
                 std::thread::sleep(RETRY_DELAY);
@@ -121,8 +122,8 @@ impl Executor<'_> {
         (results, all_started)
     }
 
-    /// Runs one command. If the student had to wait before the command succeeded, it is retried for that long, plus
-    /// [`WAIT_MARGIN`].
+    /// Runs one command. If the answer sheet says that the student had to wait before the command succeeded, the
+    /// command is retried for the same time plus [`WAIT_MARGIN`].
     fn run_annotated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         let wait = match Annotation::of(&command.line) {
             Some(Annotation::Waited(pause)) => pause.saturating_add(WAIT_MARGIN).min(timeout),
@@ -137,8 +138,9 @@ impl Executor<'_> {
         Ok(done)
     }
 
-    /// Runs one command, translating the ids and tokens that came from the student's own cluster. Each is replaced with
-    /// the newest id or token of the same kind in this cluster. If the command then fails, older ones are tried.
+    /// Runs one command after replacing any ids and tokens that came from the student's own cluster. Each is replaced
+    /// with the newest id or token of the same kind from the grading cluster. If the command fails, it's retried with
+    /// older values.
     fn run_translated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
         self.bind_unrecorded(&command.line);
         let once = || self.once(command, &self.substitute_bindings(&command.line), timeout);
@@ -171,8 +173,8 @@ impl Executor<'_> {
 
     fn once(&self, command: &Command, line: &str, timeout: Duration) -> Result<Ran, EngineError> {
         if command.node == LAB_NODE {
-            // An invalid command for the student's own machine (the `lab$` prompt) is the student's mistake, so report
-            // it as a failed command, not as an infrastructure error.
+            // A command with the `lab$` prompt runs on the student's own machine. If such a command is invalid, that is
+            // the student's mistake, so report a failed command instead of an infrastructure error.
             let result =
                 host_command::parse(line).map_err(CliError::other).and_then(|known| Ok(known.run(self.cluster)?));
             let (code, output) = match result {
@@ -225,8 +227,8 @@ pub(super) fn retry_transient<T>(
     Ok(done)
 }
 
-/// Returns the environment variable that shortens how long `docker service create` monitors running tasks. The
-/// exercise's checks are a more reliable test that the tasks keep running.
+/// Returns an environment variable that makes `docker service create` return sooner, by shortening its wait to see
+/// whether the tasks keep running. This is safe because the exercise's checks test that more reliably.
 pub(super) fn monitor_env() -> Option<(String, String)> {
     Some((docker_cli::MONITOR.to_owned(), "500".to_owned()))
 }
@@ -254,8 +256,8 @@ fn outcome(result: &ExecResult, timeout: Duration) -> End {
 }
 
 /// Returns how long to let a command run if the student interrupted it with Ctrl-C. A single `docker` call gets at
-/// least [`INTERRUPT_EARLIEST`]. Any other command line runs only as long as it did for the student, because the parts
-/// that the student never reached must not run during grading.
+/// least [`INTERRUPT_EARLIEST`]. Other command lines get no extra time, because they could then reach later commands
+/// that never ran for the student.
 fn interrupt_after(line: &str, limit: Duration) -> Option<Duration> {
     let Annotation::Interrupted(after) = Annotation::of(line)? else { return None };
     let is_docker = matches!(shell::calls(line).as_slice(), [call] if call.program() == "docker");

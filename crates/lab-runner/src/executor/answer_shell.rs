@@ -1,9 +1,9 @@
 //! The hidden mode `swarmlab answer LINE`, which runs one line of a student's answer on a node, in a shell with
 //! resource limits.
 //!
-//! The limits keep a runaway answer from slowing down the grading of other answers. They aren't a security boundary;
-//! the sandbox is. Nothing that this program reports is trusted, so a student who tampers with it only breaks their own
-//! answer.
+//! The limits keep a runaway answer from slowing down the grading of other answers. Security comes from the sandbox,
+//! not from these limits. The grader trusts nothing that this program reports, so a student who tampers with the
+//! program only breaks their own answer.
 
 use std::ffi::OsString;
 use std::io::{Read, Write};
@@ -19,13 +19,14 @@ use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
 use nix::unistd::Pid;
 
-/// The hidden mode's name.
+/// The name of the hidden subcommand that runs one line of a student's answer.
 pub const MODE: &str = "answer";
 /// The flag that unpacks a tar archive from standard input into the working directory.
 pub const FILES: &str = "--files";
 /// The flag that simulates Ctrl-C after a number of milliseconds: `--interrupt MS LINE`.
 pub const INTERRUPT: &str = "--interrupt";
-/// The file that records which of the student's shells the commands currently run in; see [`annotation::shell_of`].
+/// The file that holds the number of the current shell. A student may have used several shells on one node; see
+/// [`annotation::shell_of`].
 const CURRENT_SHELL: &str = "/tmp/.shell-number";
 /// The maximum output of one command, in bytes.
 pub const MAX_OUTPUT_BYTES: usize = lab::limits::OUTPUT_BYTES;
@@ -98,7 +99,8 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         interrupt_at(Instant::now() + after)?;
     }
     let mut child = command.spawn()?;
-    // `command` owns the pipe's write ends, and reading wouldn't reach EOF while they are open.
+    // Drop `command` to close its copies of the pipe's write end. Otherwise, reading from the pipe would never reach
+    // EOF.
     drop(command);
     let mut bytes = [0u8; 16 << 10];
     let mut written = 0;
@@ -132,8 +134,8 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
     Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
 }
 
-/// Sends SIGINT to this process group, as a terminal does on Ctrl-C. This process survives the signal so that it can
-/// forward the command's output.
+/// Sends SIGINT to the current process group, as a terminal does on Ctrl-C. The current process catches the signal and
+/// keeps running, so that it can forward the interrupted command's output.
 fn interrupt_at(deadline: Instant) -> std::io::Result<()> {
     extern "C" fn ignore_signal(_: i32) {}
     // SAFETY: the handler does nothing. A handler is used because a child process would inherit an ignored signal,

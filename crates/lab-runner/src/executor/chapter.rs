@@ -103,7 +103,8 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     report
 }
 
-/// Returns every word in the steps' commands that could be the name of an object that the steps create.
+/// Returns every word in the steps' commands that could be the name of a service, network or other object that they
+/// create.
 fn names<'s>(steps: &[&'s Step]) -> BTreeSet<&'s str> {
     let lines = steps.iter().flat_map(|step| step.commands_to_run()).map(|command| command.line.as_str());
     let in_names = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');

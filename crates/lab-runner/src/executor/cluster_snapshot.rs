@@ -1,7 +1,8 @@
-//! Saves a cluster after some steps, so that other clusters can boot from the snapshot instead of running those steps.
+//! Saves a snapshot of a cluster after some steps have run, so that other clusters can boot from it instead of running
+//! those steps.
 //!
-//! A snapshot is a [copy of the disks](Cluster::snapshot) and a summary of what was running. A restored cluster is used
-//! only after it matches the summary and passes the checks of the last saved step again.
+//! A snapshot is a [copy of the disks](Cluster::snapshot) and a summary of what was running. Before a restored cluster
+//! is used, it must match the summary and pass the checks of the last step before the snapshot.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -20,8 +21,8 @@ use lab_sandbox::{SandboxError, state};
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(20);
 /// How long to wait for the swarm to converge before it's saved.
 const SETTLE: Duration = Duration::from_secs(3);
-/// How long to wait for restored nodes to learn each other's network endpoints. The snapshot's summary doesn't list
-/// endpoints, so a cluster that matches it may not know them yet.
+/// How long to wait for restored nodes to learn each other's network endpoints. This is a fixed wait, because the
+/// snapshot's summary doesn't list endpoints and so can't show when the nodes have learned them.
 const GOSSIP: Duration = Duration::from_secs(2);
 const POLL: Duration = Duration::from_millis(200);
 const API_TIMEOUT: Duration = Duration::from_secs(2);
@@ -29,10 +30,11 @@ const API_TIMEOUT: Duration = Duration::from_secs(2);
 /// File names in a snapshot's directory. The summary is written last.
 const SUMMARY: &str = "summary";
 const DISKS: &str = "disks";
-/// The prefix of the summary lines that describe nodes. These lines can only be verified while the swarm has a leader.
+/// The prefix of the lines in a snapshot's summary that describe nodes. These lines can only be verified while the
+/// swarm has a leader.
 const NODE: &str = "node ";
-/// The suffix of the summary line that names the leader. If a restored cluster elects another manager, waiting won't
-/// make that line true.
+/// The suffix of the line in a snapshot's summary that names the leader. If a restored cluster elects a different
+/// leader, the restore fails immediately, because waiting wouldn't change the result.
 const LEADS: &str = " is the leader";
 
 /// The reason why a cluster that booted from a snapshot can't be used.
@@ -41,7 +43,7 @@ pub enum RestoreError {
     /// The snapshot's summary can't be read.
     #[error(transparent)]
     Summary(#[from] std::io::Error),
-    /// This line of the snapshot's summary isn't true of the restored cluster.
+    /// The restored cluster doesn't match this line of the snapshot's summary.
     #[error("the restored cluster differs from its snapshot; the following is no longer true: {0}")]
     Changed(String),
     /// The last step before the snapshot no longer passes, or the next step can't start.
@@ -61,8 +63,8 @@ impl Snapshot {
     /// Saves a snapshot of a cluster on which `steps` have just run. Returns `None` if the engine doesn't support
     /// snapshots.
     pub fn take(cluster: &dyn Cluster, steps: &[&Step], dir: &Path) -> Result<Option<Self>, EngineError> {
-        // Wait for the swarm to converge. A task that is being replaced would be in the summary but missing from a
-        // restored cluster.
+        // Wait for the swarm to converge. Otherwise, the snapshot's summary could list a task that is about to be
+        // replaced, and a restored cluster would never match the summary.
         let deadline = Instant::now() + SETTLE;
         while steps.last().is_some_and(|last| in_progress(cluster, last).is_some()) && Instant::now() < deadline {
             std::thread::sleep(POLL);
@@ -71,8 +73,8 @@ impl Snapshot {
         if !cluster.snapshot(&dir.join(DISKS))? {
             return Ok(None);
         }
-        // The copy of the disks may or may not include concurrent changes, so keep only the facts that are true both
-        // before and after copying.
+        // Summarize the cluster again, and keep only the facts that were true both before and after the disks were
+        // copied. A change during the copy may or may not be in the snapshot.
         let Summary(after) = Summary::of(cluster, true);
         // The book assumes that the first manager is the leader until a fault is injected. After that, any manager may
         // be the leader.
@@ -97,7 +99,8 @@ impl Snapshot {
 }
 
 impl Executor<'_> {
-    /// Waits until a cluster that booted from a snapshot taken after the step `last` is ready for the step `next`.
+    /// Waits until a cluster that was restored from a snapshot is ready to use. `last` is the last step that ran before
+    /// the snapshot, and `next` is the step that will run now.
     pub fn await_restored(
         &self,
         snapshot: &Snapshot,
@@ -105,8 +108,8 @@ impl Executor<'_> {
         next: Option<&Step>,
     ) -> Result<(), RestoreError> {
         let saved = fs::read_to_string(snapshot.0.join(SUMMARY))?;
-        // Query the managers only if the saved swarm had a leader, because without a quorum they take seconds to refuse
-        // a request.
+        // Query the managers only if the saved swarm had a leader. Managers without a quorum take seconds to refuse
+        // each request.
         let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
         let began = Instant::now();
         loop {
@@ -119,8 +122,8 @@ impl Executor<'_> {
             }
             std::thread::sleep(POLL);
         }
-        // Tell the managers which nodes are powered off. They may not have noticed before the snapshot was taken, and a
-        // new leader would take 30 s to notice.
+        // Tell the managers which nodes are powered off. The snapshot may still list those nodes as ready, and a newly
+        // elected leader would take 30 s to mark them as down.
         self.report_lost_nodes();
         std::thread::sleep(GOSSIP.saturating_sub(began.elapsed()));
         Ok(self.await_between(last, next)?)
@@ -136,7 +139,8 @@ impl Summary {
         let view = with_swarm.then(|| View::of_any(cluster)).flatten().unwrap_or_default();
         let off = cluster.broken().unwrap_or_default().nodes;
         let is_on = |name: &str| off.iter().all(|off| off.name != name);
-        // A new leader may not have heard from a node yet, or may not have noticed that the node is powered off.
+        // Leave out nodes whose status is about to change. A new leader may not have heard from a node yet, or may not
+        // have noticed that a node is powered off.
         let is_settled = |node: &&Value| match text(node, "/Status/State") {
             "down" => true,
             "unknown" => false,

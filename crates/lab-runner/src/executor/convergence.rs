@@ -1,5 +1,5 @@
-//! Detects whether a swarm is still converging. While it is, a failing check may still pass later, so the failure isn't
-//! reported as final.
+//! Detects whether a swarm is still converging. A check that fails during that time may pass later, so its failure
+//! isn't reported as final.
 
 use std::time::{Duration, Instant};
 
@@ -15,7 +15,8 @@ const TIMEOUT: Duration = Duration::from_secs(2);
 /// How long to wait for a leader.
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Describes one change in progress that affects `step`. Returns `None` if the swarm has converged or can't be queried.
+/// Describes one change that is still in progress in the swarm and that affects `step`. Returns `None` if the swarm has
+/// converged or can't be queried.
 pub fn in_progress(cluster: &dyn Cluster, step: &Step) -> Option<String> {
     let Some((manager, nodes)) = nodes(cluster) else {
         return can_elect(cluster)
@@ -77,8 +78,8 @@ pub fn node_activity(cluster: &dyn Cluster) -> Option<String> {
     View { nodes: nodes(cluster)?.1, ..View::default() }.nodes(cluster)
 }
 
-/// Describes a promoted or demoted node whose daemon hasn't adopted its new role yet. Until then, the daemon refuses
-/// requests that need the new role.
+/// Looks for a node that was promoted or demoted but whose daemon hasn't switched roles yet, and describes it. Such a
+/// daemon refuses requests that need the new role.
 pub fn pending_role_change(cluster: &dyn Cluster) -> Option<String> {
     let (_, nodes) = nodes(cluster)?;
     let ready = list(&nodes).filter(|node| text(node, "/Status/State") == "ready");
@@ -116,7 +117,8 @@ impl View {
         Some(Self { nodes, services: get("/services")?, tasks: get("/tasks")? })
     }
 
-    /// Describes a node whose role is changing, or that has gone down or come back without the managers noticing yet.
+    /// Describes a node whose state is still changing: either its role is changing, or the managers haven't yet noticed
+    /// that it went down or came back.
     fn nodes(&self, cluster: &dyn Cluster) -> Option<String> {
         let broken = cluster.broken().ok()?;
         let off = broken.nodes;
@@ -145,7 +147,8 @@ impl View {
     pub fn is_crash_looping(&self, task: &Value) -> bool {
         // A global service has one task per node and no slots.
         let field = if task["Slot"].is_null() { "NodeID" } else { "Slot" };
-        // Count only tasks with the same spec, because a newer spec may have fixed the cause of earlier failures.
+        // Count only failed tasks that have the same spec as this task, because a service update may have fixed the
+        // cause of earlier failures.
         let same = |other: &Value| ["ServiceID", field, "Spec"].iter().all(|key| other[key] == task[key]);
         let has_exited = |task: &Value| matches!(text(task, "/Status/State"), "failed" | "rejected" | "complete");
         let was_lost = |task: &Value| NODE_LOSS_ERRORS.iter().any(|error| text(task, "/Status/Err").contains(error));
@@ -230,7 +233,7 @@ fn mentions(check: &Check, service: &str) -> bool {
     check.words.contains(&quoted) || whole_word(target)
 }
 
-/// Returns whether the node is still a swarm member with this id. A node that has left never returns with the same id.
+/// Returns whether the node is still a swarm member with this id. A node that leaves and rejoins gets a new id.
 fn is_member(cluster: &dyn Cluster, node: &str, id: &str) -> bool {
     let info = cluster.socket(node).ok().and_then(|socket| api::call(&socket, "GET", "/info", None, TIMEOUT).ok());
     info.is_some_and(|info| text(&info, "/Swarm/NodeID") == id)

@@ -1,5 +1,5 @@
-//! Feeds a [`StepJudge`] with observations of the cluster. The judge decides what passes; callers only choose how long
-//! to wait.
+//! Observes the cluster and passes the results to a [`StepJudge`], which decides whether a step passes. Callers only
+//! choose how long to wait.
 
 use std::time::{Duration, Instant};
 
@@ -9,13 +9,13 @@ use lab::{Check, CheckResult, Round, Standing, Status, Step, StepJudge, StepKind
 use super::observe::Observer;
 use super::{Event, Executor, Listener, convergence, names};
 
-/// The wait policy for checking a learner's work: report a wrong answer promptly, but keep waiting while the swarm is
-/// converging, because the answer may be right. `limit` ends the wait if the swarm never converges.
+/// The wait policy for checking a learner's work. A wrong answer is reported promptly once the swarm has converged.
+/// Until then, the checks might still pass, so the wait continues up to `limit`.
 pub const LEARNER_WAIT: WaitPolicy =
     WaitPolicy::WhileConverging { grace: lab::PROPAGATION, limit: Duration::from_secs(60) };
 
-/// The API latency above which the machine counts as overloaded, so that nodes may miss heartbeats. An idle machine
-/// responds in tens of milliseconds.
+/// If API requests take longer than this, the machine counts as overloaded, and nodes may be missing heartbeats. An
+/// idle machine responds in tens of milliseconds.
 const OVERLOADED: Duration = Duration::from_secs(1);
 
 /// The verdict on a step.
@@ -23,7 +23,7 @@ const OVERLOADED: Duration = Duration::from_secs(1);
 pub struct Judged {
     /// The results of its checks, in order.
     pub checks: Vec<CheckReport>,
-    /// The change that was still in progress in the swarm when a failing step was last observed.
+    /// For a failed step, a description of any change that the swarm was still making at the last observation.
     pub in_progress: Option<String>,
     /// Whether the cluster responded so slowly that a failure may be the machine's fault.
     pub slow: bool,
@@ -93,8 +93,8 @@ impl Executor<'_> {
             let started = Instant::now();
             (convergence::in_progress(self.cluster, step), started.elapsed())
         };
-        // Query whether the swarm is converging before running the checks, not after. An exercise's checks only count
-        // if the swarm had already converged when they ran.
+        // For an exercise, find out first whether the swarm is still converging, and only then run the checks. Their
+        // results only count if the swarm had already converged when they ran.
         let before = (step.kind == StepKind::Exercise).then(activity);
         let observer = Observer::new(self.cluster);
         let results: Vec<CheckResult> =

@@ -1,7 +1,7 @@
 //! Tells the managers directly which nodes are powered off, to speed up grading and the restoring of saved clusters.
 //!
-//! Managers normally detect a lost node by missed heartbeats, and wait twice as long after a leader change. The grader
-//! may have 120 answers to run, and already knows which nodes are off.
+//! Managers normally detect a lost node by missed heartbeats, and wait twice as long after a leader change. These waits
+//! add up when the grader has 120 answers to run, and they are unnecessary because it knows which nodes are off.
 
 use std::time::{Duration, Instant};
 
@@ -11,15 +11,16 @@ use super::Executor;
 use super::convergence::{self, text};
 use lab_cluster::engine::api::{self, ApiError};
 
-/// How long to wait for a leader that can be told about the powered-off nodes.
+/// How long to wait for the swarm to have a leader before giving up on reporting powered-off nodes.
 const LEADER_TIMEOUT: Duration = Duration::from_secs(15);
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Executor<'_> {
-    /// When grading, marks every powered-off node as down. This happens after the last of several consecutive commands
-    /// for the student's own machine (the `lab$` prompt), such as `swarmlab fault`.
+    /// When grading, marks every powered-off node as down if the command at `index` ran on the student's own machine
+    /// (the `lab$` prompt), as `swarmlab fault` does. If several such commands follow each other, only the last
+    /// triggers this.
     ///
     /// This does nothing if no leader can be elected or the engine can't mark nodes as down. The managers then rely on
     /// the heartbeat timeout.

@@ -71,12 +71,12 @@ pub struct ExecutorState {
 
 /// Runs steps on one cluster.
 ///
-/// It tracks the state that later commands need: saved variables, and a mapping from recorded ids and tokens to those
-/// of this run.
+/// It tracks the state that later commands need: saved variables, and a mapping from the ids and tokens shown in the
+/// chapter to their equivalents in this cluster.
 pub struct Executor<'a> {
     cluster: &'a dyn Cluster,
-    /// A function that takes a feature name and returns why the engine doesn't support the feature, or `None` if it
-    /// does.
+    /// Given the name of a feature, returns the reason why the engine doesn't support it. Returns `None` for a
+    /// supported feature.
     lacks: &'a dyn Fn(&str) -> Option<String>,
     saved: BTreeMap<String, String>,
     bindings: BTreeMap<String, String>,
@@ -85,9 +85,9 @@ pub struct Executor<'a> {
     /// Whether results are shown to a learner. If so, expected and observed values that would give away the answer (in
     /// checks marked `riddle`) are hidden.
     conceals: bool,
-    /// Whether this executor grades answers, in which case other executors run at the same time.
+    /// Whether this executor is grading students' answers. During grading, other executors run at the same time.
     grades: bool,
-    /// Whether a learner is waiting, in which case a failed command is retried only while the swarm is converging.
+    /// If set, a failed command is retried only while the swarm is converging. This avoids keeping a learner waiting.
     fails_fast: bool,
     /// One result for each retry after a transient Docker error, kept until it's added to a report.
     retries: Vec<CheckResult>,
@@ -211,8 +211,8 @@ impl<'a> Executor<'a> {
         Ok(true)
     }
 
-    /// Runs a command. If a retry `rule` is given, repeats the command until its output matches the output recorded in
-    /// the chapter or, if nothing is recorded yet, until the step's checks pass.
+    /// Runs a command. If a retry `rule` is given, repeats the command until it prints the output that the chapter
+    /// shows. If the chapter shows no output yet, repeats the command until the step's checks pass.
     fn until_settled(
         &mut self,
         step: &Step,
@@ -275,8 +275,9 @@ impl<'a> Executor<'a> {
         self.seen_values.extend(recording::values(&observed));
     }
 
-    /// Maps each unknown id or token in `line` to the last one of the same kind that a command printed, just as a
-    /// reader would copy it from the latest output. This is needed for chapters that have no recorded output yet.
+    /// Finds a replacement for each id or token in `line` that is unknown in this cluster. The replacement is the most
+    /// recently printed value of the same kind, which is what a reader would copy. This is needed if the chapter has no
+    /// recorded output to match ids against.
     fn bind_unrecorded(&mut self, line: &str) {
         for (class, quoted) in recording::values(line) {
             let real = self.seen_values.iter().any(|(_, value)| *value == quoted);

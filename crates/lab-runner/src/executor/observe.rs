@@ -37,7 +37,7 @@ impl<'c> Observer<'c> {
         Self { cluster, responses: RefCell::default() }
     }
 
-    /// Collects the data that `check` needs. An infrastructure error is also returned as an observation.
+    /// Collects the data that `check` needs. If the infrastructure fails, the returned observation describes the error.
     pub fn observe(&self, check: &Check) -> Observation {
         let (cluster, node) = (self.cluster, &check.node);
         if let Some(object) = Object::of(check) {
@@ -56,8 +56,8 @@ impl<'c> Observer<'c> {
         observation.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
     }
 
-    /// Observes a swarm object. Falls back to the other nodes, because the learner may have demoted the manager that
-    /// the check names.
+    /// Observes a swarm object through `node`. If the learner has demoted that node so that it's no longer a manager,
+    /// the other nodes are asked instead.
     fn object(&self, node: &str, object: Object<'_>) -> Observation {
         let ask = |node: &str| object.sources().iter().map(|path| self.get(node, path)).collect::<Result<Vec<_>, _>>();
         let mut others = self.cluster.nodes().iter().filter(|other| other.name != node);
@@ -174,7 +174,7 @@ fn container_exited(node: &str) -> Observation {
     Observation::Missing(format!("the container on {node} has just exited"))
 }
 
-/// Returns the id of the first running container on the node whose name starts with `name`.
+/// Returns the id of the first container that is running on `node` and has a name that starts with `name`.
 fn container_id(cluster: &dyn Cluster, node: &str, name: &str) -> Result<Option<String>, EngineError> {
     let path = "/containers/json";
     let response = api::call(&cluster.socket(node)?, "GET", path, None, API_TIMEOUT);
@@ -212,7 +212,7 @@ fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Res
             Observation::Trouble(format!("{node}: timed out after {} s while reading {path}", FILE_TIMEOUT.as_secs()))
         }
         0 => Observation::File(Some(String::from_utf8_lossy(&result.stdout).into_owned())),
-        // The container may exit between the lookup and the read.
+        // Treat the file as missing if the container exited after it was found but before the file was read.
         _ if stderr_text.is_empty()
             || ["not running", "no such container"].iter().any(|gone| stderr_text.contains(gone)) =>
         {

@@ -13,8 +13,8 @@ use lab_cluster::engine::EngineError;
 const STARTING_STATE_TIMEOUT: Duration = Duration::from_secs(20);
 const START_WAIT: WaitPolicy =
     WaitPolicy::WhileConverging { grace: STARTING_STATE_TIMEOUT, limit: STARTING_STATE_TIMEOUT.saturating_mul(3) };
-/// The upper limit on how long an earlier step's checks must keep passing (`stable_for`). The full period only matters
-/// to a reader who is watching that step, and the next step's starting state is checked afterwards anyway.
+/// The upper limit on `stable_for` (how long a check must keep passing) when a step runs only to prepare a later step.
+/// A short period is enough, because the later step's starting state is checked afterwards anyway.
 const MAX_STABLE_FOR: Duration = Duration::from_secs(1);
 /// The interval for polling the nodes.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
@@ -65,10 +65,10 @@ impl From<&CheckReport> for StepFailure {
 }
 
 impl Executor<'_> {
-    /// Runs the steps in `before`. If `step` is set, it then waits for that step's starting state. `started` is called
-    /// as each step starts.
+    /// Runs the steps in `before`, and then waits for the starting state of `step`, if one is given. `started` is
+    /// called as each step starts.
     ///
-    /// In a learner's lab, steps that the engine can't run are skipped. When grading, such a step is an error.
+    /// If the engine can't run a step, that step is skipped in a learner's lab, but causes an error during grading.
     pub fn prepare(
         &mut self,
         before: &[&Step],
@@ -95,8 +95,8 @@ impl Executor<'_> {
         step.map_or(Ok(()), |step| self.await_start(step))
     }
 
-    /// Waits until a restored cluster passes the checks of `last`, the step before the snapshot, and the step `next`
-    /// can start.
+    /// Waits until a cluster that was restored from a snapshot is ready. The checks of `last` (the step before the
+    /// snapshot) must pass, and the step `next` must be able to start.
     pub(super) fn await_between(&self, last: Option<&Step>, next: Option<&Step>) -> Result<(), StepFailure> {
         if let Some(last) = last.filter(|last| self.skip_reason(&last.skip, &last.requires).is_none()) {
             self.await_checks(&brief(last))?;
@@ -104,11 +104,12 @@ impl Executor<'_> {
         next.and_then(|step| self.await_given(step, START_WAIT)).map_or(Ok(()), |missing| Err((&missing).into()))
     }
 
-    /// Runs an earlier step and waits for its checks. The inner error says why it failed.
+    /// Runs a prerequisite step and waits for its checks to pass. The inner `Result` says whether the step failed, and
+    /// why.
     fn redo(&mut self, step: &Step) -> Result<Result<(), StepFailure>, EngineError> {
         let brief = brief(step);
-        // Compare the output with the chapter's recorded output only if nothing else shows that the step has taken
-        // effect.
+        // The step's checks normally show that it has taken effect. If they aren't enough, run the step in full,
+        // including the comparison with the output that the chapter shows.
         if step.checks.is_empty() || step.settle.is_some() || step.continue_on_error {
             let report = self.step(&brief, &mut |_| {});
             let failed = report.checks.iter().find(|check| check.status != Status::Pass && check.kind != "recording");
@@ -133,7 +134,8 @@ impl Executor<'_> {
 
     fn await_start(&self, step: &Step) -> Result<(), StartError> {
         let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
-        // Wait for promotions and demotions to finish, as they would have by the time a reader got to the exercise.
+        // Wait for promotions and demotions to finish. A person works slowly enough that they would be finished before
+        // the exercise starts.
         let deadline = Instant::now() + STARTING_STATE_TIMEOUT;
         while missing.is_none() && step.kind == StepKind::Exercise {
             let Some(activity) = convergence::node_activity(self.cluster) else { break };
@@ -144,8 +146,8 @@ impl Executor<'_> {
     }
 }
 
-/// Returns a copy of an earlier step that runs quickly: it's a demo, even if the step is an exercise, and its checks
-/// only have to keep passing briefly.
+/// Returns a faster copy of a prerequisite step. The copy is always a demo, with an exercise's solution as its
+/// commands, and its checks only have to keep passing briefly.
 fn brief(step: &Step) -> Step {
     let mut brief = Step { kind: StepKind::Demo, commands: step.commands_to_run().to_vec(), ..step.clone() };
     for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {

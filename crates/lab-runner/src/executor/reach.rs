@@ -1,7 +1,7 @@
 //! Decides which steps can run on a remote swarm, where only one manager's API is accessible.
 //!
-//! Steps that can't run there are skipped with a reason. The rules only match text and can miss a case, so an author
-//! can set `skip = { remote = "..." }` on a step or on a single check.
+//! Steps that can't run there are skipped with a reason. The decision is based on text matching, which can miss such a
+//! step. In that case, an author can set `skip = { remote = "..." }` on the step or on a single check.
 
 use lab::{Check, CheckKind, LAB_NODE, Location, Step};
 

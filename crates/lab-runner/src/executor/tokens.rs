@@ -1,8 +1,7 @@
-//! Maps the join tokens recorded in a chapter to the cluster's current tokens, for a step that runs without the steps
-//! before it.
+//! Maps the join tokens shown in a chapter to the cluster's real tokens, when a step is run on its own.
 //!
-//! The step's commands contain the tokens from when the chapter's output was recorded. The executor can't learn this
-//! cluster's tokens in the usual way, because it hasn't run the earlier command that prints them.
+//! A step's commands contain the tokens of the cluster on which the chapter was recorded. The executor normally learns
+//! the real tokens from the output of an earlier step, but here that step hasn't run.
 
 use std::time::Duration;
 
@@ -11,7 +10,8 @@ use lab::{Lab, Step, recording};
 use super::Executor;
 use lab_cluster::engine::api;
 
-/// Returns the recorded tokens that are valid when `step` starts, and whether each is a manager token.
+/// Returns the join tokens in the chapter's recorded output that are still valid when `step` starts. The `bool` is true
+/// for a manager token.
 pub fn tokens_at(lab: &Lab, step: &Step) -> Vec<(String, bool)> {
     let mut tokens: Vec<(String, bool)> = Vec::new();
     let before = lab.steps.iter().take_while(|earlier| earlier.id != step.id);
@@ -30,8 +30,8 @@ pub fn tokens_at(lab: &Lab, step: &Step) -> Vec<(String, bool)> {
 const TIMEOUT: Duration = Duration::from_secs(5);
 
 impl Executor<'_> {
-    /// Maps the recorded tokens that are valid at `step` to the swarm's current tokens. A token that the chapter has
-    /// already rotated stays unmapped, because the step may demonstrate that it's invalid.
+    /// Maps the join tokens shown in the chapter to the swarm's real tokens. A token that was rotated before `step`
+    /// isn't mapped, because the step may be meant to show that the old token is rejected.
     pub fn bind_join_tokens(&mut self, lab: &Lab, step: &Step) {
         let responses = self.cluster.nodes().iter().filter_map(|node| {
             let socket = self.cluster.socket(&node.name).ok()?;

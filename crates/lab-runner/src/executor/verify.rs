@@ -65,7 +65,7 @@ pub fn verify_chapter(
 
 /// Detects exercises that would count as solved before anyone has worked on them.
 ///
-/// It uses the same rule as `swarmlab check`: an exercise is solved if its starting state was seen and its checks pass.
+/// As in `swarmlab check`, an exercise counts as solved if its starting state was seen and its checks pass.
 #[derive(Default)]
 struct EarlyPassDetector {
     begun: BTreeSet<String>,
@@ -78,7 +78,8 @@ impl EarlyPassDetector {
         let mut proofs = Vec::new();
         for step in lab.steps.iter().filter(|s| s.number >= current.number && s.kind == StepKind::Exercise) {
             let is_ready = || match step.id == current.id {
-                // The starting state may take time to appear, for example until the managers mark a node as down.
+                // Wait for the starting state, which may take time to appear. For example, the managers may still have
+                // to mark a node as down.
                 true => executor.await_given(step, WaitPolicy::Timeouts).is_none(),
                 false => executor.first_failing(&step.given).is_none(),
             };
@@ -163,8 +164,8 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     proofs
 }
 
-/// Summarizes in one table row whether the step's commands had the expected exit codes and output. This is for a step
-/// that has no checks or that failed.
+/// Returns a row for the `verify` table that says whether the step's commands had the expected exit codes and output.
+/// The row is used if the step failed or has no checks.
 fn step_summary_row(step: &Step, report: &lab::report::StepReport) -> Option<Proof> {
     let failed = report.checks.iter().find(|c| !matches!(c.status, Status::Pass | Status::Skip));
     let wrong = match (report.status, failed) {
@@ -190,7 +191,8 @@ fn problem_row(step: &Step, what: &str, status: Status, reason: String) -> Proof
     }
 }
 
-/// The reason why a step couldn't be reset and done again. The first field says which commands were running.
+/// The reason why resetting a step, or running it again afterwards, failed. The first field says which commands were
+/// running.
 #[derive(Debug, thiserror::Error)]
 enum ResetError {
     #[error("the {} failed: {}$ {}: exit code {}: {}", .0, .1.node, .1.command, .1.exit, .1.output.trim())]

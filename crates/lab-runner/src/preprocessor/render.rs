@@ -1,7 +1,7 @@
 //! Renders steps as HTML.
 //!
-//! In Markdown, an HTML block ends at the first blank line. So the output has blank lines only around an exercise's
-//! instructions, which are themselves Markdown, and newlines inside `<pre>` are written as `&#10;`.
+//! The HTML is embedded in Markdown, where a blank line ends an HTML block. Newlines inside `<pre>` are therefore
+//! written as `&#10;`. The only blank lines are around an exercise's instructions, which must be parsed as Markdown.
 
 use lab::{Command, Lab, Step, StepKind};
 use maud::{Markup, PreEscaped, html};
@@ -33,8 +33,8 @@ fn demo(lab: &Lab, step: &Step, number: usize) -> String {
 fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
     let foot = html! {
         div.lab-foot {
-            // `swarmlab serve` replaces this paragraph with buttons. They go above the checks so that they don't move
-            // when check results appear.
+            // `swarmlab serve` replaces this paragraph with buttons. The paragraph is above the list of checks, so that
+            // the buttons don't move when check results appear.
             p.lab-try {
                 "Try it: run " code { "swarmlab start " (lab.id) " --at " (step.id) }
                 ", solve the exercise, then run " code { "swarmlab check" }
@@ -144,8 +144,8 @@ fn inline(text: &str) -> Markup {
     PreEscaped(out.replace('\n', " "))
 }
 
-/// Returns the HTML with HTML character references in place of any character that Markdown or mdBook would interpret,
-/// such as the braces in `{{#include}}`.
+/// Returns the HTML as a string, with every character that Markdown or mdBook would interpret escaped as `&#...;`. An
+/// example is the braces in `{{#include}}`.
 fn hide_from_markdown(markup: Markup) -> String {
     let special = ['\n', '{', '*', '_', '`', '\\'];
     special.into_iter().fold(markup.into_string(), |html, c| html.replace(c, &format!("&#{};", u32::from(c))))

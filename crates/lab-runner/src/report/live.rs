@@ -176,9 +176,9 @@ impl Live {
             }
             Status::Skip => self.line(&format!("    {mark} {}  {}", check.words, check.seen)),
             Status::Fail | Status::Error => {
-                // A check's description states what should be true, as in "five tasks are running". For learners,
-                // prefix it with "not yet:", because "FAIL" would make the statement look like the cause of the
-                // failure.
+                // A check's description states the goal, as in "five tasks are running". Label a failing check "not
+                // yet:" for learners, because "FAIL five tasks are running" would read as if the five tasks were the
+                // problem.
                 let not_yet =
                     if self.brief && check.status == Status::Fail { self.paint("not yet:", "1;33") } else { mark };
                 self.line(&format!("    {not_yet} {}", check.words));

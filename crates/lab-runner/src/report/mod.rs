@@ -39,8 +39,8 @@ pub fn exit_code(status: Status) -> ExitCode {
     }
 }
 
-/// Writes the final document to standard output for the `json` and `junit` formats, and does nothing for the others. A
-/// single chapter is written as a [`Report`], or as a one-element [`Reports`] if `many` is set.
+/// Writes the final document to standard output for the `json` and `junit` formats, and does nothing for the others. In
+/// JSON, a single chapter is written as a [`Report`]. If `many` is set, it's wrapped in [`Reports`] instead.
 pub fn document(format: Format, reports: Reports, many: bool) -> io::Result<()> {
     let text = match format {
         Format::Pretty | Format::Plain => return Ok(()),

@@ -4,8 +4,8 @@ use lab::Status;
 
 use crate::executor::Proof;
 
-/// Returns a table with one row per check: its status before the step, after it, when repeated and after a reset, and
-/// any problem.
+/// Returns a table with one row per check. The columns show the check's status before the step, after the step, on a
+/// second run and after a reset, followed by any problem found.
 pub fn proofs(proofs: &[Proof]) -> String {
     let step_width = proofs.iter().map(|p| p.step.len()).max().unwrap_or(0).max(4);
     let mut out = format!("{:step_width$}  before  after  again  reset  check\n", "step");

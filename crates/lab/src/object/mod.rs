@@ -1,8 +1,8 @@
-//! Checks of swarm objects: a service, node, network, secret, config or stack, or the swarm itself, described by the
-//! properties that a learner would name.
+//! Checks of swarm objects: a service, node, network, secret, config or stack, or the swarm itself. These checks refer
+//! to an object's properties by everyday names instead of API field paths.
 //!
 //! Such a check is stored as a [`CheckKind::Api`] check with a made-up path that no daemon serves. The runner
-//! recognises it with [`Object::of`], fetches [`Object::sources`] from a manager and passes the responses to
+//! recognises the path with [`Object::of`], fetches [`Object::sources`] from a manager and passes the responses to
 //! [`Object::observe`]. Only the standard Engine API is used, so these checks work on every engine.
 
 mod placement;

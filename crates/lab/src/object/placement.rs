@@ -1,5 +1,5 @@
-//! Evaluates placement constraints against nodes as the Engine API shows them, by SwarmKit's rules: keys and values ignore case,
-//! except for the names of labels, and a missing label is the empty string.
+//! Evaluates placement constraints against node objects from the Engine API. As in SwarmKit, keys and values are
+//! case-insensitive, label names are case-sensitive, and a missing label counts as the empty string.
 
 use serde_json::Value;
 

@@ -65,7 +65,8 @@ fn declaration(service: &Value) -> Value {
         "update_parallelism": spec["UpdateConfig"]["Parallelism"].as_u64().unwrap_or(1),
         "rollback_order": text_or(spec, "/RollbackConfig/Order", "stop-first"),
         "update_state": text_or(service, "/UpdateStatus/State", "none"),
-        // Also look at `UpdateStatus`, because an automatic rollback clears the previous spec.
+        // A service that has been updated normally has a `PreviousSpec`. An automatic rollback clears that field, so
+        // also look at `UpdateStatus`.
         "updated": service["PreviousSpec"].is_object() || service["UpdateStatus"].is_object(),
     })
 }

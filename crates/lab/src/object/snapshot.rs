@@ -1,4 +1,5 @@
-//! A snapshot of a manager's API responses, and the properties of all objects other than services.
+//! Holds a manager's API responses, and extracts the properties of swarm objects from them. Services have their own
+//! module.
 
 use serde_json::{Value, json};
 

@@ -15,7 +15,8 @@ pub(crate) struct Feedback {
     pub(crate) wanted: Option<String>,
     /// The unit of a number, or the noun for a list's elements.
     pub(crate) unit: Option<String>,
-    /// Replacement text for particular values. `""` also matches a missing value, and `"*"` matches any other value.
+    /// Text to show in place of particular values, keyed by value. The key `""` also applies to a missing value, and
+    /// the key `"*"` applies to all values that aren't listed.
     pub(crate) values: BTreeMap<String, String>,
     /// Advice for common mistakes.
     pub(crate) advice: Vec<Advice>,

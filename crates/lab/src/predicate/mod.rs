@@ -15,8 +15,8 @@ use crate::object_kind::{ObjectKind, Property};
 use crate::table::{Sink, Table, cut, describe, list};
 use crate::{limits, table};
 
-/// A list with duplicates is shown as a count per value if it has at least this many elements. Counts are easier to
-/// read than sixty separate responses.
+/// If a list has duplicates and at least this many elements, messages show how often each value occurs instead of the
+/// whole list. Counts are easier to read than, say, sixty separate HTTP responses.
 const COUNTED_FROM: usize = 6;
 
 /// The condition names that a predicate accepts.
@@ -29,7 +29,7 @@ pub const PREDICATE_KEYS: &[&str] = &[
 #[derive(Debug, Clone)]
 pub struct Predicate {
     conditions: Vec<Condition>,
-    /// The settings for wording the result of the check that owns this predicate.
+    /// The author's settings for how the check's result is described to the learner.
     pub(crate) feedback: Feedback,
 }
 
@@ -72,8 +72,8 @@ impl Predicate {
         Self { conditions, feedback: Feedback::default() }
     }
 
-    /// Creates a predicate without conditions, for a check that has no `expect` but has settings for the wording of its
-    /// result.
+    /// Creates a predicate that accepts any value. A check without `expect` uses it to hold the settings for its
+    /// messages.
     pub(crate) fn anything() -> Self {
         Self::from_conditions(Vec::new())
     }

@@ -18,7 +18,7 @@ const SHELL: &str = "# shell ";
 pub enum Annotation {
     /// The student interrupted the command after this time.
     Interrupted(Duration),
-    /// The student waited this long before the command succeeded, so the command may fail if the grader runs it sooner.
+    /// The command only succeeded after the student had waited this long, so it may fail if the grader runs it sooner.
     Waited(Duration),
 }
 

@@ -1,5 +1,5 @@
-//! Normalizes the answer block that a student typed or pasted into the form that [`lab::answers`] reads: `node$
-//! command`, `> ` before each continuation line, and no output.
+//! Normalizes the answer block that a student typed or pasted. The result has the form that [`lab::answers`] reads:
+//! each command is written as `node$ command`, continuation lines start with `> `, and command output is removed.
 //!
 //! Line numbers are preserved. A line that could be a command is either read as a command or reported in a diagnostic.
 
@@ -14,11 +14,11 @@ use crate::text::cut;
 
 /// The maximum number of lines to search for the end of a loop or a quoted string.
 const MAX_CONTINUATION: usize = 200;
-/// How long the grader lets a command run if its pasted output ends with `^C`. The answer sheet doesn't record the real
-/// duration.
+/// How long the grader runs a command that the student stopped with Ctrl-C, as shown by a `^C` in the pasted output.
+/// Pasted output doesn't say how long the command really ran.
 const PASTED_INTERRUPT: Duration = Duration::from_secs(10);
-/// Characters that word processors substitute for `"`, `'` and `-`. They aren't converted back, because the original is
-/// ambiguous: `–` can be `-` or `--`.
+/// Characters that word processors substitute for `"`, `'` and `-`. The parser doesn't undo the substitution, because
+/// it can't tell what was typed: `–` can stand for `-` or `--`.
 const TYPOGRAPHIC: &str = "“”„‘’«»–—−";
 
 /// The code block in a sheet that holds the answer to one exercise.
@@ -74,8 +74,8 @@ impl Block<'_> {
         let bare = self.is_bare();
         let mut commands: Vec<Found> = Vec::new();
         let mut node = self.default_node.to_owned();
-        // Track whether the current line follows a command, and whether that command might print lines that look like
-        // commands.
+        // `in_output`: the current line follows a command, so it may be that command's output. `ambiguous`: that output
+        // might contain lines that look like commands.
         let (mut in_output, mut ambiguous) = (false, false);
         let mut next = 0;
         while let Some(line) = self.lines.get(next).map(|line| line.trim_start_matches(is_invisible)) {
@@ -83,7 +83,8 @@ impl Block<'_> {
             next += 1;
             let text = line.trim();
             let first = if let Some(mut prompt) = self.prompt(line) {
-                // A line that was pasted after the sheet's own prompt may include a second prompt.
+                // A line may have two prompts, if the student pasted a terminal line after the prompt that the answer
+                // sheet provides.
                 let is_ours = |inner: &Prompt<'_>| inner.host.as_ref().is_none_or(|host| self.is_node(host));
                 // A second `$` only counts as a prompt if a space follows it. Otherwise it starts a variable name.
                 let is_apart = |inner: &Prompt<'_>| {
@@ -173,7 +174,8 @@ impl Block<'_> {
     fn whole_command(&self, first: &str, next: &mut usize, notes: &mut Vec<Diagnostic>) -> String {
         let mut script = Script::of(first);
         let mut lines = vec![first];
-        // If a loop or quote is never closed, the command ends here, so that one typo doesn't swallow later commands.
+        // The number of lines that definitely belong to the command. If a loop or quote is never closed, only these
+        // lines are used, so that one typo doesn't swallow later commands.
         let mut confirmed_len = 1;
         while let Some(line) = self.lines.get(*next + lines.len() - 1) {
             let marked = line.strip_prefix("> ").or((*line == ">").then_some(""));
@@ -201,8 +203,8 @@ impl Block<'_> {
         lines.join("\n")
     }
 
-    /// Fixes obvious typing and pasting mistakes (unusual spaces, `sudo`, a capitalized `Docker`). Adds a note instead
-    /// if the text might be intentional.
+    /// Fixes obvious typing and pasting mistakes (unusual spaces, `sudo`, a capitalized `Docker`). If the student might
+    /// have meant the text as written, it's left unchanged and a diagnostic is added to `notes`.
     fn clean(&self, text: &str, line_index: usize, notes: &mut Vec<Diagnostic>) -> String {
         let script = Script::of(text);
         let (mut out, mut line, mut skip_to, mut noted) = (String::new(), line_index, 0, false);
@@ -242,8 +244,8 @@ impl Block<'_> {
         out
     }
 
-    /// Assigns a `swarmlab` command to the machine that it must run on. A plain `swarmlab shell NODE` isn't run; it
-    /// only changes the current `node`.
+    /// Decides which machine a command runs on. For example, `swarmlab fault` must run on the student's own machine.
+    /// For a plain `swarmlab shell NODE`, this only updates `node` and returns `None`.
     fn place(&self, found: Found, node: &mut String) -> Option<Found> {
         let calls = shell::calls(&found.text);
         let [call] = calls.as_slice() else { return Some(found) };
@@ -287,8 +289,8 @@ impl Block<'_> {
     }
 }
 
-/// Marks a command as interrupted, because its pasted output ends with `^C`. If the annotation needs its own line, it
-/// takes the place of the `^C` line.
+/// Appends a `# Ctrl-C after ...` comment to a command whose pasted output ends with `^C`. For a multi-line command,
+/// the comment goes on a new line, which replaces the `^C` line.
 fn interrupt(command: &mut Found) {
     if command.node != LAB_NODE && Annotation::of(&command.text).is_none() {
         command.text = Annotation::Interrupted(PASTED_INTERRUPT).append_to(&command.text);
@@ -300,7 +302,7 @@ fn is_invisible(c: char) -> bool {
     matches!(c, '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}' | '\u{ad}')
 }
 
-/// Returns whether the next word after `before` is a program name.
+/// Returns whether a shell would read the word that follows the text `before` as a program name.
 fn starts_call(before: &str) -> bool {
     let before = before.trim_end_matches([' ', '\t']);
     let keyword = before.rsplit([' ', '\t', '\n', ';']).next().unwrap_or_default();
@@ -310,7 +312,7 @@ fn starts_call(before: &str) -> bool {
         || shell::is_assignment(keyword) && !before.contains(' ')
 }
 
-/// Returns the command after `sudo` and its harmless options, or `None` if other options follow.
+/// Strips a leading `sudo` and its harmless options from a command. Returns `None` if `sudo` has any other option.
 fn after_sudo(text: &str) -> Option<&str> {
     let blank = |c: char| c.is_whitespace() && c != '\n';
     let mut rest = text.strip_prefix("sudo")?.trim_start_matches(blank);

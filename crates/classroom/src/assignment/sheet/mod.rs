@@ -47,7 +47,8 @@ pub struct Sheet {
     pub edition: Option<String>,
     /// The student id in the header.
     pub student: Option<String>,
-    /// The number of hints used, by exercise. Students can edit these numbers, so they are taken on trust.
+    /// The number of hints that the student used, by exercise. Students could edit these numbers, and the grader can't
+    /// verify them.
     pub hints: BTreeMap<String, u32>,
     /// The commands by exercise. The list is empty for an empty block.
     pub answers: BTreeMap<String, Vec<Command>>,
@@ -175,7 +176,8 @@ impl Sheet {
             let Some((key, value)) = head_key(line) else { continue };
             let value = value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned();
             let value = Some(value).filter(|value| !value.is_empty());
-            // The first match wins, because the teacher's introduction comes later and may contain similar lines.
+            // Keep the first value of each header field. The teacher's introduction follows the header and may contain
+            // lines that look like header fields.
             let first = |field: &mut Option<String>| *field = field.take().or_else(|| value.clone());
             match key.as_str() {
                 "assignment" => first(&mut self.assignment),
@@ -255,7 +257,7 @@ fn stray_commands(text: &str, assignment: &Assignment, edition: &Edition) -> Vec
 fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
     let mut found = Vec::new();
     let mut lines: Vec<&str> = text.lines().collect();
-    // The line on which the open code block starts, and the first blank line in that block.
+    // If a code block is open: the index of its first line, and the index of its first blank line, if any.
     let mut open: Option<(usize, Option<usize>)> = None;
     for index in 0..=lines.len() {
         let line = lines.get(index).copied();
@@ -271,7 +273,8 @@ fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
                 match (gap, line) {
                     (Some(gap), Some(_)) => lines[gap] = "```",
                     (_, None) => lines.push("```"),
-                    // The two blocks are adjacent, so there is no blank line to replace with a fence.
+                    // The next block starts before any blank line, so there is no spare line to turn into a closing
+                    // fence.
                     (None, Some(_)) => {}
                 }
                 open = begins.then_some((index, None));
@@ -287,7 +290,8 @@ fn close_fences(path: &str, text: &str) -> (String, Vec<Diagnostic>) {
     if found.is_empty() { (text.to_owned(), found) } else { (lines.join("\n") + "\n", found) }
 }
 
-/// Generates a sheet with the student's commands and hint counts. Both maps are empty for a handout.
+/// Generates an answer sheet with the student's commands and hint counts. To get a blank sheet for a handout, pass no
+/// commands and no hint counts.
 pub fn write(
     assignment: &Assignment,
     edition: &Edition,
@@ -334,7 +338,8 @@ fn hints_line(hints: &BTreeMap<String, u32>) -> Option<String> {
     (!taken.is_empty()).then(|| format!("- Hints: {}", taken.join(", ")))
 }
 
-/// Formats an exercise's block, with a fence that no line of `body` can close.
+/// Formats an exercise's answer as a Markdown code block. The fence is long enough that backticks in `body` can't end
+/// the block early.
 fn fenced(id: &str, body: &str) -> String {
     let ticks = body.lines().map(|line| line.chars().take_while(|c| *c == '`').count()).max().unwrap_or(0);
     let fence = "`".repeat((ticks + 1).max(3));

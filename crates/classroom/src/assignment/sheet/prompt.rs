@@ -57,7 +57,8 @@ const PROGRAMS: &[&str] = &[
     "bash", "cat", "cd", "chmod", "cp", "curl", "echo", "export", "mkdir", "mv", "openssl", "printf", "rm", "sed",
     "sh", "sleep", "source", "sudo", "tar", "tee", "touch", "unset",
 ];
-/// Programs that can print any text, including lines that look like commands. Scripts are treated the same way.
+/// Programs that can print any text, including lines that look like commands. A script is also assumed to print any
+/// text.
 const PRINTERS: &[&str] = &[
     "awk", "base64", "bash", "cat", "curl", "cut", "diff", "echo", "env", "export", "grep", "head", "history", "jq",
     "less", "man", "more", "printenv", "printf", "sed", "set", "sh", "sort", "swarmlab", "tail", "tee", "tr", "wget",
@@ -94,7 +95,7 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
     };
     let (before, command) = (before.trim_end(), command.trim());
     if before.is_empty() {
-        // A leading `#` is more often a comment marker than the root user's prompt, as in `# docker ...`.
+        // A leading `#` could be the root user's prompt, but a line such as `# docker ...` is more often a comment.
         let prompt = !line.starts_with('#') && is_command(command) || line == "$";
         return prompt.then_some(Prompt { host: None, command });
     }
@@ -113,7 +114,7 @@ pub(super) fn any<'a>(line: &'a str, nodes: &[String]) -> Option<Prompt<'a>> {
 pub(super) fn is_command(line: &str) -> bool {
     let words: Vec<&str> = line.split_whitespace().collect();
     match words.as_slice() {
-        // A row of a help page or a table: a wide gap separates the first column from the next.
+        // A wide gap after the first word means that the line is a row of a table or help page, not a command.
         [first, _, ..] if line.trim_start()[first.len()..].starts_with("   ") => runs_docker(line),
         ["swarmlab", "fault" | "backup" | "shell", ..] | ["for", _, "in", ..] => true,
         ["while" | "until" | "if", second, ..] => ["[", "[[", "!", "true", "docker", "test"].contains(second),

@@ -57,7 +57,8 @@ pub fn update(
     lines.join("\n") + "\n"
 }
 
-/// Replaces the header line for `key`, or inserts it after the last known header line.
+/// Replaces the answer sheet's header line for `key`. If there is no such line, inserts one after the last known header
+/// line.
 fn set_head(lines: &mut Vec<String>, key: &str, line: &str) {
     let head = lines.iter().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
     let keys: Vec<Option<String>> = head.map(|line| Some(head_key(line)?.0)).collect();
