@@ -50,11 +50,11 @@ pub struct Connection {
     /// The reply direction. If destination NAT was applied to the connection, the reply's source differs from the
     /// destination in `asked`.
     pub answer: Direction,
-    /// Whether this is a closed TCP connection. The entry stays in the table for a while, but it doesn't block a new
-    /// connection from the same port, which replaces it.
+    /// Whether this is a closed TCP connection. The entry stays in the table for a while, but a new connection from the
+    /// same port can replace the entry at any time.
     pub ended: bool,
-    /// The attributes that identify the entry to the kernel. A new connection that replaces a closed one may have the
-    /// same values.
+    /// The attributes that identify the entry to the kernel. If a new connection replaces a closed connection, their
+    /// entries may have the same attributes.
     identity: Attributes,
 }
 
@@ -66,7 +66,8 @@ impl Connection {
         let (protocol, asked) = direction(find(TUPLE_ORIGINAL)?)?;
         let (_, answer) = direction(find(TUPLE_REPLY)?)?;
         let identity = [TUPLE_ORIGINAL, ID, ZONE].into_iter().filter_map(|number| Some((number, find(number)?)));
-        // The tuple is a nested attribute, so restore the `NLA_F_NESTED` flag that parsing stripped.
+        // Parsing stripped the `NLA_F_NESTED` flag from the attribute types. Restore the flag on the tuple, which is a
+        // nested attribute.
         let marked = |number| if number == TUPLE_ORIGINAL { number | libc::NLA_F_NESTED as u16 } else { number };
         let identity =
             identity.fold(Attributes::new(), |identity, (number, value)| identity.with(marked(number), value));

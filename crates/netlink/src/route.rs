@@ -200,8 +200,8 @@ pub fn set_address(index: u32, ip: IpAddr, prefix: u8, broadcast: Option<IpAddr>
 
 /// Removes an address from a link.
 pub fn delete_address(index: u32, ip: IpAddr, prefix: u8) -> Request {
-    // The same address may exist with another prefix length. The kernel compares prefix lengths only if both
-    // `IFA_LOCAL` and `IFA_ADDRESS` are present.
+    // A link can have the same address with several prefix lengths. Send both `IFA_LOCAL` and `IFA_ADDRESS`, because
+    // only then does the kernel use the prefix length to choose which address to delete.
     let list = Attributes::new().ip(libc::IFA_LOCAL, ip).ip(libc::IFA_ADDRESS, ip);
     Request::new(libc::RTM_DELADDR, 0, address_header(ip, prefix, index), list)
 }
@@ -294,7 +294,8 @@ fn qdisc_header(index: u32) -> Vec<u8> {
 /// Delays all of a link's outgoing packets with the `netem` qdisc. `limit` is the queue length in packets.
 pub fn set_delay(index: u32, mean: Duration, jitter: Duration, limit: u32) -> Request {
     let nanoseconds = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX).to_ne_bytes();
-    // `struct tc_netem_qopt`. Its time fields are too coarse, so the 64-bit attributes that follow override them.
+    // Encode `struct tc_netem_qopt`. Its time fields are too coarse, so they are left at zero and the delay is passed
+    // in 64-bit attributes instead.
     let fixed: Vec<u8> = [0, limit, 0, 0, 0, 0].into_iter().flat_map(u32::to_ne_bytes).collect();
     let times = Attributes::new().with(NETEM_LATENCY, &nanoseconds(mean)).with(NETEM_JITTER, &nanoseconds(jitter));
     let list = Attributes::new().text(libc::TCA_KIND, "netem").behind(libc::TCA_OPTIONS, &fixed, times);
@@ -320,7 +321,7 @@ pub struct Link {
     /// Whether the link has a carrier.
     pub carrier: bool,
     /// Whether the link is operationally up (`IF_OPER_UP`, or `IF_OPER_UNKNOWN` for links without carrier detection).
-    /// This can lag behind `carrier`.
+    /// The kernel may update this state a little later than `carrier`.
     pub operates: bool,
     /// The MAC address.
     pub mac: Option<Mac>,
@@ -481,8 +482,8 @@ impl Neighbor {
 impl Socket {
     /// Returns the link with this name.
     ///
-    /// Since Linux 6.8, the kernel processes pending carrier changes before it answers (`linkwatch_sync_dev` in
-    /// `rtnl_getlink`). It doesn't do so when listing all links.
+    /// Since Linux 6.8, the result is more up to date than a listing of all links. Only for this single-link request
+    /// does the kernel first process pending carrier changes (`linkwatch_sync_dev` in `rtnl_getlink`).
     ///
     /// # Errors
     /// Returns `ENODEV` if the link doesn't exist.

@@ -16,12 +16,13 @@ use crate::attributes::{self, Attributes};
 const HEADER_SIZE: usize = 16;
 /// The size of the receive buffer. A datagram from the kernel fills at most half of the buffer.
 const RECEIVE_BUFFER_SIZE: usize = 1 << 16;
-/// The receive timeout. The kernel replies immediately, so this only matters if it silently drops a request.
+/// The receive timeout. The kernel normally replies immediately, so the timeout only expires if the kernel silently
+/// drops a request.
 const RECEIVE_TIMEOUT: TimeVal = TimeVal::new(10, 0);
 /// The maximum number of attempts at a dump (a listing of kernel objects). A dump is retried if a concurrent change
 /// interrupts it.
 const MAX_DUMP_ATTEMPTS: usize = 10;
-/// The size, in bytes, up to which a message fits in the default send buffer.
+/// The largest message size, in bytes, that is assumed to fit in a socket's default send buffer.
 const DEFAULT_SEND_LIMIT: usize = 100 << 10;
 /// `NLMSGERR_ATTR_MSG`, the kernel's extended error message.
 const ERROR_MESSAGE: u16 = 1;
@@ -161,8 +162,10 @@ impl Socket {
         setsockopt(&file, sockopt::ReceiveTimeout, &RECEIVE_TIMEOUT)?;
         for option in [libc::NETLINK_EXT_ACK, libc::NETLINK_CAP_ACK] {
             let on: libc::c_int = 1;
-            // SAFETY: The value is an int of the given length. The result is ignored, because a kernel that lacks the
-            // option still works and only gives less detailed errors.
+            // SAFETY: The value is an int of the given length.
+            //
+            // The result is ignored. If the kernel lacks the option, the socket still works, but its errors are less
+            // detailed.
             unsafe {
                 let length = size_of_val(&on) as libc::socklen_t;
                 libc::setsockopt(file.as_raw_fd(), libc::SOL_NETLINK, option, (&raw const on).cast(), length);
@@ -259,8 +262,8 @@ impl Socket {
             let ours = part.sequence.wrapping_sub(first) <= last.wrapping_sub(first);
             if ours && i32::from(part.kind) == libc::NLMSG_ERROR {
                 let refused = part.result();
-                // The kernel reports an error that affects the whole batch as a reply to the batch's first message, and
-                // may send no other reply.
+                // If an error affects the whole batch, the kernel reports it in reply to the batch's first message.
+                // That may be the only reply, so don't wait for more.
                 let all = part.sequence == first && refused.is_err();
                 if result.is_ok() {
                     result = refused;
@@ -291,7 +294,7 @@ impl Socket {
         }
     }
 
-    /// Passes each received message to the callback until it returns `Break`.
+    /// Passes each received message to `take`, until `take` returns `Break`.
     fn receive(&self, mut take: impl FnMut(Part<'_>) -> ControlFlow<()>) -> Result<(), Error> {
         let mut buffer = vec![0; RECEIVE_BUFFER_SIZE];
         loop {

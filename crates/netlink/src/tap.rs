@@ -45,8 +45,8 @@ pub fn tun(name: &str) -> std::io::Result<File> {
     Ok(file)
 }
 
-/// Enables checksum and TCP segmentation offload for VXLAN packets on a TUN device. The kernel and the program may then
-/// exchange packets that have no checksums and hold many TCP segments. IPv4 only.
+/// Enables checksum and TCP segmentation offload for VXLAN packets on a TUN device. The kernel and this process may
+/// then exchange packets that have no checksums and hold many TCP segments. IPv4 only.
 ///
 /// # Errors
 /// Fails before Linux 6.17, which added support for this.

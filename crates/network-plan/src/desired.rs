@@ -27,10 +27,11 @@ const ESP_BYTES: u32 = 4 + 4 + 8 + 2 + 16;
 /// ESP pads packets to a multiple of this many bytes.
 const ESP_ALIGNMENT: u32 = 4;
 
-/// The driver option that enables encryption, regardless of its value.
+/// The driver option that enables encryption. Only the option's presence matters, not its value.
 const ENCRYPTED_OPTION: &str = "encrypted";
 
-/// The driver option that lists the VXLAN IDs, one per subnet. We use the first ID for all subnets.
+/// The driver option that lists a network's VXLAN IDs. The option has one ID per subnet, but we use the first ID for
+/// all subnets.
 const VXLAN_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 
 /// The reason why this node can't set up a network that it received from the managers.

@@ -1,8 +1,8 @@
 //! The desired state of one overlay network on one node. The plan for the network's namespace and its firewall rules
 //! are derived from this state.
 //!
-//! Just after the daemon starts, parts of the desired state are still unknown. The corresponding kernel state is left
-//! as it is. The caller decides when to apply the plans.
+//! Just after the daemon starts, the network's peers and services are still unknown. Until they are known, the plans
+//! leave the kernel's existing entries for them unchanged. The caller decides when to apply the plans.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
@@ -64,8 +64,9 @@ impl DesiredOverlay {
         plan
     }
 
-    /// Removes from `plan` the containers' veth pairs that don't exist in `observed`. Such a pair may belong to a
-    /// container that has exited, and there is no way to tell from inside the overlay's namespace.
+    /// Removes from `plan` the containers' veth pairs that don't exist in `observed`, so that they aren't recreated. A
+    /// pair may be missing because its container has exited, which can't be checked from inside the overlay's
+    /// namespace.
     pub fn without_missing_veths(&self, mut plan: NetPlan, observed: &Observed) -> NetPlan {
         for veth in self.ports.keys().map(|endpoint| veth_name(endpoint)) {
             if !observed.links.contains_key(&veth) {
@@ -76,8 +77,8 @@ impl DesiredOverlay {
         plan
     }
 
-    /// Returns the plan without its sysctls. Use it when only the addresses and the neighbour and forwarding tables can
-    /// have changed.
+    /// Returns the namespace's plan without its sysctls. Use this smaller plan when nothing can have changed except
+    /// addresses, neighbour entries and forwarding entries.
     pub fn tables(&self, underlay: Underlay) -> NetPlan {
         let mut plan = self.plan(underlay);
         plan.sysctls.clear();
@@ -85,8 +86,8 @@ impl DesiredOverlay {
         plan
     }
 
-    /// Returns whether the links that [`Self::tables`] relies on exist. If they don't, the full plan is needed, because
-    /// the sysctls of a recreated link must be set again.
+    /// Returns whether the namespace has the links that the plan from [`Self::tables`] needs. If it doesn't, apply the
+    /// full plan instead, because recreated links also need their sysctls set.
     pub fn has_its_links(observed: &Observed) -> bool {
         [BRIDGE, VXLAN].iter().all(|link| observed.links.contains_key(*link))
     }

@@ -73,8 +73,8 @@ pub fn diff(observed: &Observed, plan: &NetPlan) -> Vec<Step> {
     steps
 }
 
-/// Link state that the kernel discards as a side effect of earlier steps. It was observed, but it will be gone by the
-/// time the neighbour and forwarding tables are updated.
+/// The parts of a link's observed state that the kernel discards as a side effect of the plan's earlier steps. These
+/// parts will be gone by the time the neighbour and forwarding tables are updated.
 #[derive(Debug, Clone, Copy, Default)]
 struct Lost {
     /// All state is lost, because the link is recreated.
@@ -82,7 +82,8 @@ struct Lost {
     /// The link's entries in the bridge's forwarding database (FDB) are lost, because the link moves to another bridge.
     /// Entries in a VXLAN link's own FDB survive.
     port: bool,
-    /// The link's neighbours are lost, even permanent ones, because its MAC address changes (`arp_netdev_event`).
+    /// The link's MAC address changes, which makes the kernel discard all of the link's neighbour entries, even
+    /// permanent entries (`arp_netdev_event`).
     neighbors: bool,
 }
 
@@ -151,9 +152,9 @@ fn link_steps(observed: &Observed, link: &LinkPlan, steps: &mut Vec<Step>) -> Lo
 
 /// Appends the address changes for one link.
 ///
-/// New IPv4 addresses are added before old ones are removed, so the link is never without an address. A link can hold
-/// an IPv6 address only once, and that address's prefix length can't be changed (`inet6_addr_modify`), so an IPv6
-/// address with the wrong prefix length is removed first.
+/// New IPv4 addresses are added before old ones are removed, so the link is never without an address. An IPv6 address
+/// with the wrong prefix length must be removed first instead. The kernel can't change its prefix length
+/// (`inet6_addr_modify`), and doesn't allow the same IPv6 address twice on a link.
 fn address_steps(seen: &ObservedLink, link: &LinkPlan, steps: &mut Vec<Step>) {
     let missing = || link.addresses.iter().filter(|wanted| !seen.addresses.contains(wanted));
     let conflicts = |existing: &&Cidr| existing.is_ipv6() && missing().any(|wanted| wanted.address == existing.address);
@@ -283,8 +284,8 @@ mod tests {
         assert_eq!(diff(&observed, &plan), vec![]);
     }
 
-    /// Something outside the daemon detached the VXLAN link from its bridge, and an endpoint left the network at the
-    /// same time.
+    /// In this test, another program has detached the VXLAN link from its bridge, and an endpoint has left the network
+    /// at the same time.
     #[test]
     fn a_links_own_entries_survive_a_bridge_change() {
         let mut link = LinkPlan::new("vxlan0", LinkKind::Vxlan(vxlan(4097)));

@@ -1,8 +1,8 @@
 //! IP address management (IPAM) for one pool of a local network. This module does no I/O; the caller persists the
 //! state.
 //!
-//! Leases are keyed by owner (a container ID), so leasing is idempotent. [`Ipam::retain`] drops the leases of owners
-//! that disappeared without releasing them.
+//! Each lease belongs to an owner (a container ID), and an owner that asks again gets the same lease. [`Ipam::retain`]
+//! drops the leases of owners that disappeared without releasing them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
@@ -99,8 +99,7 @@ impl Ipam {
         }
         let taken: BTreeSet<IpAddr> = self.leases.values().map(|lease| lease.ip).collect();
         let (mut ip, last) = self.pool.range.unwrap_or(self.pool.subnet).range();
-        // The loop is short: once it has skipped the unavailable addresses, it finds a free one or reaches the end of
-        // the pool.
+        // This loop only steps over reserved and leased addresses, so it is short even in a very large pool.
         while !self.is_for_containers(ip) || taken.contains(&ip) {
             if ip >= last {
                 return Err(IpamError::Exhausted(self.pool.subnet));
@@ -136,7 +135,7 @@ impl Ipam {
         self.leases.get(owner).map(|lease| lease.ip)
     }
 
-    /// Releases the owner's address. Returns whether it had one.
+    /// Releases the owner's address. Returns whether the owner had an address.
     pub fn release(&mut self, owner: &str) -> bool {
         self.leases.remove(owner).is_some()
     }

@@ -14,8 +14,8 @@ impl Mac {
     /// Derives an endpoint's MAC address as Docker does: `02:42` followed by the IPv4 address (for an IPv6-only
     /// endpoint, the last four bytes of its address).
     ///
-    /// The result is unique wherever the IP address is. It is also stable, so neighbour caches stay valid when a
-    /// container restarts with the same IP address.
+    /// Endpoints with different IPv4 addresses get different MAC addresses. A container that restarts with the same IP
+    /// address gets the same MAC address, so neighbour caches stay valid.
     pub fn of_ip(ip: impl Into<IpAddr>) -> Self {
         let [a, b, c, d] = match ip.into() {
             IpAddr::V4(ip) => ip.octets(),

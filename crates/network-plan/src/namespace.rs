@@ -39,9 +39,9 @@ pub enum LinkKind {
         peer_namespace: Namespace,
     },
     /// A VXLAN link that doesn't learn MAC addresses or flood frames. It answers ARP requests and neighbour
-    /// solicitations from its own neighbour table. Its UDP packets are sent from the namespace of the underlay (the
-    /// network between the nodes), even if the link is in another namespace. The link is recreated if its parameters
-    /// differ from the plan.
+    /// solicitations from its own neighbour table. Wherever the link is placed, its UDP packets are sent from the
+    /// namespace that connects the nodes (the underlay). An existing link is recreated if its parameters differ from
+    /// the plan.
     Vxlan(VxlanPlan),
 }
 
@@ -91,8 +91,8 @@ pub struct LinkPlan {
     pub master: Option<String>,
     /// The link's bridge port flags.
     pub port: BridgePort,
-    /// The link's addresses. IPv6 addresses are known to be unique, so they skip duplicate address detection and are
-    /// usable immediately.
+    /// The link's addresses. The kernel's duplicate address detection is skipped for IPv6 addresses, which are known to
+    /// be unique. That makes them usable immediately.
     pub addresses: Vec<Cidr>,
     /// Whether to remove any address of the link that isn't in `addresses`.
     pub only_these_addresses: bool,
@@ -195,7 +195,7 @@ pub struct ObservedLink {
     pub addresses: Vec<Cidr>,
     /// Whether the link is administratively up (`ip link set up`).
     pub up: bool,
-    /// Whether the link has a carrier. A veth has one when both ends are up.
+    /// Whether the link has a carrier. A veth has a carrier when both ends of its pair are up.
     pub carrier: bool,
 }
 

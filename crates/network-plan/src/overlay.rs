@@ -32,14 +32,15 @@ pub struct OverlayNetwork {
     pub vni: u32,
     /// The network's subnets.
     pub subnets: Vec<Subnet>,
-    /// The MTU: the underlay's MTU minus 50 bytes (70 over IPv6) and minus any encryption overhead.
+    /// The network's MTU. It is the MTU of the network between the nodes, minus 50 bytes for VXLAN (70 over IPv6),
+    /// minus any encryption overhead.
     pub mtu: u32,
     /// This node's load balancer addresses. They are the source addresses of load-balanced connections to virtual IPs.
     pub load_balancer: Vec<Cidr>,
     /// Whether this is the ingress network, which carries traffic for published ports.
     pub ingress: bool,
-    /// Whether traffic between nodes is encrypted. This doesn't affect the namespace's plan, because VXLAN packets are
-    /// sent from another namespace.
+    /// Whether traffic between nodes is encrypted. The plan for the network's namespace is the same either way, because
+    /// encryption happens in a separate namespace.
     pub encrypted: bool,
 }
 
@@ -112,8 +113,8 @@ impl OverlayNetwork {
         Ok(())
     }
 
-    /// Returns the name of the file that keeps the network's namespace alive with a bind mount. Docker Engine uses the
-    /// same name.
+    /// Returns the name of the file onto which the network's namespace is bind-mounted to keep it alive. Docker Engine
+    /// uses the same name.
     pub fn pin_name(&self) -> String {
         pin_name(&self.id)
     }
@@ -127,7 +128,7 @@ impl OverlayNetwork {
     }
 }
 
-/// Returns the name of the file that keeps a network's namespace alive with a bind mount.
+/// Returns the name of the file onto which a network's namespace is bind-mounted to keep it alive.
 pub fn pin_name(network: &str) -> String {
     format!("1-{}", network.chars().take(10).collect::<String>())
 }
@@ -144,8 +145,8 @@ pub fn ingress_veth_name(network: &str) -> String {
     format!("veth{}", network.chars().take(10).collect::<String>())
 }
 
-/// This node's view of the rest of the network. A field is `None` while it is still unknown, in which case the existing
-/// kernel state is kept.
+/// This node's view of the rest of the network. While an optional field is `None` (not known yet), the plan leaves the
+/// corresponding kernel state unchanged.
 #[derive(Debug, Clone, Copy)]
 pub struct RemoteState<'a> {
     /// This node's address in the underlay.
@@ -297,8 +298,8 @@ pub fn ingress_interface(ingress: &IngressLink) -> NetPlan {
     }
 }
 
-/// Derives the bridge's MAC address from the load balancer address. That address is unique to this node, whereas the
-/// gateway address is the same on all nodes.
+/// Derives the bridge's MAC address from this node's load balancer address. The gateway address wouldn't give a unique
+/// MAC address, because every node has the same gateway address.
 fn bridge_mac(network: &OverlayNetwork) -> Option<Mac> {
     let balancers = network.load_balancer.iter().map(|cidr| cidr.address);
     balancers.clone().find(IpAddr::is_ipv4).or_else(|| balancers.clone().next()).map(Mac::of_ip)

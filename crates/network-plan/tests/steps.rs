@@ -12,7 +12,8 @@ use network_plan::*;
 use plans::*;
 use proptest::prelude::*;
 
-/// Executes at most `limit` of the pending steps. Returns how many were pending.
+/// Computes the steps that make the model match `plan`, and executes at most `limit` of them. Returns the number of
+/// steps computed.
 fn advance(model: &mut ModelNamespace, plan: &NetPlan, limit: usize) -> usize {
     let steps = diff(&model.observe(plan), plan);
     for step in steps.iter().take(limit) {

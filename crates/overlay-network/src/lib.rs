@@ -1,11 +1,11 @@
 //! Container networking: bridges, overlays, DNS, firewall rules and encryption.
 //!
 //! The pure `network-plan` crate, re-exported as [`plan`], decides which links, addresses and routes a namespace should
-//! have and which steps lead there. [`apply`] reads the kernel's state over netlink and executes those steps. Applying
-//! a plan is idempotent.
+//! have, and computes the steps to reach that state. [`apply`] reads the kernel's state over netlink and executes those
+//! steps. Applying a plan is idempotent.
 //!
-//! [`BridgeDriver`] builds on both to manage a node's local networks: the default `bridge`, user-defined bridges and
-//! `docker_gwbridge`. [`OverlayDriver`] manages the node's part of the swarm's overlay networks.
+//! [`BridgeDriver`] uses [`plan`] and [`apply`] to manage a node's local networks: the default `bridge`, user-defined
+//! bridges and `docker_gwbridge`. [`OverlayDriver`] manages the node's part of the swarm's overlay networks.
 
 pub mod apply;
 mod bridge;

@@ -436,8 +436,8 @@ fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
             servers.start("c", container.tid, view(&[])).await.unwrap();
             assert_eq!(addresses(&container.ask("web.", RecordType::A).await).len(), 3);
             drop(servers);
-            // Aborted tokio tasks only finish when the runtime next polls them. In a real restart, they would end when
-            // the daemon exits.
+            // Wait for the old servers' aborted tokio tasks, which only finish when the runtime next polls them. In a
+            // real restart, those tasks would end with the daemon's process.
             within(10, async {
                 while container.try_tcp().is_ok() {
                     tokio::task::yield_now().await;

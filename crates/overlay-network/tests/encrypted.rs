@@ -114,7 +114,7 @@ fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
         receiving.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
         let sending = within(&one, || UdpSocket::bind("0.0.0.0:0").unwrap());
         sending.connect(receiving.local_addr().unwrap()).unwrap();
-        // In each round, one node rotates its keys before the other while packets are in flight.
+        // In each round, the two nodes rotate their keys one after the other, while packets are in flight.
         for (round, ring) in (0u8..).zip([[3, 4, 2], [4, 5, 3], [5, 6, 4]]) {
             let send = |numbers: std::ops::Range<u8>| {
                 numbers.for_each(|number| assert_eq!(sending.send(&[round, number]).unwrap(), 2));

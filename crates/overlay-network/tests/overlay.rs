@@ -290,7 +290,8 @@ fn external_damage_is_repaired() {
         inside.set_up("vxlan0", false).await.unwrap();
         one.driver.ensure(&desired).await.unwrap();
         tcp_echo(&ns_b, &ns_a, there.v4()).unwrap();
-        // Delete all table entries, then add a surplus peer and remove it again.
+        // Delete all neighbour and forwarding entries. Then add a peer and remove it again, which must make the driver
+        // restore the entries.
         let mut plan = one.driver.plan(NETWORK).unwrap();
         plan.neighbors.values_mut().for_each(BTreeSet::clear);
         plan.forwarding.values_mut().for_each(BTreeSet::clear);
@@ -380,8 +381,8 @@ fn a_container_that_moves_is_found_at_once() {
         let lab = Lab::new().await;
         let ([mut one, mut two], [here, there], [a, b]) = two_nodes(&lab).await;
         tcp_echo(&b.namespace(), &a.namespace(), there.v4()).unwrap();
-        // Move the container's address to the first node, while that node still believes that the address is on the
-        // second node.
+        // Move the container from the second node to the first, keeping its address. The first node still has a peer
+        // record that places the address on the second node.
         two.driver.detach(NETWORK, &there.port(0).endpoint).await.unwrap();
         drop(b);
         let moved = place(4, 1);

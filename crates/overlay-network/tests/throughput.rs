@@ -175,8 +175,8 @@ fn what_encryption_costs() {
             || flow(&encrypted_overlay[1].namespace(), &encrypted_overlay[0].namespace(), there.v4(), time);
         compare("encrypted overlay", encrypted_overlay, plain);
 
-        // Use two new nodes. The first two nodes run swarmlab's own encryption thread, which the kernel's ESP packets
-        // would wake unnecessarily.
+        // Measure kernel IPsec on two new nodes. On the first two nodes, its ESP packets would also wake swarmlab's own
+        // encryption thread unnecessarily.
         let others = [lab.node(3).await, lab.node(4).await];
         if !kernel_ipsec(&others, [3, 4]) {
             return eprintln!("measured: no IPsec link to compare with, since this kernel has no ESP with AES-GCM");

@@ -82,7 +82,8 @@ fn held(store: &Store) -> impl Iterator<Item = (NetworkId, IpAddr, Holder)> {
             attachment.addresses.iter().map(|a| (attachment.network_id, a.address, Holder::Node(node.id)))
         })
     });
-    // Old tasks keep serving the virtual IP that they were created with until they exit.
+    // A task keeps serving its original virtual IP until the task exits, so that IP still counts as held by the task's
+    // service.
     let former = store.tasks().iter().filter(|task| is_placed(task)).flat_map(|task| {
         let vips = task.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
         let service = task.service_id.into_iter();

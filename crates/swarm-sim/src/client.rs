@@ -52,8 +52,8 @@ pub(crate) struct Client {
     revisions: u64,
     known: BTreeMap<ServiceId, KnownState>,
     waiting: BTreeMap<(usize, RequestId), Subject>,
-    /// When to create the final service, which checks how tasks are spread over the nodes. Set once fault injection has
-    /// stopped.
+    /// The time at which the client creates its last service, which is used to check how tasks are spread over the
+    /// nodes. `None` until fault injection has stopped.
     final_phase: Option<Timestamp>,
     last_created: bool,
     /// The number of role changes whose outcome is unknown.
@@ -68,7 +68,8 @@ pub(crate) struct Client {
 pub(crate) const RESTART_DELAY: Duration = Duration::from_secs(4);
 /// The label that counts a service's updates.
 const REVISION: &str = "revision";
-/// The name of the service that is created after the faults to check how tasks are spread.
+/// The name of the run's last service. It is created after the faults have stopped, to check how tasks are spread over
+/// the nodes.
 pub(crate) const LAST: &str = "last";
 
 impl Client {
@@ -103,10 +104,10 @@ impl Client {
         self.roles > 0
     }
 
-    /// Returns the next request, based on the current store.
+    /// Returns the client's next request, based on the current store.
     ///
-    /// `busy` means that the operator is replacing a node. `choice` selects among the possible requests, and is `None`
-    /// in the final phase.
+    /// `busy` means that the simulated operator is replacing a node. `choice` is a random seed that picks the request.
+    /// It is `None` in the run's final phase, after the faults have stopped.
     pub fn next(&mut self, now: Timestamp, store: &Store, busy: bool, choice: Option<u64>) -> Option<ClientRequest> {
         if let Some(calm) = self.final_phase {
             return self.next_final_request(now >= calm && !busy, store);
@@ -143,8 +144,8 @@ impl Client {
         // other services must converge.
         let failing = store.services().iter().find(|s| {
             let image = s.spec.task.container.image.as_str();
-            // Also remove services that are stuck pending, which happens if another request took their port or network
-            // first.
+            // Also remove services whose tasks are stuck in the pending state. That happens if a competing request took
+            // the service's port or network first.
             let waits =
                 store.service_tasks(s.id).any(|t| t.status.state <= TaskState::Pending && !t.status.err.is_empty());
             (waits || !is_healthy(image)) && !self.is_being_removed(s.id)
@@ -167,7 +168,8 @@ impl Client {
 
     /// Returns whether a request to remove the service is still unanswered.
     ///
-    /// If a removal's outcome is unknown and the service still exists, the removal is requested again.
+    /// A removal that was answered with an unknown outcome doesn't count, so the client asks again if the service still
+    /// exists.
     fn is_being_removed(&self, service: ServiceId) -> bool {
         self.waiting.values().any(|subject| matches!(subject, Subject::Remove(of) if *of == service))
     }
@@ -423,7 +425,8 @@ impl Client {
         self.history.manager_lost(host);
     }
 
-    /// Records that the cluster was restored to store version `version`, so later acknowledged changes may be lost.
+    /// Records that the cluster was restored to store version `version`. Changes after that version may be lost, even
+    /// if they were acknowledged.
     pub fn lost_after(&mut self, version: Version) -> Result<(), String> {
         self.known.retain(|_, known| match known {
             KnownState::Exists { since, .. } | KnownState::Removed { since } => *since <= version,
@@ -442,8 +445,8 @@ impl Client {
         version: Version,
         now: Timestamp,
     ) -> Option<String> {
-        // A read, or a request that is rejected immediately, may be answered before it is added to `waiting`. That is
-        // harmless, because such requests don't change any state.
+        // The request may not be in `waiting`, because reads and immediately rejected requests can be answered before
+        // they are added. Ignoring those responses is harmless, because such requests don't change any state.
         let subject = self.waiting.remove(&(host, request))?;
         let outcome = match &answer {
             Ok(_) => WriteOutcome::Done,
@@ -456,8 +459,8 @@ impl Client {
             Ok(Answer::Control(response)) => response,
             Ok(_) => return None,
             Err(error) => {
-                // After an `Unavailable` error, the role change may still be in the Raft log, so keep counting it as
-                // pending.
+                // A rejected role change is no longer pending. The exception is an `Unavailable` error, because the
+                // change may have reached the Raft log and could still take effect.
                 if let (Subject::Role, true) = (subject, error.kind != ControlErrorKind::Unavailable) {
                     self.roles -= 1;
                 }

@@ -44,8 +44,8 @@ impl Credentials {
         format!("{}{}", self.root, cross_signer.unwrap_or_default())
     }
 
-    /// Installs a new certificate. A node that has a session keeps trusting its current root CA, because the managers
-    /// may have announced a newer root CA in that session.
+    /// Installs a new certificate. If the node has a session with a manager, the root CA that it trusts stays
+    /// unchanged. The session may already have announced a newer root CA than the one in `new`.
     pub fn renew(&mut self, new: Self, in_session: bool) {
         let trusts = if in_session { std::mem::take(&mut self.trusts) } else { new.trusts.clone() };
         *self = Self { trusts, ..new };
@@ -53,8 +53,8 @@ impl Credentials {
 
     /// Returns whether two nodes accept each other's certificates.
     pub fn accept(&self, other: &Self) -> bool {
-        // If a node's certificate was issued by a new root CA that the old root CA cross-signed, the node trusts both
-        // CAs.
+        // During a root CA rotation, a node with a cross-signed certificate trusts both the old root CA and the new
+        // root CA.
         let trusted = |one: &Self, by: &Self| {
             let shown = [Some(&one.root), one.cross_signer.as_ref()];
             shown.contains(&Some(&by.trusts)) || by.cross_signer.is_some() && shown.contains(&Some(&by.root))

@@ -31,8 +31,8 @@ impl ManagerDisk {
 
     /// Completes write `number`. If that write has `sync` set, it becomes durable along with all earlier writes.
     pub fn done(&mut self, number: u64) {
-        // Use a binary search, because every heartbeat adds an empty write, so `tail` has thousands of entries after an
-        // idle hour.
+        // Use a binary search, because `tail` can be long. Every heartbeat adds an empty write, which makes thousands
+        // of entries in a simulated hour of idling.
         let this = self.tail.binary_search_by_key(&number, |persist| persist.number).ok();
         if let Some(last) = this.filter(|this| self.tail[*this].sync) {
             for persist in self.tail.drain(..=last) {

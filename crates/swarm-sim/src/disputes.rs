@@ -46,8 +46,9 @@ impl Disputes {
         self.0.contains(&(network, ip))
     }
 
-    /// Returns whether any of an endpoint's or service's addresses has a second owner. An endpoint's IPv4 and IPv6
-    /// addresses share a MAC address, so traffic to both goes to the same place.
+    /// Returns whether any of `addresses`, which belong to one endpoint or service, has a second owner. One such
+    /// address is enough to misdirect all of an endpoint's traffic, because its IPv4 and IPv6 addresses share a MAC
+    /// address.
     pub fn affect(&self, network: NetworkId, addresses: &[IpAddr]) -> bool {
         addresses.iter().any(|ip| self.contains(network, *ip))
     }

@@ -18,11 +18,11 @@ use crate::host::Host;
 use crate::network::Network;
 
 const PORT: u16 = 7946;
-/// The time limit for all hosts to have the same gossip records after the last change.
+/// The time after the last change within which all hosts must have the same gossip records.
 const CONVERGENCE_TIME: Duration = Duration::from_secs(10);
-/// A host that started less than this long ago may not have republished all of its records.
+/// How long a host may take after starting to republish all of its gossip records.
 const REPUBLISH_TIME: Duration = Duration::from_secs(30);
-/// A host is assumed to have contacted a manager once that manager has been reachable for this long.
+/// How long a manager must have been reachable before the simulator assumes that a host has contacted it.
 const CONTACT_TIME: Duration = Duration::from_secs(5);
 /// How long superseded records are remembered.
 const HISTORY_RETENTION: Duration = Duration::from_secs(5);
@@ -65,8 +65,8 @@ pub(crate) struct HostGossip {
     /// The values of the host's change counters when it last published its endpoints, used to detect new changes.
     seen: (u64, u64),
     managers: Vec<ManagerPeer>,
-    /// When the host first contacted a known manager after starting. Until then it knows no peers because, as in
-    /// Docker, the peer list is not stored on disk.
+    /// When the host first contacted a manager after starting. Before that, the host knows no gossip peers, because the
+    /// peer list isn't stored on disk (as in Docker).
     introduced: Option<Timestamp>,
     /// For each other host, the last time the link to it was partitioned or degraded.
     last_disrupted: BTreeMap<usize, Timestamp>,
@@ -81,7 +81,7 @@ pub(crate) struct GossipSim {
     random: IdSource,
     digest: Digest,
     violation: Option<String>,
-    /// Whether peers are probed less often, as in day-long scenarios.
+    /// Whether hosts probe their peers less often than usual. This is set in scenarios that span a simulated day.
     pub is_slow: bool,
 }
 
@@ -140,7 +140,8 @@ impl GossipSim {
         let now = self.now.max(now);
         let (addr, id) = (address(host), state.node);
         let me = NetworkPeer { id, name: format!("host-{host}"), addr, data_path: addr.ip() };
-        // Probe less often than a real node, because gossip packets dominate the cost of a run.
+        // Probe peers less often than a real node does, because simulating gossip packets takes most of a run's CPU
+        // time.
         let period = self.probe_period();
         let timings = Timings {
             probe_period: period,
@@ -206,8 +207,8 @@ impl GossipSim {
         }
     }
 
-    /// Records the pairs of hosts whose link has been partitioned or degraded until now, because they will need time to
-    /// resync. Call this before changing the simulated network.
+    /// Records the pairs of hosts whose link is currently partitioned or degraded, because those hosts will need time
+    /// to resync once the link recovers. Call this before changing the simulated network.
     pub fn record_disruption(&mut self, network: &Network, now: Timestamp) {
         let now = self.now.max(now);
         let count = self.members.len();
@@ -235,8 +236,9 @@ impl GossipSim {
         }
     }
 
-    /// Returns the time since which two hosts have been able to learn about each other, or `None` if they currently
-    /// can't. They need a healthy link, and both must have contacted a manager.
+    /// Returns the time since which two hosts have been able to learn about each other through gossip, or `None` if
+    /// they currently can't. That requires a healthy link between the hosts, and each host must have contacted a
+    /// manager.
     pub fn connected_since(&self, one: usize, other: usize, network: &Network) -> Option<Timestamp> {
         let introduced = |host: usize| self.members.get(host).and_then(|member| member.introduced);
         Some(self.linked_since(one, other, network)?.max(introduced(one)?).max(introduced(other)?))
@@ -345,13 +347,14 @@ impl GossipSim {
                 let key = (record.network, record.id.clone());
                 let seen_withdrawn =
                     self.members.get(host).is_some_and(|m| m.seen_withdrawn.contains(&(owner, key.clone())));
-                // A load balancer endpoint is republished under the same ID when its node rejoins a network.
+                // A withdrawn endpoint must never reappear. Load balancer endpoints are exempt, because a node that
+                // rejoins a network republishes that endpoint under the same ID.
                 if seen_withdrawn && over(&key) && record.kind != EndpointKind::LoadBalancer {
                     self.violation = Some(format!("withdrawn endpoint {} reappeared on host {host}", record.name));
                 }
             }
-            // When a host restarts, its peers drop its old records until it republishes them. A removal is therefore
-            // final only if the record's owner has been up for a while.
+            // When a host restarts, its peers remove the host's old records until the host republishes them. So only
+            // treat a removal as final if the host that owns the record has been up for a while.
             Event::Removed { network, id, .. } => {
                 let key = (*network, id.clone());
                 if old
@@ -361,8 +364,8 @@ impl GossipSim {
                     member.seen_withdrawn.insert((owner, key));
                 }
             }
-            // After a host declares a peer dead, it may get that peer's records again from any other host, and those
-            // records may be stale.
+            // After a host declares a peer dead, other hosts may send it stale copies of that peer's records. Withdrawn
+            // records may then reappear, so stop checking for that.
             Event::Down(_) => {
                 if let Some(member) = self.members.get_mut(host) {
                     member.seen_withdrawn.retain(|(of, _)| *of != owner);

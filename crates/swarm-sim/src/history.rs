@@ -1,11 +1,11 @@
 //! Records the clients' operations on services and checks that they are linearizable.
 //!
-//! Each service is modelled as a compare-and-swap register. Its value is the revision label, which is unique per
-//! update. Acknowledged writes must have a single order, regardless of which manager accepted them.
+//! Each service is modelled as a compare-and-swap register. The register's value is the service's revision label, which
+//! is unique per update. Acknowledged writes must have a single order, regardless of which manager accepted them.
 //!
-//! As in Docker, a manager that believes it is the leader answers reads without consulting the others, and a deposed
-//! leader may not know that yet. So a read may be stale, but by no more than the time a deposed leader takes to step
-//! down.
+//! As in Docker, a manager that believes it is the leader answers reads without consulting the other managers, even if
+//! a new leader has been elected meanwhile. A read may therefore be stale, but by no more than the time that the old
+//! leader takes to step down.
 
 use std::collections::BTreeMap;
 use std::time::Duration;

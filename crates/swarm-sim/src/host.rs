@@ -28,22 +28,22 @@ pub(crate) struct Host {
     pub manager: Option<Manager>,
     pub disk: AgentDisk,
     pub manager_disk: Option<(ManagerConfig, ManagerDisk)>,
-    /// The number of the Raft group that the manager's on-disk state belongs to. Each `--force-new-cluster` starts a
-    /// new group.
+    /// Identifies the Raft group that the manager's on-disk state belongs to. Each `--force-new-cluster` starts a new
+    /// group with a new number.
     pub group: u64,
     pub runtime: Runtime,
-    /// Incremented whenever the host's processes start or are killed, so that events for an earlier process don't reach
-    /// a later process.
+    /// A counter that increases whenever the host's processes start or are killed. It keeps events that were meant for
+    /// an earlier process from reaching a later process.
     pub incarnation: u64,
     /// Incremented on every power failure.
     pub boots: u64,
-    /// Incremented for every manager process, so that a process isn't notified when an earlier process's disk writes
-    /// complete.
+    /// A counter that increases with every new manager process. It keeps the new process from being notified about an
+    /// earlier process's disk writes.
     pub manager_generation: u64,
-    /// The agent's connection number and the host that it is connected to.
+    /// The agent's current connection, as (connection number, index of the manager's host).
     pub connection: Option<(u64, usize)>,
-    /// The number of a connection that lost a message. No further messages arrive on that connection, and the agent
-    /// eventually times out.
+    /// Identifies the agent's connection if that connection has lost a message. No further messages arrive on such a
+    /// connection, and the agent eventually times out.
     pub severed: Option<u64>,
     /// The latest arrival time per connection and direction, used to deliver messages in order.
     pub arrival: BTreeMap<(u64, bool), Timestamp>,

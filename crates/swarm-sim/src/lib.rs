@@ -12,9 +12,9 @@
 //! (`world::locks`).
 //!
 //! Gossip carries the networks, addresses and services of each node's tasks. Each host's resulting view
-//! ([`swarm_gossip::view`]) is compared with what is actually running (`world::views`). Each host also has a model
-//! kernel (`data_plane`), which the real plans ([`network_plan`]) reconcile with that view despite crashes and manual
-//! changes. Packets are traced through these kernels between all containers.
+//! ([`swarm_gossip::view`]) is compared with what is actually running (`world::views`). Each host also has a model of
+//! its kernel (`data_plane`). The real planning code ([`network_plan`]) must keep that model in line with the host's
+//! view, despite crashes and manual changes. Packets are traced through these kernels between all containers.
 //!
 //! The same seed and commit produce the same run, event for event, so `cargo sim -- --seed N` replays a failure on any
 //! machine. The `world::invariants` are checked after every step. Once the faults stop, the swarm must converge to

@@ -16,10 +16,11 @@ use swarm_sim::{Report, Reproducer, Scenario, Violation, run, shrink};
 const HOUR: Duration = Duration::from_secs(3600);
 /// The interval between progress reports.
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(60);
-/// The maximum number of simulation runs spent on shrinking a failing scenario. Reaching this limit takes a minute or
-/// two.
+/// The maximum number of simulation runs spent on shrinking a failing scenario. That many runs take a minute or two of
+/// real time.
 const MAX_SHRINK_RUNS: usize = 1_500;
-/// The time limit for shrinking. Without it, day-long scenarios would take hours.
+/// The limit on the real time spent shrinking a failing scenario. Without this limit, shrinking a scenario that spans a
+/// simulated day could keep the machine busy for hours.
 const SHRINK_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// Returns a random first seed, so that each invocation tests different clusters.
@@ -28,8 +29,8 @@ pub fn new_seed() -> u64 {
     RandomState::new().hash_one(0) % 1_000_000_000
 }
 
-/// Returns whether this seed's scenario is spread over a simulated day. Short runs find races, and long runs find bugs
-/// that depend on elapsed time.
+/// Returns whether this seed's scenario is spread over a simulated day. Both lengths are useful: short scenarios find
+/// races, and day-long scenarios find bugs that only appear after much simulated time.
 fn runs_for_a_day(seed: u64) -> bool {
     seed % 2 == 1
 }
@@ -48,8 +49,8 @@ struct Progress {
     failed: Option<u64>,
 }
 
-/// Runs seeds starting at `first` until `hours` cluster-hours have been simulated. If a seed fails, stops and shrinks
-/// its scenario.
+/// Runs consecutive seeds, starting at `first`, until their simulated time adds up to `hours`. If a seed fails, this
+/// stops and shrinks that seed's scenario.
 pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
     let began = Instant::now();
     let goal = HOUR.saturating_mul(u32::try_from(hours).unwrap_or(u32::MAX));

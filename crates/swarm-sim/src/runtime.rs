@@ -27,7 +27,8 @@ struct Container {
     state: State,
     /// Whether the container accepts connections: it is running, healthy and not being stopped.
     serving: bool,
-    /// Identifies the current timer, so that timers from earlier states are ignored.
+    /// Identifies the container's current timer, so that timers that were set before its last state change can be
+    /// ignored.
     nonce: u64,
 }
 
@@ -114,7 +115,7 @@ impl Runtime {
         up.map(|one| RunningContainer { task: &one.task, networks: &one.networks, serving: one.serving })
     }
 
-    /// Returns the change counter. The set of running containers can only change when this counter does.
+    /// Returns a counter that increases whenever the set of running containers may have changed.
     pub fn changes(&self) -> u64 {
         self.changes
     }
@@ -278,8 +279,8 @@ fn exited(code: i32) -> RuntimeEvent {
     RuntimeEvent::Exited { code, oom: false, message: String::new() }
 }
 
-/// Returns the ID of a task's container. As with real IDs, different containers have different leading characters. This
-/// matters because interface names are derived from those characters.
+/// Returns the ID of a task's container. Interface names are derived from the first characters of the ID, so those
+/// characters must differ between containers, as they do in real IDs.
 pub(crate) fn container_id(task: TaskId) -> String {
     format!("{:0<64}", format!("{:032x}", task.bits()))
 }

@@ -26,8 +26,8 @@ pub struct Scenario {
     pub workers: usize,
     /// The operations, each with its time in milliseconds after the swarm has formed.
     pub acts: Vec<(u64, Op)>,
-    /// The factor by which the operations are slowed down. The restart delay of failing tasks is scaled too, because
-    /// otherwise a day-long run would consist mostly of restarts.
+    /// The factor by which the simulated time between operations is stretched. The restart delay of failing tasks is
+    /// stretched too, because otherwise a simulated day would consist mostly of restarts.
     pub pace: u32,
 }
 
@@ -38,7 +38,8 @@ pub struct Violation {
     pub at: Duration,
     /// A description of the violation.
     pub reason: String,
-    /// The first trace line of each operation, keyed by its index in the scenario.
+    /// For each operation, the first line that it added to the simulation's trace. The key is the operation's index in
+    /// the scenario.
     pub told: BTreeMap<usize, String>,
 }
 
@@ -50,7 +51,8 @@ impl fmt::Display for Violation {
 
 impl std::error::Error for Violation {}
 
-/// A client request, an operator action or a fault. An operation that is impossible when it is due is skipped.
+/// A client request, an operator action or a fault. If the operation is impossible at its scheduled time, it is
+/// skipped.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Op {
     /// Sends a client request. This number and the cluster's current state determine which request is sent.

@@ -35,7 +35,8 @@ pub enum Expression {
     /// comparison is true.
     Compare { from: u32, operator: u32, value: Vec<u8> },
     /// Continues with the rule only if the key in register `from` is in the set. For a map, also loads the mapped value
-    /// into register `to`. `number` identifies a set that is created in the same transaction and has no name yet.
+    /// into register `to`. A set that is created in the same transaction has no name yet, and is identified by `number`
+    /// instead.
     Lookup { set: String, number: Option<u32>, from: u32, to: Option<u32> },
     /// Looks up the key in a verdict map and applies the verdict.
     Choose { map: String, from: u32 },
@@ -172,7 +173,8 @@ impl Expression {
         let number = |at| find(at).and_then(attributes::network_number);
         let bytes = |at| find(at).and_then(|data| attributes::find(data, 1)).map(<[u8]>::to_vec);
         let register = |at| number(at).and_then(word_of);
-        // Expressions that write to the packet have no destination register, so they fail to parse here.
+        // Only the reading forms of these expressions are supported. The forms that write to the packet have no
+        // destination register, so parsing them returns `None`.
         Some(match name {
             "meta" => Self::Meta { to: register(1)?, key: number(2)? },
             "payload" => Self::Payload { to: register(1)?, base: number(2)?, offset: number(3)?, length: number(4)? },
@@ -219,8 +221,10 @@ impl Expression {
 const FIB_TYPE: u32 = 3;
 const FIB_DESTINATION: u32 = 2;
 
-/// Converts a kernel register number to the index of a 4-byte register. If a 4-byte register is at the start of a
-/// 16-byte register, the kernel reports the 16-byte register's number instead.
+/// Converts a kernel register number to the index of a 4-byte register.
+///
+/// The kernel has 4-byte and 16-byte registers, which share the same storage. When a 4-byte register and a 16-byte
+/// register start at the same place, the kernel reports the number of the 16-byte register.
 fn word_of(register: u32) -> Option<u32> {
     match register {
         VERDICT_REGISTER => None,

@@ -35,13 +35,13 @@ pub mod datatype {
     pub const SERVICE: u32 = 13;
     /// A packet mark in native byte order.
     pub const MARK: u32 = 19;
-    /// An interface name. `nft` treats the name as a value in native byte order, so its first byte is its first
-    /// character.
+    /// An interface name. `nft` treats this type as being in native byte order, which means that the characters are
+    /// stored in their normal order.
     pub const IFNAME: u32 = 41;
     /// A verdict, as the value of a map.
     pub const VERDICT: u32 = 0xffff_ff00;
-    /// A concatenation is a key made of several fields, and its type number packs the type numbers of those fields.
-    /// This is the number of bits per field. The first field takes the highest bits.
+    /// The number of bits that each field takes in the type number of a concatenation (a key made of several fields).
+    /// The fields' type numbers are packed into that one number, with the first field in the highest bits.
     pub const BITS: u32 = 6;
 }
 
@@ -68,7 +68,8 @@ const CREATE: i32 = libc::NLM_F_CREATE;
 const EXCLUSIVE: i32 = libc::NLM_F_EXCL;
 const APPEND: i32 = libc::NLM_F_APPEND;
 
-/// The maximum length of a comment in bytes. The one-byte length field also counts the terminating NUL.
+/// The maximum length of a table's comment in bytes. It is 254 rather than 255 because the one-byte length field also
+/// counts the terminating NUL.
 const MAX_COMMENT_LENGTH: usize = 254;
 
 /// Creates an empty table, or fails if the name is taken. The comment is truncated to 254 bytes.
@@ -108,7 +109,7 @@ pub struct NewSet<'a> {
     pub key: Type,
     /// The value type, for a map.
     pub value: Option<Type>,
-    /// The number of elements, if known. It lets the kernel use a fixed-size hash table.
+    /// The number of elements, if known. Given this number, the kernel can use a fixed-size hash table.
     pub size: Option<usize>,
 }
 
@@ -116,8 +117,8 @@ pub struct NewSet<'a> {
 pub fn create_set(set: &NewSet<'_>) -> Request {
     let list = Attributes::new().text(1, set.table).text(2, set.name).network_number(3, set.flags);
     let mut list = list.network_number(4, set.key.number).network_number(5, set.key.length);
-    // libnftnl's user data records the byte order of keys (entry 0) and values (entry 1). Without this data, `nft`
-    // lists interface names as empty strings.
+    // Record the byte order of the keys (entry 0) and values (entry 1) in the set's user data, as libnftnl does.
+    // Without this data, `nft` lists interface names as empty strings.
     let host = matches!(set.key.number, datatype::INTEGER | datatype::IFNAME);
     let order = |network: bool| if network { 2_u32 } else { 1 }.to_ne_bytes();
     let mut user_data = [&[0, 4], order(!host).as_slice()].concat();

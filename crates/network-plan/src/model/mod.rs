@@ -119,7 +119,8 @@ impl ModelNamespace {
             }
             Step::SetMtu(name, mtu) => {
                 let link = self.link(name)?;
-                // Setting the MTU to its current value is a no-op (`dev_set_mtu`).
+                // Setting a bridge's MTU stops the bridge from following its ports' MTUs. The exception is setting the
+                // current value, which the kernel ignores (`dev_set_mtu`).
                 link.follows_ports &= link.mtu == *mtu;
                 link.mtu = *mtu;
                 if let Some(bridge) = link.master.clone() {
@@ -304,7 +305,7 @@ impl ModelNamespace {
             return Err(format!("link {} already exists", plan.name));
         }
         let (kind, mtu) = match &plan.kind {
-            // A link of this kind is never created by the plan, so no request is sent to the kernel.
+            // Plans never create a link of this kind, so there is nothing to do.
             LinkKind::Existing => return Ok(()),
             LinkKind::Bridge => (Kind::Bridge(BTreeMap::new()), DEFAULT_MTU),
             LinkKind::Veth { .. } => (Kind::Other, plan.mtu.unwrap_or(DEFAULT_MTU)),
@@ -314,8 +315,8 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// Attaches a link to a bridge. The link loses its port flags and its entries in the old bridge's FDB, but keeps
-    /// its own state.
+    /// Attaches a link to a bridge. The link loses its port flags and its entries in the old bridge's forwarding
+    /// database, but the rest of the link's state is unchanged.
     fn set_master(&mut self, name: &str, master: &str) -> Result<(), String> {
         if !matches!(self.link(master)?.kind, Kind::Bridge(_)) {
             return Err(format!("{master} is not a bridge"));
@@ -387,8 +388,8 @@ impl ModelNamespace {
         Ok(())
     }
 
-    /// Adds or removes a forwarding database (FDB) entry. A new entry replaces any entry for the same MAC address. A
-    /// removal does nothing if the existing entry has a different target.
+    /// Adds or removes a forwarding database (FDB) entry. Adding an entry replaces any entry for the same MAC address.
+    /// Removing an entry does nothing if the MAC address currently points to a different port or tunnel endpoint.
     fn change_forwarding(&mut self, name: &str, entry: &ForwardingEntry, add: bool) -> Result<(), String> {
         match entry.to {
             ForwardTo::Remote(remote) => {

@@ -51,8 +51,8 @@ impl Settings {
         let held = self.values.get_mut(wanted).ok_or_else(|| format!("sysctl {wanted} does not exist"))?;
         value.clone_into(held);
         self.explicit.insert(wanted.to_owned());
-        // Changing an IPv4 default also changes existing links (`devinet_copy_dflt_conf`). Changing an IPv6 default
-        // doesn't.
+        // Changing the default value of an IPv4 sysctl also changes that sysctl on existing links
+        // (`devinet_copy_dflt_conf`). For IPv6, existing links keep their values.
         if let Some(name) = wanted.strip_prefix("net/ipv4/conf/default/") {
             let is_link_key = |key: &String| {
                 let rest = key.strip_prefix("net/ipv4/conf/").and_then(|rest| rest.split_once('/'));

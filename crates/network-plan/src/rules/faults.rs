@@ -28,7 +28,8 @@ pub fn table(faults: &[FaultRule]) -> Option<Table> {
         }
         Chain::base(name, false, hook, PRIORITY, rules)
     };
-    // A forwarded packet is both incoming and outgoing, but each fault must apply to it only once.
+    // A forwarded packet counts as both incoming and outgoing. To avoid applying a fault to the packet twice, faults
+    // that treat both directions alike only get rules for the incoming direction.
     let mut forward = chain("forward", Hook::Forward, &[Side::In]);
     let out = faults.iter().filter(|fault| !is_symmetric(fault)).flat_map(|fault| drop_matches(fault, Side::Out));
     forward.rules.extend(out.map(|matches| {

@@ -40,7 +40,7 @@ pub struct OverlayRules {
     /// The network's subnets.
     pub subnets: Vec<Cidr>,
     /// This node's load balancer addresses on the network. Every connection forwarded to a backend gets one of them as
-    /// its source address. Connections are refused if there is no load balancer address of their IP version.
+    /// its source address. IPv4 connections are refused if the list has no IPv4 address, and likewise for IPv6.
     pub load_balancer: Vec<IpAddr>,
     /// The services on the network.
     pub services: Vec<VirtualService>,

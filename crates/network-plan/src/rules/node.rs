@@ -78,9 +78,9 @@ pub fn table(rules: &NodeRules) -> Option<Table> {
 
 /// Returns the sysctls that the rules need, as (path under `/proc/sys`, value).
 ///
-/// They enable IP forwarding and traffic between 127.0.0.1 and containers. They also keep bridged traffic out of
-/// netfilter; otherwise a container couldn't reach itself through the node's address. A sysctl whose bridge or kernel
-/// module is missing is skipped when the list is applied.
+/// The sysctls enable IP forwarding and traffic between 127.0.0.1 and containers. They also keep bridged traffic out of
+/// netfilter; otherwise a container couldn't reach itself through the node's address. When the list is applied, sysctls
+/// that don't exist (because a bridge or kernel module is missing) are skipped.
 pub fn settings(rules: &NodeRules) -> Vec<(String, String)> {
     if table(rules).is_none() {
         return Vec::new();
@@ -165,8 +165,9 @@ fn published_maps(published: &[PublishedPort]) -> Vec<Set> {
     maps
 }
 
-/// Returns the DNAT rules for connections to the node's own addresses. Connections to `::1` are exempt, because the
-/// kernel never routes them off the loopback interface and IPv6 has no equivalent of `route_localnet`.
+/// Returns the DNAT rules for connections to the node's own addresses. Connections to `::1` aren't translated, because
+/// the kernel can't route them from the loopback interface to a container. The `route_localnet` sysctl allows that only
+/// for IPv4.
 fn published(ingress: &[IpAddr], has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let mut rules = Vec::new();
     let port = [Field::Protocol, Field::Port(End::Destination)];
@@ -194,10 +195,11 @@ fn published(ingress: &[IpAddr], has: &impl Fn(&str) -> bool) -> Vec<Rule> {
 
 /// Returns the rules that run before connection tracking.
 ///
-/// With `route_localnet`, any interface accepts packets to and from 127.0.0.0/8, so containers and neighbouring
-/// machines could reach services that listen only on loopback. These rules drop such packets. They don't affect our own
-/// NAT traffic, which has no loopback address at this hook. VXLAN is exempt from connection tracking, because its
-/// packets are never replies to each other.
+/// The `route_localnet` sysctl makes interfaces accept packets to and from 127.0.0.0/8. Containers and neighbouring
+/// machines could use that to reach services that listen only on loopback, so these rules drop such packets. Our own
+/// NAT traffic isn't affected, because it has no loopback address at this hook.
+///
+/// The last rule exempts VXLAN packets from connection tracking, because they don't form request and reply pairs.
 fn raw_prerouting() -> Vec<Rule> {
     let loopback = IpAddr::V4(Ipv4Addr::new(127, 0, 0, 0));
     let foreign = |end| {
@@ -212,8 +214,8 @@ fn untracked() -> Rule {
 }
 
 /// Returns the forwarding rules. They accept established connections, isolate internal bridges, and let new connections
-/// reach a container only through a published port. Docker enforces those two restrictions with isolation chains and
-/// the policy of its `FORWARD` chain.
+/// reach a container only through a published port. Docker achieves the same with its isolation chains and the policy
+/// of its `FORWARD` chain.
 fn forward(has: &impl Fn(&str) -> bool) -> Vec<Rule> {
     let interface_in = |side, set: &str| Match::Member(vec![Field::Interface(side)], set.into());
     let mut rules = vec![Rule::new([Match::Established], Action::Accept)];

@@ -21,9 +21,10 @@ const MAX_NAME_LENGTH: usize = 63;
 /// Returns the table that implements `rules`, or `None` if no table is needed.
 ///
 /// Two services can claim the same virtual IP or published port when a removed service's address is reassigned before
-/// its last tasks have exited. A service with backends then takes precedence, and ties are broken by name. A service
-/// refuses IPv4 or IPv6 connections if it has no backend of that IP version, or if the node has no load balancer
-/// address of that version.
+/// that service's last tasks have exited. A service with backends then takes precedence, and ties are broken by name.
+///
+/// A service refuses IPv4 connections unless it has an IPv4 backend and the node has an IPv4 load balancer address. The
+/// same goes for IPv6.
 pub fn table(rules: &OverlayRules) -> Option<Table> {
     let mut services: Vec<&VirtualService> = rules.services.iter().collect();
     services.sort_by_key(|service| (service.backends.is_empty(), *service));
@@ -44,8 +45,8 @@ pub fn table(rules: &OverlayRules) -> Option<Table> {
     if builder.sets.is_empty() {
         return None;
     }
-    // Always add the NAT chains. They keep conntrack active, so existing connections survive the removal of the last
-    // backend.
+    // Add the NAT chains even if there are no backends. The chains keep conntrack active, so existing connections
+    // survive the removal of the last backend.
     let interface = rules.ingress_interface.as_deref();
     let mut chains = vec![Chain::base("prerouting", true, Hook::Prerouting, DSTNAT, prerouting(&builder, interface))];
     let refused = refused(&builder, interface);
@@ -197,9 +198,9 @@ fn prerouting(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
     rules
 }
 
-/// Returns the rules that reject connections to services without backends. Nothing listens in this namespace, so the
-/// kernel would reject those connections anyway. However, explicit rules show up in `nft list`, and still apply if a
-/// process does listen.
+/// Returns the rules that reject connections to services without backends. The kernel would normally reject those
+/// connections anyway, because nothing listens in this namespace. Explicit rules are better because they show up in
+/// `nft list`, and they also work if a process does listen here.
 fn refused(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
     let mut conditions = Vec::new();
     if let Some(interface) = ingress
@@ -227,8 +228,8 @@ fn refused(builder: &Builder, ingress: Option<&str>) -> Vec<Rule> {
         .collect()
 }
 
-/// Returns the SNAT rules. The new source address is the load balancer address in the destination's subnet. If there is
-/// none, it is the first load balancer address of the same IP version.
+/// Returns the SNAT rules. The new source address is the load balancer address in the destination's subnet. If that
+/// subnet has no load balancer address, the rules use the first load balancer address of the same IP version.
 fn postrouting(rules: &OverlayRules) -> Vec<Rule> {
     let mut found = Vec::new();
     for family in Family::ALL {

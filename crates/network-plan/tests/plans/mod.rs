@@ -34,8 +34,8 @@ pub fn any_address() -> impl Strategy<Value = Cidr> {
     ]
 }
 
-/// The properties that all kinds of link have, including the index of the link's bridge. An out-of-range index means
-/// that the link has no bridge.
+/// The randomly generated properties that all kinds of link have. The `usize` selects the link's bridge from a list of
+/// bridges. If it is out of range, the link has no bridge.
 type Basics = (Option<Mac>, Vec<Cidr>, bool, bool, usize, BridgePort);
 
 fn basics() -> impl Strategy<Value = Basics> {

@@ -110,13 +110,14 @@ pub(crate) fn try_tap() -> Result<(), String> {
 }
 
 impl DelayLine {
-    /// Returns the file descriptors of the two TAP devices, so that a caller that closes all its other descriptors can
-    /// keep these open.
+    /// Returns the file descriptors of the two TAP devices. A caller that closes file descriptors in bulk must keep
+    /// these two open.
     pub fn ends(&self) -> [BorrowedFd<'_>; 2] {
         [self.near.as_fd(), self.far.as_fd()]
     }
 
-    /// Forwards frames until one of the devices fails or is removed, then returns the error. `seed` seeds the jitter.
+    /// Forwards frames until one of the devices fails or is removed, then returns the error. `seed` is the random seed
+    /// for the jitter.
     pub fn run(mut self, delay: Delay, seed: u64) -> NetError {
         let mut random = IdSource::from_seed(seed);
         let mut waiting = BinaryHeap::<QueuedFrame>::new();

@@ -6,8 +6,8 @@ use nix::libc;
 use super::{NetError, netlink};
 use crate::plan::{ForwardTo, ForwardingEntry, Neighbor};
 
-/// The number of requests per netlink datagram. The kernel queues all acknowledgements before we read any, and the
-/// default receive buffer holds about 250.
+/// The number of requests per netlink datagram. The acknowledgements of all these requests must fit in the receive
+/// buffer at once, and the default buffer holds about 250.
 const BATCH: usize = 100;
 
 fn neighbor(index: u32, entry: &Neighbor) -> route::Neighbor {
@@ -23,8 +23,8 @@ fn neighbor(index: u32, entry: &Neighbor) -> route::Neighbor {
 
 fn forwarding(index: u32, entry: &ForwardingEntry) -> route::Neighbor {
     let (state, flags, ip) = match entry.to {
-        // Use `NUD_NOARP` (static) rather than `NUD_PERMANENT`, which in a bridge's forwarding database would mark the
-        // address as the bridge port's own.
+        // Use `NUD_NOARP`, which makes a static entry. In a bridge's forwarding database, `NUD_PERMANENT` would mean
+        // that the MAC address belongs to the bridge port itself.
         ForwardTo::Port => (libc::NUD_NOARP, libc::NTF_MASTER, None),
         ForwardTo::Remote(remote) => (libc::NUD_PERMANENT, libc::NTF_SELF, Some(remote)),
     };

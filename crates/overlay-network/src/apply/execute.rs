@@ -107,9 +107,9 @@ impl NetNamespace {
         result.map_err(netlink(what))
     }
 
-    /// Creates a VXLAN link directly in this namespace. The request is sent to the underlay namespace (the one that
-    /// carries traffic between nodes), so that the link's UDP socket is opened there. Because the link is never moved,
-    /// a crash can't leave it behind in the underlay namespace.
+    /// Creates a VXLAN link in this namespace. The request is sent through the underlay namespace (the one that carries
+    /// traffic between nodes), so that the kernel opens the link's UDP socket there. The link isn't created in the
+    /// underlay namespace and then moved, because a crash in between would leave the link behind.
     fn create_vxlan(
         &self,
         name: &str,

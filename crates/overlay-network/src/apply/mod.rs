@@ -149,8 +149,8 @@ impl NetNamespace {
         }
     }
 
-    /// Deletes a bridge and the veth interfaces attached to it. Otherwise those interfaces would linger for a while
-    /// after the namespaces at their other ends are removed.
+    /// Deletes a bridge and the veth interfaces attached to it. The veths are deleted explicitly, because the kernel
+    /// takes a while to remove them after their containers' namespaces are gone.
     pub async fn delete_bridge(&self, name: &str) -> Result<(), NetError> {
         let found = self.observe(&NetPlan::default()).await?;
         for (port, _) in found.links.iter().filter(|(_, link)| link.master.as_deref() == Some(name)) {
@@ -168,7 +168,7 @@ impl NetNamespace {
     /// Waits until `links` are operational and `addresses` accept packets.
     ///
     /// When both ends of a veth pair come up or a link gets an IPv6 address, the kernel finishes the change
-    /// asynchronously and silently drops packets until it is done. That can take a long time on a busy machine.
+    /// asynchronously. Until then it silently drops packets. On a busy machine, the change can take a long time.
     pub(crate) async fn wait_operational(&self, links: &[&str], addresses: &[Cidr]) -> Result<(), NetError> {
         for name in links {
             let is_operational = || self.socket.link(name).map(|link| link.operates);
@@ -217,9 +217,9 @@ async fn wait_until(what: &str, condition: impl Fn() -> Result<bool, netlink::Er
     Ok(())
 }
 
-/// Runs `f` in a network namespace. New sockets and `/proc/sys/net` belong to the calling thread's namespace, so `f`
-/// runs on a short-lived thread that enters the namespace. That way a failure can't leave the caller in the wrong
-/// namespace.
+/// Runs `f` in a network namespace. New sockets and `/proc/sys/net` belong to the current thread's namespace, so a
+/// thread has to enter the namespace. A short-lived thread is used for that, so that a failure can't leave the caller's
+/// thread in the wrong namespace.
 fn within<T: Send>(namespace: &File, f: impl FnOnce() -> T + Send) -> Result<T, NetError> {
     in_thread("enter network namespace", || {
         nix::sched::setns(namespace, nix::sched::CloneFlags::CLONE_NEWNET)

@@ -84,8 +84,8 @@ impl NetNamespace {
             let Some(mac) = entry.mac.map(Mac) else { continue };
             match entry.ip {
                 Some(remote) => table.insert(ForwardingEntry { mac, to: ForwardTo::Remote(remote) }),
-                // Keep only static entries. In a bridge's forwarding database, an entry marked as permanent is the
-                // bridge port's own address.
+                // Keep only static entries (`NUD_NOARP`), which are the kind that plans add. Entries marked as
+                // permanent hold the bridge ports' own MAC addresses.
                 None if entry.bridge.is_some() && entry.state == libc::NUD_NOARP => {
                     table.insert(ForwardingEntry { mac, to: ForwardTo::Port })
                 }
@@ -117,8 +117,8 @@ fn observed_link(link: &route::Link, name_of: &impl Fn(u32) -> Option<String>) -
         let route::BridgePort { hairpin, learning, flooding, isolated } = port;
         BridgePort { hairpin, learning, flooding, isolated }
     });
-    // This driver always creates VXLAN links with learning off and ARP proxying on, so ignore the VXLAN settings of any
-    // other link.
+    // This driver always creates VXLAN links with learning off and ARP proxying on. If a link is configured
+    // differently, don't report its VXLAN parameters.
     let vxlan = link.vxlan.filter(|vxlan| vxlan.proxy && !vxlan.learning);
     ObservedLink {
         index: link.index,

@@ -25,9 +25,9 @@ impl NetNamespace {
         statfs(path).is_ok_and(|found| found.filesystem_type() == NSFS_MAGIC)
     }
 
-    /// Opens the network namespace that is pinned (bind-mounted) at `path`. Creates an empty namespace and the parent
-    /// directory if needed. A new namespace is owned by the user namespace that `users` refers to, or by the caller's
-    /// user namespace if `users` is `None`.
+    /// Opens the network namespace that is pinned (bind-mounted) at `path`. If no namespace is pinned there, creates an
+    /// empty namespace and any missing parent directory. `users` is the path of the user namespace that will own the
+    /// new network namespace. `None` means the caller's user namespace.
     pub fn pinned(path: &Path, users: Option<&Path>) -> Result<Self, NetError> {
         if Self::is_pinned(path) {
             return Self::at(path);
@@ -86,9 +86,9 @@ impl NetNamespace {
     }
 }
 
-/// Creates a network namespace owned by the given user namespace. Only a single-threaded process can enter a user
-/// namespace, so a forked child creates the network namespace, and waits until the parent has opened the namespace
-/// file.
+/// Creates a network namespace owned by the given user namespace. A forked child process does the work, because only a
+/// single-threaded process can enter a user namespace. The child stays alive until the parent has opened the new
+/// network namespace.
 fn owned_by(users: &File) -> Result<File, Error> {
     let (status_read, status_write) = pipe2(OFlag::O_CLOEXEC)?;
     let (done_read, done_write) = pipe2(OFlag::O_CLOEXEC)?;

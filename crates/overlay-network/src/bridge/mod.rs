@@ -89,7 +89,7 @@ impl BridgeDriver {
 
     /// Returns the subnets used by networks or by the node itself. A new network must not overlap them.
     pub async fn occupied(&self) -> Result<Vec<Cidr>, NetError> {
-        // Put a dummy route in the plan, because `observe` only lists the existing routes if the plan contains a route.
+        // `observe` only lists the existing routes if the plan contains a route, so put a dummy route in the plan.
         let plan =
             NetPlan { routes: vec![default_route(IpAddr::V4(Ipv4Addr::UNSPECIFIED), "lo")], ..NetPlan::default() };
         let observed = self.namespace.observe(&plan).await?;
@@ -138,8 +138,8 @@ impl BridgeDriver {
 
     /// Attaches a container to the network. `pid` is any process in the container's network namespace. Idempotent.
     ///
-    /// Only one of a container's networks provides the default route, so set that separately with
-    /// [`route`](Self::route).
+    /// This doesn't set the container's default route, because only one of a container's networks provides that route.
+    /// Call [`route`](Self::route) for that network.
     pub async fn attach(
         &mut self,
         network: &str,
@@ -169,7 +169,7 @@ impl BridgeDriver {
         container_link.addresses = info.addresses.clone();
         let links = vec![LinkPlan::new("lo", LinkKind::Existing), container_link];
         // Like Docker, disable IPv6 if the endpoint has no IPv6 address. Otherwise the container would respond on an
-        // address that `docker inspect` doesn't show.
+        // automatic link-local address, which `docker inspect` doesn't show.
         let off = if info.ipv6().is_some() { "0" } else { "1" };
         let sysctls_if_present = vec![(format!("net/ipv6/conf/{interface}/disable_ipv6"), off.to_owned())];
         inside.apply(&NetPlan { links, sysctls_if_present, ..NetPlan::default() }).await?;

@@ -147,8 +147,8 @@ impl PortAllocator {
         Err(last_error)
     }
 
-    /// Starts proxying traffic to `target` from the sockets that `owner` has reserved on this port. Must be called
-    /// within a tokio runtime.
+    /// Starts proxying the traffic that arrives on `port` to `target`. `owner` must have reserved the port. Must be
+    /// called within a tokio runtime.
     pub fn forward(&self, owner: &str, protocol: PortProtocol, port: u16, target: SocketAddr) {
         for held in self.ports().held.iter_mut() {
             if held.owner != owner || held.protocol != protocol || held.address.port() != port {
@@ -227,7 +227,8 @@ fn open(protocol: PortProtocol, address: SocketAddr) -> Result<Option<OwnedFd>, 
     }
     bind(fd.as_raw_fd(), &SockaddrStorage::from(address))?;
     if protocol == PortProtocol::Tcp {
-        // With `SO_REUSEADDR`, only a listening socket prevents others from listening on the port.
+        // Start listening, because binding alone doesn't reserve the port. With `SO_REUSEADDR`, another program could
+        // still bind the port and listen on it.
         listen(&fd.as_fd(), Backlog::new(128)?)?;
     }
     Ok(Some(fd))

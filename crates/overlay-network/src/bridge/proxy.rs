@@ -1,6 +1,6 @@
-//! A userland proxy for traffic that reaches the socket that reserves a published port. That means connections over
-//! `::1`, or all traffic if there are no NAT rules. As with `docker-proxy`, the container sees the node's address
-//! instead of the client's.
+//! A userland proxy for published ports. It relays the traffic that NAT rules don't redirect to the container:
+//! connections over `::1`, or all traffic if there are no NAT rules. As with `docker-proxy`, the container sees the
+//! node's address instead of the client's.
 
 use std::collections::HashMap;
 use std::future::poll_fn;
@@ -22,7 +22,7 @@ const MAX_CONNECTIONS: usize = 256;
 /// The maximum number of clients tracked per UDP socket. Datagrams from further clients are dropped.
 const MAX_UDP_CLIENTS: usize = 256;
 
-/// How long the proxy remembers a UDP client for which no reply arrives. Docker uses the same value.
+/// How long the proxy waits for a reply to a UDP client before it forgets that client. Docker uses the same value.
 const UDP_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The maximum size of a datagram.

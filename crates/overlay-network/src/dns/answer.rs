@@ -85,7 +85,8 @@ fn parse(query: &[u8]) -> Result<Message, Answer> {
         return Err(Answer::Reply(header_only(header, ResponseCode::NotImp)));
     }
     let count = |at: usize| u16::from_be_bytes([header[at], header[at + 1]]);
-    // A query has no answer or authority records. It may have two additional records: EDNS and a signature.
+    // A valid query has one question and no answer or authority records. It may have up to two records in its
+    // additional section: EDNS and a signature.
     let shape = count(4) == 1 && count(6) == 0 && count(8) == 0 && count(10) <= 2;
     if shape
         && wire::question(query).is_some()
@@ -152,7 +153,8 @@ fn text(name: &Name) -> Option<String> {
     (!text.is_empty()).then_some(text)
 }
 
-/// Returns the address that an `in-addr.arpa` or `ip6.arpa` name stands for, if the name is a complete address.
+/// Returns the IP address that a reverse lookup name (`in-addr.arpa` or `ip6.arpa`) stands for. Returns `None` unless
+/// the name spells out a complete address.
 fn arpa_address(name: &Name) -> Option<IpAddr> {
     let network = name.parse_arpa_name().ok()?;
     (network.prefix_len() == network.max_prefix_len()).then(|| network.addr())

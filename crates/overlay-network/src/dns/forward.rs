@@ -103,8 +103,8 @@ pub(super) async fn query_udp(query: &[u8], server: SocketAddr) -> io::Result<Ve
     }
 }
 
-/// Reads one datagram. The buffer is on the stack only during the read, so an async task that is waiting for a reply
-/// holds no buffer.
+/// Reads one datagram. The read uses a temporary stack buffer, so that async tasks don't each hold a buffer while they
+/// wait for a reply.
 fn received(socket: &UdpSocket) -> io::Result<Vec<u8>> {
     let mut buffer = [0; 65_535];
     let length = socket.try_recv(&mut buffer)?;

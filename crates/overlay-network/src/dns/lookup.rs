@@ -25,11 +25,12 @@ pub enum Wanted {
     Ptr,
 }
 
-/// Queries `server` for `name`, which for [`Wanted::Ptr`] is an IP address. Returns the answers as text, in the
+/// Queries `server` for `name`. For [`Wanted::Ptr`], `name` is an IP address. Returns the answers as text, in the
 /// server's order.
 ///
-/// The list is empty if the name doesn't exist. That includes SERVFAIL, which Docker's server returns for unknown names
-/// when it has no upstream. Any other failure is returned as a message.
+/// The list is empty if the name doesn't exist. A SERVFAIL reply also gives an empty list, because Docker's server
+/// sends that reply for unknown names when it has no upstream server. Any other failure is returned as an error
+/// message.
 pub async fn lookup(server: SocketAddr, name: &str, wanted: Wanted) -> Result<Vec<String>, String> {
     let (name, kind) = match wanted {
         Wanted::A => (absolute(name)?, RecordType::A),

@@ -22,8 +22,8 @@
 //!
 //! There is no support for zone transfers, NOTIFY and UPDATE (NOTIMP), DNSSEC, caching (upstream servers cache) or SRV
 //! records for services. Queries are forwarded from the node's namespace, so a `--dns` server must be reachable from
-//! there. A container can't listen on `0.0.0.0:53`, because the server binds `127.0.0.11:53` directly. Redirecting it
-//! with NAT rules would make every packet go through conntrack.
+//! there. A container can't listen on `0.0.0.0:53`, because the server binds `127.0.0.11:53` directly. Binding another
+//! port and redirecting port 53 to it with NAT rules would make every packet go through conntrack.
 
 use std::net::SocketAddr;
 

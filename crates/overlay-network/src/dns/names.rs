@@ -8,13 +8,13 @@ use super::DnsView;
 /// A group of names and the addresses that they resolve to on one network.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct NameEntry {
-    /// The names, which are case-insensitive. A query for a name without addresses gets an empty reply instead of being
+    /// The names, which are case-insensitive. If a name has no addresses, a query for it gets an empty reply and isn't
     /// forwarded to an upstream server.
     pub names: Vec<String>,
     /// The addresses. If several entries share a name, their addresses are concatenated in order.
     pub addresses: Vec<IpAddr>,
     /// The name that a reverse (PTR) lookup of the addresses returns, without a trailing dot. Docker uses
-    /// `<name>.<network name>`. If several entries share an address, the first entry that has such a name is used.
+    /// `<name>.<network name>`. If several entries share an address, the first entry that sets this field wins.
     pub reverse: Option<String>,
 }
 
@@ -76,7 +76,8 @@ impl Names {
     /// addresses in this family, and `None` if it is unknown on the container's networks.
     pub(super) fn resolve(&self, view: &DnsView, name: &str, family: Family) -> Option<Vec<IpAddr>> {
         let mut known = false;
-        // Try `a.b.c` on any network, then `a.b` on network `c`, then `a` on network `b.c`.
+        // The name may end in a network's name. For `a.b.c`, try the name `a.b.c` on any network, then the name `a.b`
+        // on network `c`, then the name `a` on network `b.c`.
         let splits =
             name.rmatch_indices('.').filter_map(|(dot, _)| Some((name.get(..dot)?, Some(name.get(dot + 1..)?))));
         for (host, network_name) in std::iter::once((name, None)).chain(splits) {
@@ -105,8 +106,8 @@ impl Names {
         self.resolve(view, name, Family::V4).is_some()
     }
 
-    /// Returns the name for a reverse (PTR) lookup of an address, from the first of the container's networks that has a
-    /// name for it.
+    /// Returns the name for a reverse (PTR) lookup of an address. The container's networks are searched in order, and
+    /// the first match wins.
     pub(super) fn reverse(&self, view: &DnsView, address: IpAddr) -> Option<&str> {
         let tables = view.networks.iter().filter_map(|(key, _)| self.networks.get(key));
         tables.filter_map(|table| table.reverse.get(&address)).map(String::as_str).next()

@@ -46,7 +46,7 @@ pub struct DnsServers {
 struct Shared {
     names: Arc<Mutex<Names>>,
     servers: Mutex<BTreeMap<String, Server>>,
-    /// The aborted tokio tasks of stopped servers. They hold their sockets until the runtime drops them.
+    /// The aborted tokio tasks of stopped servers. Each task keeps its sockets open until the runtime drops the task.
     stopping: Mutex<Vec<(String, JoinHandle<()>)>>,
     started: AtomicUsize,
 }
@@ -97,8 +97,9 @@ impl DnsServers {
     /// Starts a container's server and brings up its loopback interface. `pid` is any process in the container's
     /// network namespace.
     ///
-    /// Any existing server for the container is stopped first. Servers exit with their daemon, so a new daemon can take
-    /// over a running container. The sockets keep the namespace alive until [`stop`](Self::stop) is called.
+    /// Any existing server for the container is stopped first. A daemon's servers exit when the daemon does, which lets
+    /// the next daemon start new servers for containers that are still running. The sockets keep the namespace alive
+    /// until [`stop`](Self::stop) is called.
     ///
     /// Must be called within the tokio runtime that will run the server.
     ///
@@ -162,8 +163,8 @@ impl Drop for Shared {
     }
 }
 
-/// Binds the UDP and TCP sockets. Must run in the container's network namespace. Connections to a previous daemon's
-/// server may linger, so this relies on the standard library setting `SO_REUSEADDR` on the TCP listener.
+/// Binds the UDP and TCP sockets. Must run in the container's network namespace. Lingering connections to a previous
+/// daemon's server don't block the TCP port, because the standard library sets `SO_REUSEADDR` on listeners.
 fn bind() -> io::Result<(std::net::UdpSocket, std::net::TcpListener)> {
     let udp = std::net::UdpSocket::bind((ADDRESS, PORT))?;
     let tcp = std::net::TcpListener::bind((ADDRESS, PORT))?;
@@ -230,8 +231,8 @@ async fn serve_tcp(listener: &TcpListener, state: &Arc<ServerState>) {
                 }
                 Ok(_) => {}
                 Err(error) => {
-                    // We are probably out of file descriptors. The connection is still pending, so back off instead of
-                    // spinning.
+                    // We are probably out of file descriptors. The connection is still pending, so `accept` would fail
+                    // again immediately. Wait before retrying.
                     tracing::warn!(%error, "failed to accept a connection to a container's DNS server");
                     tokio::time::sleep(Duration::from_millis(100)).await;
                 }

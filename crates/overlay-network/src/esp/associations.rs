@@ -20,8 +20,8 @@ use swarm_types::SecretBytes;
 
 use super::packet::{Association, KEY, RESERVED_SPIS, SALT, Window, spi_and_sequence};
 
-/// The maximum number of incoming security associations kept per peer node. A peer needs one association, plus another
-/// for each time it restarts between key rotations.
+/// The maximum number of incoming security associations (keys) kept per peer node. A peer normally needs one
+/// association, and each restart of the peer adds another until the keys are rotated.
 const MAX_INCOMING: usize = 64;
 
 /// The security associations between this node and all others.
@@ -193,8 +193,8 @@ mod tests {
 
     #[test]
     fn a_rotation_loses_no_packet_whichever_side_rotates_first() {
-        // As in the managers' key ring, the second-newest secret is used for encryption, and the newest secret isn't
-        // used yet.
+        // Order the secrets as the managers do: the second-newest secret comes first and is used for encryption. The
+        // newest secret isn't used for encryption yet.
         let (before, after) = ([2, 3, 1], [3, 4, 2]);
         let (mut one, mut two) = (node(1, &before), node(2, &before));
         let early = seal(&mut one, 2);

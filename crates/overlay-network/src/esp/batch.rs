@@ -14,8 +14,8 @@ const MAX_BATCH: usize = 64;
 /// The maximum size of a packet.
 const MAX_PACKET: usize = 65536;
 
-/// The distance in bytes between the packet slots of the receive buffer. It isn't a power of two, because that would
-/// map all slots to the same few CPU cache sets.
+/// The distance in bytes between the packet slots of the receive buffer. A power of two is avoided, because the slots
+/// would then all compete for the same few sets in the CPU cache.
 const SLOT: usize = MAX_PACKET + 2048 + 64;
 
 /// Builds the `mmsghdr` for one packet from its buffer and peer address.
@@ -128,7 +128,8 @@ impl ReceiveBatch {
         let (name, length) = (self.names.get(number)?, self.messages.get(number)?.msg_len as usize);
         let from = match libc::c_int::from(name.sin6_family) {
             libc::AF_INET6 => IpAddr::from(Ipv6Addr::from(name.sin6_addr.s6_addr)),
-            // The address in `sockaddr_in` is at the same offset as `sin6_flowinfo` in `sockaddr_in6`.
+            // For an IPv4 sender, the kernel wrote a `sockaddr_in` into this `sockaddr_in6`. The IPv4 address then sits
+            // at the offset of `sin6_flowinfo`.
             _ => IpAddr::from(name.sin6_flowinfo.to_ne_bytes()),
         };
         let slot = self.bytes.chunks_exact_mut(SLOT).nth(number)?;

@@ -1,5 +1,5 @@
-//! Strips the outer IP header of a VXLAN packet before encryption, and rebuilds it after decryption. ESP transport mode
-//! preserves everything else, so only the addresses and the length matter.
+//! Strips the outer IP header of a VXLAN packet before encryption, and rebuilds the header after decryption. Rebuilding
+//! it takes only the two addresses and the length, because ESP transport mode carries the rest of the packet unchanged.
 
 use std::net::IpAddr;
 use std::ops::Range;

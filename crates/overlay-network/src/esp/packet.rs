@@ -57,8 +57,8 @@ impl Association {
     /// Encrypts the payload in `buffer` in place, and returns the packet's position. Returns `None` unless there are
     /// [`HEADER_SIZE`] bytes of room before the payload and [`MAX_TRAILER_SIZE`] after it.
     ///
-    /// Never reuse an `iv` within an association. An attacker who sees two such packets could decrypt both and forge
-    /// others.
+    /// Never reuse an `iv` within an association. An attacker who sees two packets with the same `iv` could decrypt
+    /// both and forge other packets.
     pub fn seal(
         &self,
         sequence: u32,

@@ -1,10 +1,10 @@
-//! TCP segmentation and coalescing (GSO and GRO) in userspace. The kernel passes up to 64 KiB of a TCP stream as one
-//! VXLAN packet, in both directions. This module splits such packets to fit the MTU, and merges received segments
-//! again. It does no I/O.
+//! TCP segmentation and coalescing (GSO and GRO) in userspace. The kernel sends and accepts VXLAN packets that hold up
+//! to 64 KiB of a TCP stream. This module splits such packets to fit the MTU, and merges received segments again. It
+//! does no I/O.
 //!
-//! Only headers are rewritten. ESP authenticates every byte in transit, so inner checksums are left for the receiving
-//! kernel to complete if it needs them. The outer UDP checksum isn't computed either; its field records which inner
-//! checksum is pending.
+//! Only headers are rewritten. Checksums aren't needed in transit, because ESP authenticates every byte. The receiving
+//! kernel computes the inner checksums if it needs them. The outer UDP checksum isn't computed either, and its field is
+//! reused to say which inner checksum is still missing.
 //!
 //! All offsets are relative to the outer UDP header: `UDP (8) | VXLAN (8) | Ethernet (14) | IP | TCP | payload`.
 
@@ -52,8 +52,8 @@ fn put(bytes: &mut [u8], at: usize, number: u16) {
 /// The checksum and segmentation work that the kernel has left undone (offloaded) for a datagram.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
 pub(super) struct Offload {
-    /// A checksum that has yet to be computed: the offset of the data that it covers, and the offset of the checksum
-    /// field within that data.
+    /// The location of a checksum that hasn't been computed yet, as (offset of the data to checksum, offset of the
+    /// checksum field within that data).
     pub sum: Option<(usize, usize)>,
     /// The TCP payload size per segment, or 0 if the datagram needs no segmentation.
     pub segment: usize,
@@ -70,8 +70,8 @@ impl Offload {
         Some(Self { sum, segment: if *vnet_header.get(1)? == 0 { 0 } else { word(4)? } })
     }
 
-    /// Builds the virtio-net header for a datagram that begins at offset `start` in its packet. `more` is added to the
-    /// offset that is reported for the outer UDP header, as some kernel versions require.
+    /// Builds the virtio-net header for a datagram that begins at offset `start` in its packet. The header includes the
+    /// offset of the outer UDP header. `more` is a correction to that offset, which some kernel versions require.
     pub fn vnet_header(self, start: usize, more: usize, datagram: &[u8]) -> [u8; VNET_HEADER_SIZE] {
         let mut vnet_header = [0; VNET_HEADER_SIZE];
         let mut word = |at: usize, value: usize| vnet_header[at..at + 2].copy_from_slice(&(value as u16).to_ne_bytes());
@@ -164,8 +164,8 @@ fn update_checksum(sum: u16, old: u16, new: u16) -> u16 {
 /// one.
 pub(super) fn split(datagram: &mut [u8], offload: Offload, mut each: impl FnMut(u8, &[u8], &[u8])) {
     let Some((at, offset)) = offload.sum else { return each(UDP, datagram, &[]) };
-    // An offset of 0 means that the pending checksum is the outer UDP checksum. It can be omitted, because ESP
-    // authenticates the packet.
+    // If `at` is 0, the only checksum left to compute is the outer UDP checksum. That checksum can be omitted, because
+    // ESP authenticates the packet.
     let missing = if at == 0 { Some(0) } else { u16::try_from(at << 6 | offset & 63).ok() };
     let Some(missing) = missing else { return };
     put(datagram, UDP_CHECKSUM, missing);
@@ -200,8 +200,8 @@ pub(super) struct Coalescer {
     length: usize,
     from: Option<IpAddr>,
     offload: Offload,
-    /// The header layout, the header fields that the next segment must match, and the next TCP sequence number. `None`
-    /// if no more segments can be appended.
+    /// What a segment must match to be appended to the pending datagram: the header layout, the shared header fields,
+    /// and the next TCP sequence number. `None` if no more segments can be appended.
     open: Option<(Headers, Vec<u8>, u32)>,
     /// Whether the kernel accepts coalesced packets.
     enabled: bool,

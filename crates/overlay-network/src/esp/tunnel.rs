@@ -1,10 +1,10 @@
-//! The isolated network namespace in which encrypted networks send their plaintext VXLAN packets. The only way out of
-//! it is a TUN device that leads to a thread in the daemon. That thread exchanges ESP packets with other nodes, and
+//! The isolated network namespace in which encrypted networks send their plaintext VXLAN packets. The namespace's only
+//! exit is a TUN device that leads to a thread in the daemon. That thread exchanges ESP packets with other nodes, and
 //! serves all of the node's encrypted networks.
 //!
 //! With this design, no failure can leak plaintext, and a plaintext packet sent to the node's own VXLAN port doesn't
-//! reach an encrypted network. The namespace is pinned (bind-mounted), so it outlives the daemon, but encrypted traffic
-//! between nodes is lost while no daemon runs.
+//! reach an encrypted network. The namespace is pinned (bind-mounted), so it outlives the daemon. The thread doesn't,
+//! so encrypted traffic between nodes is lost while no daemon runs.
 
 use std::fs::File;
 use std::net::{IpAddr, SocketAddr, UdpSocket};
@@ -28,7 +28,7 @@ use crate::plan::{LinkKind, LinkPlan, NetPlan, RoutePlan};
 /// The name of the file at which the namespace is pinned (bind-mounted). It is in the same directory as the files of
 /// the overlay namespaces.
 pub const PIN: &str = "ipsec";
-/// The TUN device's MTU. It is the maximum, so that only the containers' MTU limits packet sizes.
+/// The TUN device's MTU. This is the largest possible value, so that only the containers' MTU limits packet sizes.
 const DEVICE_MTU: u32 = 65535;
 /// The size of the socket's receive buffer, which holds packets while the thread is busy.
 const RECEIVE_BUFFER_SIZE: usize = 4 << 20;
@@ -80,8 +80,8 @@ impl EspTunnel {
         node: &NetNamespace,
         secrets: Vec<SecretBytes>,
     ) -> Result<Self, NetError> {
-        // Make the daemon's user namespace the owner of this network namespace. The node's root user is allowed to
-        // enter the overlay networks' namespaces, but must be kept out of this namespace.
+        // The node's root user may enter the overlay networks' namespaces, but must be kept out of the encryption
+        // namespace. So pass `None`, which makes the daemon's own user namespace the owner.
         let namespace = Arc::new(NetNamespace::pinned(pin, None)?);
         let tun = namespace.within(|| program::open(DEVICE, netlink::tun))?.map_err(unsupported)?;
         let socket = node.within(|| esp_socket(local))?.map_err(io(format!("open a socket for ESP at {local}")))?;
@@ -162,8 +162,8 @@ fn esp_socket(local: IpAddr) -> std::io::Result<UdpSocket> {
         libc::setsockopt(file.as_raw_fd(), level, option, (&raw const never).cast(), size_of_val(&never) as u32)
     };
     Errno::result(set)?;
-    // Forcing the receive buffer size requires privileges. Without them, accept the largest size that the system
-    // allows.
+    // Exceeding the system's limit on the receive buffer size requires privileges. If that fails, use the largest size
+    // that the system allows.
     let _ = setsockopt(&file, sockopt::RcvBufForce, &RECEIVE_BUFFER_SIZE)
         .or_else(|_| setsockopt(&file, sockopt::RcvBuf, &RECEIVE_BUFFER_SIZE));
     nix::sys::socket::bind(file.as_raw_fd(), &nix::sys::socket::SockaddrStorage::from(SocketAddr::new(local, 0)))?;

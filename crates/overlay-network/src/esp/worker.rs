@@ -27,9 +27,11 @@ const MAX_PACKET: usize = VNET_HEADER_SIZE + 65535;
 /// The maximum number of packets to read from the TUN device before servicing the ESP socket.
 const BATCH_SIZE: usize = 16;
 
-/// The corrections to try for the UDP header offset in the virtio-net header of a coalesced packet. Linux 6.17 and some
-/// later versions expect the offset to include a 14-byte Ethernet header, although TUN devices have no such header.
-/// Versions after those expect the true offset.
+/// The corrections to try when a coalesced packet is written to the TUN device. Each is added to the UDP header offset
+/// in the packet's virtio-net header.
+///
+/// Linux 6.17 and some later versions expect that offset to include a 14-byte Ethernet header, although TUN devices
+/// have no Ethernet header. Newer versions expect the true offset.
 const OFFSETS: [usize; 2] = [0, 14];
 
 /// The state of the worker thread.
@@ -104,7 +106,7 @@ impl Worker {
                     self.flush()?;
                 }
                 Err(error) if error.kind() == ErrorKind::WouldBlock => {}
-                // This is an ICMP error about an earlier packet.
+                // The socket is reporting an ICMP error about a packet that we sent earlier, so just log the error.
                 Err(error) => tracing::debug!(%error, "failed to receive ESP packets"),
             }
         }
@@ -175,8 +177,8 @@ impl Worker {
             }
             self.offsets = &self.offsets[1..];
         }
-        // The kernel rejected the packet with every entry of `OFFSETS`. Drop the packet, which TCP will retransmit, and
-        // stop coalescing.
+        // The kernel rejected the coalesced packet with every correction in `OFFSETS`, so stop coalescing. The packet
+        // is dropped, and TCP will retransmit its data.
         self.offsets = &OFFSETS[..1];
         self.coalescer.stop_coalescing();
         Ok(())

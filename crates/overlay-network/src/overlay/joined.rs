@@ -24,11 +24,11 @@ pub(super) struct Joined {
     /// The network namespace that each endpoint's container had when it was attached. Used to detect that a container
     /// has exited and its PID has been reused.
     inside: BTreeMap<String, NamespaceId>,
-    /// The load balancer backends that may have open connections: those that receive new connections, and those that no
-    /// longer do but still exist.
+    /// The load balancer backends that may have open connections. This includes backends that have been taken out of
+    /// the load balancer but still exist.
     backends: BTreeSet<IpAddr>,
-    /// The firewall rules that are loaded in the kernel. `None` if the conntrack table may still hold entries that
-    /// contradict the loaded rules.
+    /// The firewall rules that are loaded in the kernel. This is `None` until the conntrack entries that contradict
+    /// those rules have been deleted.
     applied: Option<OverlayRules>,
 }
 
@@ -60,11 +60,11 @@ impl Joined {
         self.execute_plan(plan, &observed).await
     }
 
-    /// Like [`Self::settle`], but skips the sysctls. Used to update the neighbour and forwarding tables and the
-    /// addresses.
+    /// Like [`Self::settle`], but skips the sysctls. Use it to update the addresses and the neighbour and forwarding
+    /// tables.
     ///
-    /// Reading sysctls needs a new thread. On a busy machine, starting that thread would delay traffic to a newly
-    /// started container. [`Self::settle`] handles the sysctls, and runs first whenever the network's configuration
+    /// Reading sysctls needs a new thread, and on a busy machine, starting that thread would delay traffic to a new
+    /// container. Skipping the sysctls is safe, because [`Self::settle`] sets them whenever the network's configuration
     /// changes.
     pub async fn settle_tables(&self, config: &OverlayConfig) -> Result<(), NetError> {
         let plan = self.desired.tables(config.underlay());
@@ -83,8 +83,8 @@ impl Joined {
         self.namespace.execute_all(&diff(observed, &plan), &self.underlay).await.map_err(self.context())
     }
 
-    /// Repairs what [`Self::settle`] leaves out: the firewall rules, and veth pairs that are missing or have no
-    /// carrier.
+    /// Repairs the parts of the network that [`Self::settle`] doesn't: it reloads the firewall rules, and restores veth
+    /// pairs that are missing or have no carrier.
     pub async fn repair(&mut self, config: &OverlayConfig, node: &NetNamespace) -> Result<(), NetError> {
         self.apply_rules().await?;
         if self.desired.ingress.is_some() {

@@ -27,7 +27,8 @@ use joined::Joined;
 
 pub use crate::plan::overlay::{IngressLink, OverlayNetwork, OverlayPort, RemotePort, Subnet};
 
-/// How long to wait for a VXLAN ID to become free. The kernel destroys namespaces asynchronously.
+/// How long to wait for a VXLAN ID to become free. The ID stays in use for a while after its namespace is removed,
+/// because the kernel destroys namespaces asynchronously.
 const VNI_RELEASE_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// The driver for a node's overlay networks. Use one instance per node.
@@ -167,8 +168,8 @@ impl OverlayDriver {
     /// Replaces the network's services. Their virtual IPs are assigned to the bridge, and connections to those IPs are
     /// load-balanced.
     ///
-    /// If a former backend is no longer an endpoint of the network, its connections are reset on their next packet, so
-    /// call [`set_peers`](Self::set_peers) first.
+    /// Call [`set_peers`](Self::set_peers) first, because this method uses the peers to decide which former backends no
+    /// longer exist. Connections to those backends are reset on their next packet.
     pub async fn set_services(&mut self, network: &str, services: &[VirtualService]) -> Result<(), NetError> {
         let (joined, config, _) = self.joined(network)?;
         joined.desired.services = Some(services.to_vec());

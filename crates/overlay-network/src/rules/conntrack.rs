@@ -73,8 +73,8 @@ impl Flow {
             let kept = targets.any(|target| target == self.translated) || mesh.any(|to| (*to, port) == self.translated);
             !kept && ours(self.translated.0)
         } else {
-            // An untranslated flow to a published port began before the port was published, so it is stale. Flows that
-            // the node only routes to a container's own address are kept.
+            // If a flow to a published port has no NAT, it began before the port was published, so it is stale. The
+            // exception is a flow that is addressed directly to a container, which never needs NAT.
             let published = targets.next().is_some() || mesh.next().is_some();
             published && !ours(original)
         }
@@ -131,8 +131,8 @@ impl NetNamespace {
 
     /// Lists the open connections in the address families of `addresses`.
     ///
-    /// Closed connections are skipped. The client of a closed connection may reuse its port before we delete the entry,
-    /// and we would then delete the entry of the client's new connection.
+    /// Closed connections are skipped, because deleting their entries isn't safe. If the client reused its port in the
+    /// meantime, we would delete the entry of the client's new connection.
     fn open_connections(&self, addresses: impl Iterator<Item = IpAddr>) -> Result<Vec<Connection>, NetError> {
         let families: BTreeSet<Family> = addresses.map(Family::of).collect();
         let mut open = Vec::new();

@@ -1,14 +1,14 @@
 //! Loads nftables tables into the kernel over netlink.
 //!
 //! Tables are created, deleted and replaced as a whole, in transactions. A table's comment holds a digest of its
-//! contents, so a restarted daemon can tell whether it is up to date.
+//! contents, so a restarted daemon can tell whether the table is up to date.
 //!
 //! # Why a replacement takes three transactions
 //!
 //! Deleting and recreating a table in one transaction is atomic for the ruleset, but not for a packet in flight. The
-//! packet traverses the new chain first, whose rules aren't active yet. If the commit happens right then, it goes on to
-//! the old chain, whose rules are no longer active. In a test that replaced tables continuously, 1 in 50,000
-//! connections to a virtual IP was refused.
+//! packet first traverses the new chain, whose rules aren't active yet. If the transaction commits at that moment, the
+//! packet continues to the old chain, whose rules are no longer active. So neither set of rules applies to the packet.
+//! In a test that replaced tables continuously, 1 in 50,000 connections to a virtual IP was refused.
 //!
 //! So we create the new table under a temporary name, then replace the real table, and finally delete the temporary
 //! one. During each transaction, one complete table stays unchanged.
@@ -60,8 +60,8 @@ impl NetNamespace {
     pub async fn apply_node_rules(&self, rules: &NodeRules) -> Result<bool, NetError> {
         self.set_sysctls(&node_settings(rules))?;
         // Listing conntrack entries takes milliseconds, and is only needed if the old or the new rules publish UDP
-        // ports. Record in the table's comment whether its rules do, so that the listing can be skipped when possible,
-        // such as at boot.
+        // ports. Note in the table's comment whether the new rules publish any, so that the next call can tell. The
+        // listing can then often be skipped, such as at boot.
         let note = if rules.has_udp_ports() { UDP } else { "" };
         let Some(former) = self.replace(NODE_TABLE, node_table(rules).as_ref(), note).await? else {
             return Ok(false);

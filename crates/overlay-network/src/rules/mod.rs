@@ -2,11 +2,13 @@
 //!
 //! We own three tables and never touch any others: `swarmlab` in an overlay's namespace ([`OverlayRules`]), `swarmlab`
 //! in the node's namespace ([`NodeRules`]), and `swarmlab-fault` in the node's namespace ([`FaultRule`]). Each is
-//! replaced as a whole. A temporary table whose name ends in `-next` ensures that no packet misses the rules meanwhile.
+//! replaced as a whole. During a replacement, a temporary table whose name ends in `-next` ensures that no packet
+//! bypasses the rules.
 //!
-//! A load-balanced packet costs a measured 2 microseconds of CPU time. Half is conntrack and NAT, and half is routing
-//! through the namespace instead of bridging. The rules themselves only see a connection's first packet and add no
-//! measurable cost. Replacing 100 services with ten backends each takes 5 ms in the kernel.
+//! In our measurements, load balancing costs 2 microseconds of CPU time per packet. Half of that time goes to conntrack
+//! and NAT, and half to routing the packet through the namespace instead of bridging it. The rules themselves only see
+//! a connection's first packet and add no measurable cost. Replacing 100 services with ten backends each takes 5 ms in
+//! the kernel.
 //!
 //! `network-plan` defines the rules and their tables. This module loads the tables into the kernel and reads them back.
 

@@ -109,8 +109,8 @@ fn port(protocol: Protocol, next: &[Expression]) -> (Match, usize) {
     (Match::Transport([protocol].into()), 2)
 }
 
-/// Parses a condition that matches a subnet. The check for IPv4 or IPv6 before it is optional, because tables for a
-/// single IP version omit that check.
+/// Parses a condition that matches a subnet. The condition may start with a check for IPv4 or IPv6. Tables for a single
+/// IP version omit that check.
 fn network(rest: &[Expression]) -> Option<(Match, usize)> {
     let start = if family(rest).is_some() { 2 } else { 0 };
     let (load, rest) = rest.get(start..)?.split_first()?;

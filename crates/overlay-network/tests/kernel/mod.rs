@@ -22,8 +22,8 @@ const ORDINARY_USER: u32 = 65534;
 /// How long a test waits for an expected result. It is generous because the machine may be busy.
 const TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Runs `inside` in new namespaces as an unprivileged user. If the caller is the root user, runs it a second time as
-/// root. The two runs are parallel, because they mostly wait for the kernel to release links and namespaces.
+/// Runs `inside` in new namespaces as an unprivileged user. If the caller is root, `inside` also runs a second time as
+/// root. The two runs are parallel to save time, since they mostly wait for the kernel to release links and namespaces.
 pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     if run_if_child(inside) {
         return;
@@ -96,8 +96,8 @@ fn reexec(test: &str, ordinary: bool) -> Result<(), String> {
                 check(libc::setgroups(0, std::ptr::null()))?;
                 check(libc::setresgid(gid, gid, gid))?;
                 check(libc::setresuid(uid, uid, uid))?;
-                // Changing the UID clears the process's dumpable flag, and the root user then owns `/proc/self`. Set
-                // the flag again to regain access.
+                // Changing the UID clears the process's dumpable flag, which makes `/proc/self` belong to root. Set the
+                // flag again, so that the process can access its own `/proc/self` files.
                 check(libc::prctl(libc::PR_SET_DUMPABLE, 1, 0, 0, 0))?;
             }
             check(libc::unshare(libc::CLONE_NEWUSER | libc::CLONE_NEWNET | libc::CLONE_NEWNS))?;

@@ -88,8 +88,8 @@ impl Node {
     }
 }
 
-/// Identifies a test container by the number of its node and its own number. Container N has the addresses 10.0.1.N and
-/// fd00:1::N.
+/// Identifies a test container by its node's number and the container's own number. Container N has the addresses
+/// 10.0.1.N and fd00:1::N.
 pub struct Place {
     pub number: u8,
     pub node: u8,

@@ -149,7 +149,8 @@ fn tcp_to_a_removed_container_is_reset_after_a_conntrack_flush() {
             net.balancer.overlay(&rules(vec![service(0, &[1])]));
             let mut connection = net.containers[0].connect(target(v4, 0)).unwrap();
             assert!(connection.echoes().unwrap());
-            // Closed connections must not be counted or deleted, because a new connection may reuse their port.
+            // Open and close a connection. Flushing must not count or delete its conntrack entry, because a new
+            // connection may reuse the port.
             net.containers[0].ask(target(v4, 0)).unwrap();
             net.balancer.overlay(&rules(vec![service(0, &[2])]));
             assert!(connection.echoes().unwrap());

@@ -1,5 +1,5 @@
-//! Checks that `nft list` prints the same output for a table that we load over netlink as for the same table loaded
-//! from text by `nft`.
+//! Loads each table in two ways, over netlink with our code and from text with `nft`, and checks that `nft list` prints
+//! the same output for both.
 
 use std::collections::BTreeSet;
 

@@ -21,7 +21,7 @@ pub struct Node {
     pub outside: Net,
 }
 
-/// Each bridge's name and the number `N` of its subnets, `172.N.0.0/16` and `fdN::/64`.
+/// Each bridge's name and a number `N`. The bridge's subnets are `172.N.0.0/16` and `fdN::/64`.
 const BRIDGES: [(&str, u16); 3] = [("docker0", 17), ("br-0123456789ab", 19), ("br-ba9876543210", 20)];
 /// The port of the test server on the node itself.
 pub const NODE_PORT: u16 = 7;

@@ -129,8 +129,8 @@ impl Reconciler<'_> {
                 desired::mac(&hosts).ok_or_else(|| Stop::Invalid(format!("{} has no address", local.container)))?;
             let (endpoint, interface) = (local.container.clone(), format!("eth{number}"));
             self.attach(*network, &OverlayPort { endpoint, pid, interface, addresses: addresses.clone(), mac })?;
-            // Record the attachment immediately. Attaching to the next network may fail, and the container must still
-            // be detached from this network later.
+            // Record this attachment now, so that the container is detached from this network later even if attaching
+            // it to the next network fails.
             let joined = self.daemon.joined.entry(local.container.clone()).or_default();
             if joined.len() == number {
                 joined.push(*network);
@@ -151,7 +151,8 @@ impl Reconciler<'_> {
         let view = (self.inputs.view)(id);
         let (peers, services) = (desired::peers(&view), desired::services(&view));
         let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
-        // `ensure` has just applied the previous desired state, so apply the new state only where it differs.
+        // `ensure` has just applied the previous peers and services, so the new peers and services only need applying
+        // if they have changed.
         if desired.peers.replace(peers) != desired.peers {
             self.apply_tables(id)?;
         }
@@ -280,8 +281,8 @@ impl Reconciler<'_> {
         Ok(())
     }
 
-    /// Removes the namespaces of networks that this node no longer uses. They are left behind when a daemon crashes
-    /// before cleaning up.
+    /// Removes the namespaces of networks that this node no longer uses. Such namespaces are left behind when a daemon
+    /// crashes before cleaning up.
     fn retain(&mut self) -> Result<(), Stop> {
         let kept = |id: &NetworkId| {
             self.daemon.desired.contains_key(id)

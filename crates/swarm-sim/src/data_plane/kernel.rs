@@ -44,8 +44,8 @@ pub(crate) enum StepError {
 }
 
 impl Kernel {
-    /// Updates the set of running containers, which changes even while the daemon is down. A container's veth pairs
-    /// disappear when it exits.
+    /// Updates the set of running containers. Containers can start and exit even while the daemon is down. When a
+    /// container exits, its veth pairs disappear.
     pub fn run(&mut self, running: &BTreeSet<String>) {
         let ended: Vec<u32> =
             self.containers.iter().filter(|(_, one)| !running.contains(&one.container)).map(|(pid, _)| *pid).collect();
@@ -143,8 +143,8 @@ impl Overlay {
         }
     }
 
-    /// Returns the container and interface that are connected to a bridge port, provided that the link is up and the
-    /// interface has the given MAC address.
+    /// Returns the container and interface at the other end of a bridge port. Returns `None` unless both ends are up
+    /// and the interface has the given MAC address.
     pub fn behind<'a>(&self, kernel: &'a Kernel, port: &str, mac: Mac) -> Option<(&'a ContainerNamespace, &str)> {
         let (pid, interface) = self.veths.get(port)?;
         let inside = kernel.containers.get(pid)?;

@@ -32,8 +32,8 @@ const PORT: u16 = 4789;
 const STARTUP_HOLD: Duration = Duration::from_secs(2);
 /// How often the daemon compares the kernel with the desired state, as on a real node.
 const AUDIT_INTERVAL: Duration = Duration::from_secs(30);
-/// On average, the daemon crashes in one of every `CRASH_ONE_IN` reconciliation passes, and a manual change to the
-/// kernel is simulated in one of every `DRIFT_ONE_IN` periodic checks.
+/// The average fault rates. The daemon crashes once per `CRASH_ONE_IN` reconciliation passes. A manual change to the
+/// kernel is simulated once per `DRIFT_ONE_IN` periodic checks.
 const CRASH_ONE_IN: u64 = 6;
 const DRIFT_ONE_IN: u64 = 12;
 /// When a crash is injected, the daemon executes fewer than this many steps before it crashes.
@@ -50,13 +50,13 @@ pub(crate) struct Plane {
     boots: u64,
     since: Timestamp,
     audited: Timestamp,
-    /// The values of the change counters of the daemon's inputs at the last reconciliation pass, used to detect whether
-    /// the inputs have changed.
+    /// Each of the daemon's inputs has a counter that increases when the input changes. These are the counters' values
+    /// at the last reconciliation pass.
     seen: Option<(u64, u64, u64)>,
-    /// The networks that were unavailable in the last pass.
+    /// The networks that couldn't be set up in the last reconciliation pass and must be retried.
     retry: BTreeSet<NetworkId>,
-    /// The networks whose kernel state was modified by a simulated manual change since the daemon last compared the
-    /// kernel with the desired state.
+    /// The networks that have had a simulated manual change since the daemon last compared the kernel with the desired
+    /// state.
     drifted: BTreeSet<NetworkId>,
     /// Whether the daemon has applied all of the host's current network information to the kernel.
     pub reconciled: bool,
@@ -169,8 +169,8 @@ impl Plane {
             self.daemon = Daemon::default();
         }
         let retry = self.work(&inputs, None, injector, |work| match work.reconcile(on_hold, audit) {
-            // Retry the unavailable networks now, because a resource that they were waiting for may have been released
-            // during the reconciliation pass.
+            // Retry the networks that couldn't be set up. The reconciliation pass may have released a resource that
+            // they were waiting for.
             Ok(retry) if !retry.is_empty() => work.reconcile(on_hold, audit),
             other => other,
         });
@@ -189,9 +189,9 @@ impl Plane {
         if audit {
             self.audited = now;
         }
-        // Reconciling a network undoes all manual changes to it. As on a real node, a network isn't reconciled if it is
-        // no longer assigned and only exists until its last container stops (see "Differences" in
-        // docs/compatibility.md).
+        // The networks that are assigned to this host have been reconciled, which undid any manual changes to them. An
+        // unassigned network lingers until its last container stops, and keeps its manual changes. Real nodes behave
+        // the same way (see "Differences" in docs/compatibility.md).
         self.drifted.retain(|network| !host.facts.networks.contains_key(network));
         Ok(())
     }

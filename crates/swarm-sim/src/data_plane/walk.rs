@@ -29,8 +29,8 @@ pub(crate) enum Arrival {
 }
 
 impl Plane {
-    /// Returns whether the kernel should match the host's view of the network. It should if the daemon has reconciled
-    /// the network and no manual change has been injected since.
+    /// Returns whether the kernel is expected to match the host's view of the network. That is the case if the daemon
+    /// has reconciled the network and no manual change has been injected since.
     pub fn is_steady(&self, network: NetworkId) -> bool {
         self.reconciled && !self.retry.contains(&network) && !self.drifted.contains(&network)
     }
@@ -74,14 +74,14 @@ impl Plane {
                 let of = |one: &ServiceView| one.backends.iter().filter(of_family).copied().collect::<Vec<_>>();
                 let claimants = claims.get(vip).map(Vec::as_slice).unwrap_or_default();
                 match claimants.iter().find(|one| of(one) == *found) {
-                    // Several services claim this virtual IP, because tasks of its previous owner still advertise it.
-                    // The kernel may use the backends of any of these services.
+                    // Several services claim this virtual IP, because the IP was reassigned while tasks of the old
+                    // service still advertise it. The kernel may use the backends of any of these services.
                     Some(_) if claimants.len() > 1 => backends.extend(of(service)),
                     _ => backends.extend(found),
                 }
             }
-            // If the service has no virtual IP in one IP family (IPv4 or IPv6), the kernel has no load balancing rules
-            // for that family, so take that family's backends from `view`.
+            // The kernel only knows a service's IPv6 backends if the service has an IPv6 virtual IP, and likewise for
+            // IPv4. Take the backends that the kernel can't know from `view`.
             let of_another = |one: &&IpAddr| !service.virtual_ips.iter().any(|vip| vip.is_ipv4() == one.is_ipv4());
             backends.extend(service.backends.iter().filter(of_another).copied());
             services.push(ServiceView { backends: backends.into_iter().collect(), ..service.clone() });
@@ -124,8 +124,8 @@ impl Planes {
         if !namespace.is_up(BRIDGE) {
             return dropped("the bridge is down");
         }
-        // ARP requests are answered by the bridge, by local containers, and by the VXLAN device for its neighbour
-        // entries.
+        // Find out who answers the ARP request for the destination: the bridge, a local container, or the VXLAN link
+        // (which answers from its neighbour table).
         if namespace.addresses_of(BRIDGE).iter().any(|cidr| cidr.address == to) {
             return Arrival::At { host: from, network, container: None };
         }
@@ -194,8 +194,9 @@ impl Planes {
 
     /// Traces a packet from every host to every endpoint that the host should be able to reach.
     ///
-    /// `in_sync` says whether one host must know all of another host's endpoints. Endpoints younger than `grace` are
-    /// skipped because they may not have propagated yet. Endpoints whose address has two owners are skipped too.
+    /// `in_sync(a, b)` says whether host `a` is expected to know all endpoints of host `b`. Endpoints that were
+    /// published less than `grace` ago are skipped, because gossip may not have spread them yet. Endpoints whose
+    /// address has two owners are skipped too.
     pub fn check_paths(
         &self,
         gossip_sim: &GossipSim,

@@ -1,5 +1,5 @@
-//! The last phase of a run: one host goes down after the swarm has converged. The managers must mark it as down within
-//! Docker's timeouts and reschedule its tasks. Then the host comes back.
+//! The last phase of a run: one host goes down after the swarm has converged. The managers must mark the host's node as
+//! down within Docker's timeouts and reschedule the node's tasks. Then the host comes back.
 
 use std::time::Duration;
 
@@ -20,7 +20,8 @@ const RESCHEDULE_TIMEOUT: Duration = Duration::from_secs(60);
 /// The time limit for a returning host to resume its role and remove its old tasks.
 const RETURN_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// Takes one host down and brings it back. That host is a manager only if the remaining managers still have a quorum.
+/// Takes one host down and brings it back. A manager is only chosen if the remaining managers would still have a
+/// quorum.
 pub(crate) fn take_one_host_down(world: &mut World<'_>) -> Result<(), String> {
     let leader = world.leader().ok_or("there is no leader")?;
     let members = world.hosts[leader].manager.as_ref().map_or(0, |manager| manager.members().len());

@@ -25,14 +25,14 @@ const RETURN_DELAY: Duration = Duration::from_secs(10);
 /// The interval at which the operator checks the node list.
 const POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// After a restore, the time that reconnected nodes have to stop tasks that the managers don't know about. Lost nodes
-/// must also be dropped within this time.
+/// The time that the swarm has to clean up after a restore. Within this time, reconnected nodes must stop the tasks
+/// that the restored managers don't know about, and lost nodes must be dropped.
 const CATCH_UP_TIME: Duration = Duration::from_secs(60);
 
 /// Tracks the period after a restore in which duplicate addresses are tolerated.
 ///
 /// Restored managers don't know which addresses were allocated after their state was saved, and may allocate such an
-/// address again. That is unavoidable while the address's first owner is unreachable, but the duplicate must disappear
+/// address again. The duplicate is unavoidable while the address's first owner is unreachable, but it must disappear
 /// soon after every node has reconnected.
 #[derive(Default)]
 pub(crate) struct Recovery {
@@ -109,8 +109,8 @@ fn start_single_manager(
     version: Version,
 ) -> Result<(), String> {
     let (now, addr) = (world.clock(host), world.hosts[host].manager_addr());
-    // Give the new manager process a new random seed. With the old seed, it would assign the Raft IDs of former members
-    // to new members.
+    // Give the new manager process a new random seed. With the old seed, the manager would generate the same Raft IDs
+    // again, and new members would get the IDs of former members.
     let config = ManagerConfig { seed: world.random.next_u64(), ..config };
     // This stands in for the cluster spec that `docker swarm init` builds from its flags.
     let spec = new_cluster().spec;

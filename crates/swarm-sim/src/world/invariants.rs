@@ -89,7 +89,7 @@ impl Checker {
     }
 }
 
-/// When an agent writes a task to disk, checks that the task is assigned to a node.
+/// Checks that a task is assigned to a node. Called when an agent writes the task to disk.
 pub(crate) fn check_assigned(host: usize, task: &Task) -> Result<(), String> {
     match task.node_id {
         Some(_) => Ok(()),

@@ -1,8 +1,8 @@
 //! Simulates autolock: the operator enables it, rotates the unlock key and disables it. With autolock enabled, a
-//! manager that stops stays down until the operator enters the unlock key for its disk.
+//! manager that stops stays down until the operator enters the unlock key for that manager's disk.
 //!
-//! That key is the newest key that the manager had seen, which may not be the swarm's current key. Disk encryption is
-//! implemented in `swarm-node` and not modelled here.
+//! The disk is locked with the newest key that the manager saw before it stopped, which may not be the swarm's current
+//! key. Disk encryption is implemented in `swarm-node` and not modelled here.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -26,7 +26,7 @@ impl Locks {
         Self { random: IdSource::from_seed(seed), keys: BTreeSet::new() }
     }
 
-    /// Returns a random time for a locked manager to wait until it is unlocked.
+    /// Returns a random delay after which the operator unlocks a locked manager.
     pub fn unlock_delay(&mut self) -> Duration {
         Duration::from_millis(500 + self.random.below(10_000))
     }

@@ -1,8 +1,8 @@
 //! Cluster membership: how nodes react to role changes, and how the operator replaces nodes that leave or are lost.
 //!
-//! As on a real node, the managers announce a role, and the node adopts it by renewing its certificate, which only the
-//! current leader can store. A new manager then requests a Raft ID. A manager that lost its disk has forgotten its
-//! votes, so it rejoins as a new node with a new Raft ID.
+//! As in a real swarm, the managers announce a node's role, and the node adopts the role by renewing its certificate. A
+//! renewal needs the current leader, which records the certificate in the store. A new manager then requests a Raft ID.
+//! A manager that lost its disk has forgotten its votes, so it rejoins as a new node with a new Raft ID.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,8 +22,8 @@ use crate::world::{Event, World};
 
 /// The interval between retries of a request.
 const RETRY_INTERVAL: Duration = Duration::from_secs(2);
-/// How long a manager that seems to have no Raft ID waits before requesting one. Usually an ID has just been assigned,
-/// so waiting avoids a needless request.
+/// How long a manager that seems to have no Raft ID waits before requesting one. Often the ID has already been assigned
+/// and the manager just hasn't been told yet, so waiting avoids a needless request.
 const RECHECK_DELAY: Duration = Duration::from_secs(5);
 /// The interval between the operator's steps.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
@@ -39,8 +39,9 @@ pub(crate) struct Membership {
     renewals: BTreeMap<RequestKey, (usize, u64, NodeRole, Credentials)>,
     /// The node replacements in progress, by host.
     replacements: BTreeMap<usize, Replacement>,
-    /// Hosts that know none of the current managers even though their nodes were never marked as down. The swarm should
-    /// have prevented this, so the simulated operator doesn't give these hosts new manager addresses.
+    /// Hosts that know none of the current managers, even though their nodes were never marked as down. That indicates
+    /// a bug in the swarm. The simulated operator doesn't give these hosts new manager addresses, which would hide the
+    /// bug.
     abandoned: BTreeSet<usize>,
     replaced: u128,
 }
@@ -181,7 +182,8 @@ pub(crate) fn join_group(world: &mut World<'_>, host: usize, incarnation: u64) -
     world.drain(leader)
 }
 
-/// Handles the assignment of a Raft ID. Returns whether [`join_group`] made the request.
+/// Handles the leader's response that assigns a Raft ID to a new manager. Returns `false` if `request` didn't come from
+/// [`join_group`].
 pub(crate) fn joined_group(
     world: &mut World<'_>,
     leader: usize,
@@ -212,14 +214,14 @@ pub(crate) fn joined_group(
 pub(crate) fn no_longer_member(world: &mut World<'_>, host: usize) {
     world.trace(&format!("host {host} was removed from the Raft group"));
     stop_managing(world, host);
-    // Schedule an attempt to rejoin the Raft group. If the node was promoted again before it got a worker certificate,
-    // nothing else would make it rejoin.
+    // Schedule an attempt to rejoin the Raft group. The node may be promoted again before its demotion has given it a
+    // worker certificate, and in that case nothing else would make it rejoin.
     let incarnation = world.hosts[host].incarnation;
     world.later(RECHECK_DELAY, Event::JoinGroup { host, incarnation });
 }
 
-/// Handles a manager finding out that it was dropped when `--force-new-cluster` was run on another manager. The dropped
-/// manager needs a new Raft ID.
+/// Handles a manager that has just learned that it is no longer a Raft member, because `--force-new-cluster` was run on
+/// another manager. The dropped manager needs a new Raft ID.
 pub(crate) fn left_behind(world: &mut World<'_>, host: usize) {
     world.trace(&format!("host {host} learns that a new cluster was forced without it"));
     stop_managing(world, host);
@@ -291,8 +293,8 @@ pub(crate) fn remove_from_swarm(world: &mut World<'_>, host: usize) {
     world.client.manager_lost(host);
 }
 
-/// Gives the current manager addresses to nodes that were down while all of their known managers were replaced. As in
-/// Docker, such a node can't find the new managers by itself.
+/// Gives the current manager addresses to each node that knows none of them. That happens if all the managers that a
+/// node knew were replaced while the node was down. As in Docker, such a node can't find the new managers by itself.
 pub(crate) fn redirect_all_stranded(world: &mut World<'_>) -> Result<(), String> {
     for host in stranded(world) {
         redirect(world, host)?;
@@ -300,10 +302,10 @@ pub(crate) fn redirect_all_stranded(world: &mut World<'_>) -> Result<(), String>
     Ok(())
 }
 
-/// Like [`redirect_all_stranded`], but used after the faults have stopped, when demotions may still be in progress.
+/// Like [`redirect_all_stranded`], but gives the current manager addresses only to nodes that were marked as down. Used
+/// after the faults have stopped, when demotions may still be in progress.
 ///
-/// Only nodes that were marked as down are given the current manager addresses. For any other node, the swarm must keep
-/// at least one manager that the node knows.
+/// Other nodes get no help, because the swarm must ensure that they always know at least one current manager.
 pub(crate) fn redirect_down_nodes(world: &mut World<'_>) -> Result<(), String> {
     let stranded = stranded(world);
     let leader = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());
@@ -374,7 +376,8 @@ pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), String> 
                 let new = Id::from_bits(old.bits() ^ (world.membership.replaced << 20));
                 next(world, Step::Admit { new });
             }
-            // A promoted node that never joined the Raft group can't be demoted, and can be removed directly.
+            // Demote a manager before removing it, but only if it is in the Raft group. A promoted node that never
+            // joined the group can't be demoted, and is removed directly.
             Some(node)
                 if node.spec.desired_role == NodeRole::Manager
                     && manager.members().values().any(|member| member.node_id == old) =>

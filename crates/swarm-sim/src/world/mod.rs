@@ -207,15 +207,16 @@ pub(crate) struct World<'a> {
     steps: u64,
     /// When each host's disk will have completed its queued writes.
     pub disk_ready: BTreeMap<usize, Timestamp>,
-    /// The assigned Raft IDs, keyed by the assigning host and the request.
+    /// The Raft IDs that have been assigned to joining managers. The key is the host that assigned the ID and the ID of
+    /// the join request.
     pub members: BTreeMap<(usize, RequestId), u64>,
     pub membership: Membership,
     pub locks: Locks,
     /// The latest backup of a manager's disk.
     pub backup: Option<Backup>,
     pub recovery: Recovery,
-    /// The number of the current Raft group, which changes with each `--force-new-cluster`. When a manager from an
-    /// earlier group contacts a member of this group, the manager finds out that it was dropped.
+    /// Identifies the current Raft group. Each `--force-new-cluster` starts a new group with a new number. A manager
+    /// from an earlier group learns that it was dropped when it contacts a member of the current group.
     pub group: u64,
     /// The number of root certificates generated.
     pub roots: u64,
@@ -418,7 +419,7 @@ impl<'a> World<'a> {
             }
         }
         if self.now >= self.next_check {
-            // The longer the swarm has been idle, the less often the checks run.
+            // The longer the swarm has gone without a scenario operation, the less often the invariants are checked.
             let quiet = self.now.since(self.last_op) / 4;
             self.next_check = self.now.plus(quiet.clamp(CHECK_INTERVAL, CHECK_INTERVAL * 12));
             self.check_stores()?;

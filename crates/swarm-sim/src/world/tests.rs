@@ -51,7 +51,7 @@ fn a_dead_leader_is_marked_down_within_a_minute() {
         world.break_connections_to(leader);
         let seen = states(&mut world, dead, Duration::from_secs(120));
         let kinds: Vec<NodeState> = seen.iter().map(|(_, state)| *state).collect();
-        // The state written by the old leader remains until the new leader marks the node as unknown.
+        // Check only the last two states. Before them, the store still holds the node state that the old leader wrote.
         let last_two = &kinds[kinds.len().saturating_sub(2)..];
         assert_eq!(last_two, [NodeState::Unknown, NodeState::Down], "seed {seed}: {seen:?}");
         let down = seen.last().unwrap().0;
@@ -218,8 +218,8 @@ fn without_a_change_of_leader_a_dead_node_is_down_after_three_periods() {
     assert!(down > Duration::from_secs(9) && down < Duration::from_secs(16), "{down:?}");
 }
 
-/// The original manager restarts and is demoted right after a second manager joins, while the workers know only the
-/// original manager.
+/// Right after a second manager joins, the original manager restarts and is demoted. At that point, the workers know
+/// only the original manager.
 #[test]
 fn a_manager_is_not_removed_until_nodes_know_its_successor() {
     for seed in 0..8 {
@@ -242,7 +242,8 @@ fn a_manager_is_not_removed_until_nodes_know_its_successor() {
         world.break_connections_to(0);
         world.start(0).unwrap();
         world.until("a leader", due, |world| world.leader().is_some()).unwrap();
-        // The demotion is rejected until the leader has heard from the other manager.
+        // Keep requesting the demotion, because the leader rejects it until the second manager has responded to the
+        // leader.
         let first = world.hosts[0].node;
         let demoted = |world: &World<'_>| {
             let manager = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());

@@ -66,8 +66,8 @@ pub(crate) fn check(
                 .and_then(|()| seen.check_backends(*id, &view))
                 .map_err(|reason| format!("host {number} on network {id}: {reason}"))?;
             let Some(plane) = planes.hosts.get(number).filter(|plane| plane.is_steady(*id)) else { continue };
-            // If a host was partitioned before it got its own address on the network, it refuses connections to
-            // services until it gets that address.
+            // A host needs its own load balancer address on the network to forward connections to services. A partition
+            // can delay that address, so check the backends only if the host has it.
             let balances = host.facts.attachments.contains_key(id);
             let spread = |made: &NetworkView| if balances { seen.check_backends(*id, made) } else { Ok(()) };
             plane
@@ -115,8 +115,8 @@ struct HostView<'a> {
 }
 
 impl<'a> HostView<'a> {
-    /// Returns a host's current and recent endpoint records, each with a flag that says whether it must have propagated
-    /// by now.
+    /// Returns a host's current and recently superseded endpoint records. Each comes with a flag that is `true` if
+    /// other hosts must have the record by now.
     fn expected_records(&self, member: &'a HostGossip) -> impl Iterator<Item = (&'a EndpointRecord, bool)> {
         let (now, grace) = (self.now, self.grace);
         let published =
@@ -125,8 +125,8 @@ impl<'a> HostView<'a> {
         published.chain(past.map(|(_, record)| (record, false)))
     }
 
-    /// Checks the host's peers and their records. If `all` is set, no other host is up or has changed recently, so the
-    /// host must have exactly the expected peers.
+    /// Checks the host's peers and their records. If `all` is set, the host must also have no unexpected peers. Set it
+    /// when the host is in sync with every running host, and no host has recently started or stopped.
     fn check_peers(&self, all: bool) -> Result<(), String> {
         let number = self.number;
         for (other, member) in &self.near {
@@ -177,7 +177,7 @@ impl<'a> HostView<'a> {
     fn check_backends(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
         let mut wanted: BTreeMap<ServiceId, ExpectedService<'_>> = BTreeMap::new();
         let synced = self.near.values().flat_map(|member| self.expected_records(member));
-        // The view may contain records from hosts that could be unreachable, but it doesn't have to.
+        // Records from hosts that may be unreachable are optional: the view may contain them or not.
         let near: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
         let others = self.records.iter().filter(|(owner, _)| !near.contains(owner)).map(|(_, record)| (*record, false));
         for (record, sure) in synced.chain(others).filter(|(record, _)| record.network == id) {

@@ -62,8 +62,8 @@ fn order_and_duplicates_do_not_change_the_table() {
     assert_eq!(tables[0], tables[1]);
 }
 
-/// Regression test for simulator seed 24. After a service was updated to publish a port, its old tasks still advertised
-/// its previous virtual IP, which had been reassigned to another service.
+/// Regression test for simulator seed 24. A service was updated to publish a port, and its previous virtual IP was
+/// reassigned to another service. The first service's old tasks still advertised that IP, so both services claimed it.
 #[test]
 fn a_service_with_backends_wins_a_shared_address() {
     let (old, new) = (service("api", &["10.0.1.2"], &[]), service("web", &["10.0.1.2"], &["10.0.1.7"]));

@@ -13,7 +13,7 @@ use crate::apply::NetError;
 
 /// The primary nftables register. An IPv6 address occupies this register and the next three.
 pub const FIRST: u32 = 0;
-/// The secondary nftables register. It comes after the registers that the longest value stored at [`FIRST`] occupies.
+/// The secondary nftables register. Its number leaves enough room for the longest value that is stored at [`FIRST`].
 pub const SECOND: u32 = 4;
 /// The conntrack state bits for `IP_CT_ESTABLISHED` and `IP_CT_RELATED` (`NF_CT_STATE_BIT`).
 pub const ESTABLISHED: u32 = 1 << 1 | 1 << 2;
@@ -40,8 +40,8 @@ pub fn protocol_number(protocol: Protocol) -> u8 {
 /// A builder for the expressions of one rule.
 pub(super) struct Lowering<'a, 'b> {
     expressions: Vec<Expression>,
-    /// The address family that the rule has already matched. Like `nft`, we emit the family match only once per rule,
-    /// because `nft list` expects rules in that form.
+    /// The address family that the rule already checks for, if any. A rule must contain that check only once, because
+    /// that is the form that `nft` generates and `nft list` expects.
     family: Option<Family>,
     anonymous: &'a mut Anonymous<'b>,
 }

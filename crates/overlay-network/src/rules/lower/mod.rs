@@ -1,7 +1,7 @@
 //! Compiles a [`Table`] into the netlink requests that create it, without sending them.
 //!
-//! To the kernel, the sets and maps inside rules (`numgen inc mod 2 map { ... }`) are separate anonymous sets. Each
-//! belongs to its rule, which refers to it by an ID within the transaction.
+//! A set or map that is written inline in a rule (`numgen inc mod 2 map { ... }`) has to be created as a separate,
+//! anonymous set. The rule refers to that set by an ID that is valid within the transaction.
 
 pub mod expressions;
 
@@ -13,8 +13,8 @@ use super::table::*;
 use crate::apply::NetError;
 use expressions::{Lowering, protocol_number};
 
-/// The maximum number of set elements per message. An attribute's length must fit in 16 bits, and each of our elements
-/// takes at most 100 bytes.
+/// The maximum number of set elements per netlink message. The elements go into one attribute, which can't exceed 64
+/// KiB, and each of our elements takes at most 100 bytes.
 const MAX_ELEMENTS_PER_MESSAGE: usize = 500;
 /// The size of a NUL-padded interface name (`IFNAMSIZ`).
 const INTERFACE_BYTES: usize = libc::IFNAMSIZ;
