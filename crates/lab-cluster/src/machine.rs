@@ -233,7 +233,7 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
     Finding::missing(
         id,
         seen.to_owned(),
-        "a container or a security policy is probably blocking namespaces, because the usual sysctl settings allow them: run \
+        "the sysctl settings allow namespaces, so a container or a security policy is probably blocking them: run \
          swarmlab outside the container, start the container with --privileged, or run swarmlab as root",
     )
 }
