@@ -3,8 +3,7 @@
 use std::io::{Cursor, Read};
 
 use lab::Diagnostic;
-use zip::ZipArchive;
-use zip::result::ZipError;
+use zip::{CompressionMethod, ZipArchive};
 
 use super::{not_regular_file, too_large};
 use crate::files::{Files, shown};
@@ -51,17 +50,39 @@ pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<
             found.push(refused("is password-protected", "an archive without a password"));
             continue;
         }
+        if !matches!(entry.compression(), CompressionMethod::Stored | CompressionMethod::Deflated) {
+            found.push(refused("uses an unsupported compression method", "a standard .zip or a .tar.gz"));
+            continue;
+        }
         let max = limits::FILE_BYTES.min(left) as u64 + 1;
         let mut content = Vec::new();
         let read = archive.by_index(index).and_then(|file| Ok(file.take(max).read_to_end(&mut content)?));
         left = left.checked_sub(content.len()).ok_or_else(|| too_large(name))?;
         found.extend(match read {
             Ok(_) => files.add(name, &path, content).err(),
-            Err(ZipError::CompressionMethodNotSupported(_)) => {
-                Some(refused("uses an unsupported compression method", "a standard .zip or a .tar.gz"))
-            }
             Err(_) => Some(refused("is damaged", VALID)),
         });
     }
     Ok(())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use crate::Files;
+    use crate::archive::{pack, unpack};
+
+    #[test]
+    fn an_entry_that_cannot_be_read_is_reported_with_the_cause() {
+        let mut files = Files::new();
+        files.add("x.zip", "sheet.md", b"answers".to_vec()).unwrap();
+        // The offsets in a central directory header of the flags, the compression method and the checksum.
+        for (offset, value, cause) in [(8, 1, "password"), (10, 12, "compression method"), (16, 0, "damaged")] {
+            let mut bytes = pack("", &files);
+            let header = bytes.windows(4).position(|four| four == b"PK\x01\x02").unwrap();
+            bytes[header + offset] = value;
+            let (unpacked, found) = unpack("x.zip", &bytes);
+            assert!(unpacked.is_empty() && found.len() == 1 && found[0].found.contains(cause), "{cause}: {found:?}");
+        }
+    }
 }
