@@ -31,7 +31,7 @@ pub fn put(dir: &Path) -> PathBuf {
     match install(cache().as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
-            tracing::warn!(%error, "the exercise solutions are readable on the nodes, because the embedded workbook couldn't be erased from the swarmlab binary that the nodes run");
+            tracing::warn!(%error, "couldn't remove the exercise solutions from the nodes' copy of swarmlab, so they can be read on the nodes");
             let _ = fs::remove_file(&here);
             PathBuf::from("/proc/self/exe")
         }

@@ -301,7 +301,7 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
                 sink.report(
                     table.line,
                     format!("every check of the exercise `{id}` sets the `always` key"),
-                    "at least one check that fails until the exercise is solved and doesn't set `always`",
+                    "at least one check that doesn't set `always` and that fails until the exercise is solved",
                 );
             }
         }

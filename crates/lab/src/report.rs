@@ -56,7 +56,7 @@ pub struct Reports {
 pub struct Points {
     /// The points of the steps that passed.
     pub earned: u32,
-    /// The points of the steps that passed or failed.
+    /// The maximum possible score, counting only the steps that passed or failed.
     pub possible: u32,
 }
 

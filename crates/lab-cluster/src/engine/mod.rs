@@ -151,7 +151,7 @@ impl ClusterSpec {
         }
         if self.managers == 0 && self.workers > 0 && self.form_swarm {
             return Err(EngineError::Spec(
-                "workers need a manager to join: add at least one manager, or use --plain to start nodes without a swarm"
+                "workers can't form a swarm without a manager: add at least one manager, or use --plain to start nodes without a swarm"
                     .into(),
             ));
         }

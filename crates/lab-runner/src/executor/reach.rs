@@ -68,7 +68,10 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         CheckKind::Http { .. } | CheckKind::Dns { .. } | CheckKind::File { .. } => true,
     };
     if step.checks.iter().any(inspects_containers) {
-        return Some("the step inspects containers, which may be on any machine of a remote swarm".to_owned());
+        return Some(
+            "the step inspects containers, but in a remote swarm they may run on machines that swarmlab can't reach"
+                .to_owned(),
+        );
     }
     (!swarm.same_machines && counts_machines(step)).then(|| {
         "the step depends on the number or names of the lab's nodes, but the remote swarm has different nodes"

@@ -61,7 +61,7 @@ impl Engine for Remote {
                                 "The name is used by another lab ({LABEL}={run}), which is still running or was killed before it could clean up"
                             )
                         }
-                        None => "No lab created that object, so swarmlab left it unchanged".to_owned(),
+                        None => "That object wasn't created by a lab, so swarmlab left it unchanged".to_owned(),
                     };
                     return Err(RemoteError::NameTaken { kind: kind.word(), name: name.to_owned(), owner });
                 }
