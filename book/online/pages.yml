@@ -23,7 +23,8 @@ jobs:
       name: github-pages
       url: ${{ steps.publish.outputs.page_url }}
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates curl git
+      # The cache key includes the compression method, so zstd must be installed before the cache is restored.
+      - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates curl git zstd
       - uses: actions/checkout@v4
       - run: |
           curl -fsSL https://sh.rustup.rs | sh -s -- -y --profile minimal
