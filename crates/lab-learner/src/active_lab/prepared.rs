@@ -24,10 +24,18 @@ const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// The location of the cache entry for one sequence of steps. The entry may not exist yet.
 pub struct Entry(PathBuf);
 
+/// Returns whether a step after `steps` runs `docker events`. A daemon keeps its events only in memory, so a restored
+/// cluster would lack the ones that the step is about.
+fn later_step_reads_events(lab: &Lab, steps: &[Step]) -> bool {
+    let last = steps.iter().map(|step| step.number).max().unwrap_or(0);
+    let later = lab.steps.iter().filter(|step| step.number > last);
+    later.flat_map(Step::commands_to_run).any(|command| command.line.contains("docker events"))
+}
+
 impl Entry {
-    /// Returns the cache entry for `steps`, or `None` if the cache is unavailable or `steps` is empty.
+    /// Returns the cache entry for `steps`, or `None` if the cache is unavailable or a snapshot can't replace these steps.
     pub fn of(lab: &Lab, steps: &[Step], fixtures: Option<&Path>) -> Option<Self> {
-        if steps.is_empty() {
+        if steps.is_empty() || later_step_reads_events(lab, steps) {
             return None;
         }
         let mut key = Sha256::new();
@@ -84,4 +92,21 @@ fn add_files(key: &mut Sha256, dir: &Path) -> io::Result<()> {
         }
     }
     Ok(())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_snapshot_is_used_before_a_step_that_reads_events() {
+        let chapter = "# Lab\n\n```console {step=make}\nmanager1$ docker volume create v\n```\n\n\
+                       ```console {step=read}\nmanager1$ docker events --since 1m --until 0s\n```\n";
+        let steps = "[[step]]\nid = \"make\"\ntitle = \"Make\"\n\n[[step]]\nid = \"read\"\ntitle = \"Read\"\n";
+        let file = format!("format_version = 1\ntitle = \"Lab\"\n\n[cluster]\nmanagers = 1\n\n{steps}");
+        let lab = lab::parse("lab.md", chapter, "lab/lab.toml", &file).unwrap();
+        assert!(Entry::of(&lab, &lab.steps[..1], None).is_none());
+        assert!(!later_step_reads_events(&lab, &lab.steps));
+    }
 }
