@@ -42,7 +42,7 @@ fn remote_run_leaves_the_swarm_unchanged() {
         c.ok("manager1 service create -d --name web --replicas 0 swarmlab/tools:1.0 sleep 1000");
         let refused = run(&c, &["--step", "create"]).output().unwrap();
         assert_eq!(refused.status.code(), Some(2), "{}", text(&refused));
-        assert!(text(&refused).contains("has a service `web` already"), "{}", text(&refused));
+        assert!(text(&refused).contains("already has a service named `web`"), "{}", text(&refused));
         assert_eq!(names(&c), "kept\nweb");
     }
 }
