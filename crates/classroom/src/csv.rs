@@ -54,12 +54,24 @@ pub fn read(file: &str, text: &str) -> (Vec<Row>, Vec<Diagnostic>) {
 /// parser would treat the quote as an ordinary character.
 fn unpad_quotes(text: &str, separator: u8) -> String {
     let separator = char::from(separator);
-    let parts = text.split('"').enumerate().map(|(at, part)| {
-        let trimmed = part.trim_end_matches(|c: char| c.is_whitespace() && c != '\n' && c != separator);
-        let starts_cell = trimmed.ends_with([separator, '\n']) || (at == 0 && trimmed.is_empty());
-        if at % 2 == 0 && starts_cell { trimmed } else { part }
-    });
-    parts.collect::<Vec<_>>().join("\"")
+    let (mut output, mut rest) = (String::new(), text);
+    while !rest.is_empty() {
+        // `rest` starts with a cell. Only a quote at its start is special; the one in `5" disk` isn't.
+        let unpadded = rest.trim_start_matches(|c: char| c.is_whitespace() && c != '\n' && c != separator);
+        if unpadded.starts_with('"') {
+            rest = unpadded;
+        }
+        // An escaped quote reads like the end of one quoted part and the start of the next.
+        while let Some(inside) = rest.strip_prefix('"') {
+            let (quoted, after) = rest.split_at(inside.find('"').map_or(rest.len(), |at| at + 2));
+            output.push_str(quoted);
+            rest = after;
+        }
+        let end = rest.split_inclusive([separator, '\n']).next().unwrap_or_default();
+        output.push_str(end);
+        rest = &rest[end.len()..];
+    }
+    output
 }
 
 /// Returns the most frequent separator in the first non-empty line.
@@ -74,7 +86,7 @@ fn separator(text: &str) -> u8 {
 /// as OWASP advises (<https://owasp.org/www-community/attacks/CSV_Injection>).
 pub fn row<'a>(cells: impl IntoIterator<Item = &'a str>) -> String {
     let cells: Vec<String> = cells.into_iter().map(defuse_formula).collect();
-    // In many locales, spreadsheets also split cells at `;` and tabs, so quote any cell that contains one of those
+    // In many locales, spreadsheets also split cells at `;` and tabs, so quote the whole row if it contains one of those
     // characters. Otherwise the second half of `a;=1+1` would become a formula.
     let fragile = cells.iter().any(|cell| cell.contains([';', '\t']) || cell.trim() != cell);
     let style = if fragile { QuoteStyle::Always } else { QuoteStyle::Necessary };
@@ -122,6 +134,13 @@ mod tests {
         let expected = [(1, "id|name"), (4, "7|Lovelace, \"A\""), (7, "8|5\" disk|x"), (8, "end")];
         assert_eq!(rows, expected.map(|(line, cells)| (line, cells.to_owned())));
         assert_eq!(found, []);
+    }
+
+    #[test]
+    fn a_stray_quote_does_not_affect_later_cells() {
+        let (rows, _) = read("x.csv", "id,note,name\n8,5\" disk, \"Lovelace, Ada\"\n9,x, \"a, \"\"b\"\"\"\n");
+        let rows: Vec<_> = rows.iter().skip(1).map(|row| row.cells.join("|")).collect();
+        assert_eq!(rows, ["8|5\" disk|Lovelace, Ada", "9|x|a, \"b\""]);
     }
 
     #[test]
