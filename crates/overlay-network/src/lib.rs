@@ -28,7 +28,7 @@ pub use dns::{DnsServers, DnsView, NameEntry, Names};
 pub use overlay::{IngressLink, OverlayDriver, OverlayNetwork, OverlayPort, RemotePort, Subnet};
 pub use overlay_config::OverlayConfig;
 pub use plan::Mac;
-pub use probe::{ABILITIES, probe};
+pub use probe::{ABILITIES, STATISTIC, probe};
 pub use swarm_types::Cidr;
 
 /// The former name of `EndpointRequest`.

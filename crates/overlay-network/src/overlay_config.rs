@@ -13,7 +13,7 @@ pub struct OverlayConfig {
     pub port: u16,
     /// The directory in which network namespaces are bind-mounted to keep them alive, normally `/var/run/docker/netns`.
     pub netns_dir: PathBuf,
-    /// The path of the user namespace that owns the overlay networks' network namespaces. Whoever is root in that user
+    /// The path of the user namespace that owns the overlay networks' network namespaces. The root user of that user
     /// namespace may enter them. `None` means the caller's user namespace.
     pub users: Option<PathBuf>,
 }

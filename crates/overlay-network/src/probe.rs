@@ -7,6 +7,8 @@ use std::time::Duration;
 use netlink::{Attributes, Error, Family, Socket, route};
 
 use crate::apply::{NetError, NetNamespace};
+use crate::rules::lower::Balancer;
+use crate::rules::support::Missing;
 use crate::rules::table::{Action, Base, Chain, DSTNAT, FILTER, Hook, Match, Rule, SRCNAT, Table};
 
 /// The features that [`probe`] tests, in order.
@@ -24,17 +26,34 @@ pub const ABILITIES: [&str; 11] = [
     "nft-conntrack",
 ];
 
+/// The substitute for `nft-numgen`. [`probe`] tests it last, and only if `nft-numgen` is unsupported.
+pub const STATISTIC: &str = "xt-statistic";
+
 /// Tests each feature. Returns its name and, if it is unsupported, the kernel's error.
 pub async fn probe() -> Vec<(&'static str, Result<(), String>)> {
     let mut found = links();
     found.push(("tap", crate::apply::try_tap()));
     let created = NetNamespace::current()
-        .and_then(|namespace| namespace.create_table(&table("probe", vec![])).map(|()| namespace));
+        .and_then(|namespace| namespace.create_table(&table("probe", vec![]), Balancer::Numgen).map(|()| namespace));
     match created {
         Ok(namespace) => {
             found.push(("nftables", Ok(())));
-            let try_chain = |(name, chain)| (name, namespace.create_table(&table(name, vec![chain])).map_err(why));
-            found.extend(chains().map(try_chain));
+            let create =
+                |name, chain, balancer| namespace.create_table(&table(name, vec![chain]), balancer).map_err(why);
+            let (imitated, mut substitute) = (Missing::known(), None);
+            for (name, chain) in chains() {
+                let result = match (name, imitated) {
+                    ("nft-fib", Missing { fib: true, .. }) | ("nft-numgen", Missing { numgen: true, .. }) => {
+                        Err(format!("turned off by {}", crate::rules::IMITATE_MISSING))
+                    }
+                    _ => create(name, chain.clone(), Balancer::Numgen),
+                };
+                if name == "nft-numgen" && result.is_err() {
+                    substitute = Some((STATISTIC, create(STATISTIC, chain, Balancer::Statistic)));
+                }
+                found.push((name, result));
+            }
+            found.extend(substitute);
         }
         Err(error) => {
             let why = why(error);

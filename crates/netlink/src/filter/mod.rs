@@ -9,6 +9,8 @@ mod listing;
 pub use expression::{Expression, Verdict};
 pub use listing::{Chain, Element, Hook, Rule, Set, Table};
 
+use std::num::NonZeroU32;
+
 use nix::libc;
 
 use crate::attributes::Attributes;
@@ -181,7 +183,38 @@ pub fn create_chain(table: &str, name: &str, hook: Option<&Hook>) -> Request {
 
 /// Appends a rule to a chain.
 pub fn add_rule(table: &str, chain: &str, expressions: &[Expression]) -> Request {
-    let expressions = expressions.iter().fold(Attributes::new(), |list, one| list.list(1, one.attributes()));
+    append_rule(table, chain, expressions.iter().map(Expression::attributes))
+}
+
+/// Appends a rule whose `action` applies to the first of every `period` packets that satisfy its `conditions`.
+///
+/// The counting is done by the `statistic` match of iptables, which needs `CONFIG_NFT_COMPAT` and
+/// `CONFIG_NETFILTER_XT_MATCH_STATISTIC`. A listing shows it as [`Expression::Other`], with the name [`IPTABLES_MATCH`].
+pub fn add_periodic_rule(
+    table: &str,
+    chain: &str,
+    conditions: &[Expression],
+    period: NonZeroU32,
+    action: &[Expression],
+) -> Request {
+    /// `XT_STATISTIC_MODE_NTH`
+    const NTH: u16 = 1;
+    // `struct xt_statistic_info`: mode, flags, every, packet, count, and a pointer that the kernel fills in. The kernel
+    // matches when its counter has reached `every`, and then restarts it at 0.
+    let last = (period.get() - 1).to_ne_bytes();
+    let info = [&NTH.to_ne_bytes()[..], &[0; 2], &last, &[0; 4], &last, &[0; 8]].concat();
+    let statistic = Attributes::new().text(1, "statistic").network_number(2, 0).with(3, &info);
+    let statistic = Attributes::new().text(1, IPTABLES_MATCH).list(2, statistic);
+    let (conditions, action) =
+        (conditions.iter().map(Expression::attributes), action.iter().map(Expression::attributes));
+    append_rule(table, chain, conditions.chain([statistic]).chain(action))
+}
+
+/// The name of the expression that runs a match of iptables.
+pub const IPTABLES_MATCH: &str = "match";
+
+fn append_rule(table: &str, chain: &str, expressions: impl Iterator<Item = Attributes>) -> Request {
+    let expressions = expressions.fold(Attributes::new(), |list, one| list.list(1, one));
     let list = Attributes::new().text(1, table).text(2, chain).list(4, expressions);
     request(libc::NFT_MSG_NEWRULE, CREATE | APPEND, list)
 }

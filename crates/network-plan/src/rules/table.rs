@@ -247,6 +247,56 @@ pub enum Action {
     Balance(Vec<IpAddr>, Option<u16>),
 }
 
+/// Converts the probability of a [`Match::Chance`] to the limit that a random 32-bit number stays below with that
+/// probability.
+pub fn random_limit(chances: u32) -> u32 {
+    u32::try_from((u64::from(chances) << 32).div_ceil(u64::from(CHANCES))).unwrap_or(u32::MAX)
+}
+
+/// The inverse of [`random_limit`].
+pub fn chances_below(limit: u32) -> u32 {
+    u32::try_from((u64::from(limit) * u64::from(CHANCES)) >> 32).unwrap_or(CHANCES)
+}
+
+impl Table {
+    /// Returns an equivalent table for kernels without the `fib` expression. In it, [`Match::LocalDestination`] is
+    /// replaced by matches on the loopback network and on `addresses`, which must be all of the namespace's addresses.
+    pub fn with_local_addresses(&self, addresses: &[IpAddr]) -> Self {
+        let mut table = self.clone();
+        let is_local = |matched: &Match| *matched == Match::LocalDestination;
+        if !self.chains.iter().flat_map(|chain| &chain.rules).any(|rule| rule.matches.iter().any(is_local)) {
+            return table;
+        }
+        let mut alternatives = vec![Match::Network(End::Destination, IpAddr::from([127, 0, 0, 0]), 8)];
+        for (family, name) in [(Family::V4, "local-addresses"), (Family::V6, "local-addresses6")] {
+            let own = addresses.iter().filter(|address| Family::of(**address) == family);
+            let elements = own.map(|address| (vec![Datum::Address(*address)], Target::Nothing)).collect();
+            table.sets.push(Set {
+                name: name.into(),
+                key: vec![Kind::Address(family)],
+                mapped: Mapped::Nothing,
+                elements,
+            });
+            alternatives.push(Match::Member(vec![Field::Address(family, End::Destination)], name.into()));
+        }
+        for chain in &mut table.chains {
+            let expand = |rule: &Rule| match rule.matches.iter().position(is_local) {
+                None => vec![rule.clone()],
+                Some(at) => {
+                    let with = |alternative: &Match| {
+                        let mut rule = rule.clone();
+                        rule.matches[at] = alternative.clone();
+                        rule
+                    };
+                    alternatives.iter().map(with).collect()
+                }
+            };
+            chain.rules = chain.rules.iter().flat_map(expand).collect();
+        }
+        table
+    }
+}
+
 impl Chain {
     /// Creates a regular chain, which is reached from other chains.
     pub fn new(name: impl Into<String>, rules: Vec<Rule>) -> Self {

@@ -125,7 +125,7 @@ impl Display for Match {
             Self::Established => write!(f, "ct state established,related"),
             Self::Translated => write!(f, "ct status dnat"),
             Self::LocalDestination => write!(f, "fib daddr type local"),
-            Self::Chance(chances) => write!(f, "numgen random mod {CHANCES} < {chances}"),
+            Self::Chance(chances) => write!(f, "meta random < {}", random_limit(*chances)),
         }
     }
 }

@@ -11,7 +11,9 @@ use nix::libc;
 
 use super::{Chain, Set, Table};
 use crate::apply::{NetError, NetNamespace, netlink};
+use crate::rules::OVERLAY_TABLE;
 use crate::rules::raise::{self, ANONYMOUS, AnonymousSets};
+use crate::rules::table::{Action, Rule};
 
 impl NetNamespace {
     pub(super) fn inspect_tables(&self) -> Result<Vec<Table>, NetError> {
@@ -40,7 +42,7 @@ fn table(socket: &Socket, found: &filter::Table) -> Result<Table, Error> {
         let rules = rules.iter().filter(|rule| rule.chain == chain.name);
         Chain {
             base: chain.hook.as_ref().map(|hook| base(hook, chain.drops)),
-            rules: rules.map(|rule| self::rule(&rule.expressions, &anonymous)).collect(),
+            rules: chain_rules(rules, &anonymous, found.name.starts_with(OVERLAY_TABLE)),
             name: chain.name,
         }
     });
@@ -79,6 +81,35 @@ fn base(hook: &Hook, drops: bool) -> String {
     };
     let policy = if drops { "drop" } else { "accept" };
     format!("type {} hook {point} priority {priority}; policy {policy};", hook.kind)
+}
+
+/// Formats a chain's rules. In our own tables, the rules that stand in for one `numgen` rule are shown as that rule,
+/// followed by a comment, so that a listing reads the same on every kernel.
+fn chain_rules<'r>(
+    rules: impl Iterator<Item = &'r filter::Rule>,
+    anonymous: &AnonymousSets,
+    is_ours: bool,
+) -> Vec<String> {
+    let turn = |rule: &filter::Rule| raise::turn(&rule.expressions, anonymous).filter(|_| is_ours);
+    let (mut rules, mut lines) = (rules.peekable(), Vec::new());
+    while let Some(next) = rules.next() {
+        let Some(Rule { matches, action: Action::Balance(mut backends, port) }) = turn(next) else {
+            lines.push(rule(&next.expressions, anonymous));
+            continue;
+        };
+        while let Some(following) = rules.peek().and_then(|rule| turn(rule))
+            && following.matches == matches
+            && let Action::Balance(more, _) = following.action
+        {
+            backends.extend(more);
+            rules.next();
+        }
+        lines.push(Rule::new(matches, Action::Balance(backends, port)).to_string());
+        lines.push(
+            "# this kernel has no numgen, so the rule above is loaded as one `statistic` rule per address".into(),
+        );
+    }
+    lines
 }
 
 /// Formats a rule in nft syntax.

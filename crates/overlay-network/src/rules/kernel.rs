@@ -16,7 +16,10 @@
 use std::path::Path;
 
 use netlink::filter::{self, INET};
+use netlink::route;
 
+use super::lower::Balancer;
+use super::support::Missing;
 use super::table::Table;
 use super::{
     FAULT_TABLE, FaultRule, NODE_TABLE, NodeRules, OVERLAY_TABLE, OverlayRules, fault_table, lower, node_settings,
@@ -84,8 +87,8 @@ impl NetNamespace {
     }
 
     /// Creates a table, which must not exist yet.
-    pub(crate) fn create_table(&self, table: &Table) -> Result<(), NetError> {
-        let requests = lower::create(table, "")?;
+    pub(crate) fn create_table(&self, table: &Table, balancer: Balancer) -> Result<(), NetError> {
+        let requests = lower::create(table, "", balancer)?;
         self.filter()?.change_filter(&requests).map_err(netlink(format!("create nftables table {}", table.name)))
     }
 
@@ -116,6 +119,27 @@ impl NetNamespace {
     /// Returns `None` if nothing changed. Otherwise returns the previous table's comment, which is empty if there was
     /// no table.
     async fn replace(&self, name: &str, table: Option<&Table>, note: &str) -> Result<Option<String>, NetError> {
+        let assumed = Missing::known();
+        self.replace_without(assumed, name, table, note).or_else(|error| match self.detect_missing() {
+            missing if missing == assumed => Err(error),
+            missing => self.replace_without(missing, name, table, note),
+        })
+    }
+
+    /// Like [`Self::replace`], but avoids the `missing` expressions.
+    fn replace_without(
+        &self,
+        missing: Missing,
+        name: &str,
+        table: Option<&Table>,
+        note: &str,
+    ) -> Result<Option<String>, NetError> {
+        let mut adapted = None;
+        if let Some(table) = table.filter(|_| missing.fib) {
+            let addresses = self.list(&route::list_addresses(), route::Address::read, "list addresses")?;
+            adapted = Some(table.with_local_addresses(&Vec::from_iter(addresses.iter().map(|address| address.ip))));
+        }
+        let table = adapted.as_ref().or(table);
         let what = || format!("change nftables table {name}");
         let comment = table.map(|table| format!("{COMMENT_PREFIX} {:032x}{note}", digest(&table.to_string())));
         let socket = self.filter()?;
@@ -144,7 +168,8 @@ impl NetNamespace {
                 }
             };
             let comment = comment.as_deref().unwrap_or_default();
-            let steps = steps.iter().map(|step| step.requests(comment)).collect::<Result<Vec<_>, _>>()?;
+            let steps =
+                steps.iter().map(|step| step.requests(comment, missing.balancer())).collect::<Result<Vec<_>, _>>()?;
             match steps.iter().try_for_each(|requests| socket.change_filter(requests)) {
                 Ok(()) => return Ok(Some(existing.and_then(|existing| existing.comment.clone()).unwrap_or_default())),
                 // Another process created or deleted a table in the meantime, so list the tables again.
@@ -167,10 +192,10 @@ impl Transaction {
         Self { delete: Vec::new(), create: Some(table) }
     }
 
-    fn requests(&self, comment: &str) -> Result<Vec<netlink::Request>, NetError> {
+    fn requests(&self, comment: &str, balancer: Balancer) -> Result<Vec<netlink::Request>, NetError> {
         let mut requests: Vec<_> = self.delete.iter().map(|name| filter::delete_table(name)).collect();
         if let Some(table) = &self.create {
-            requests.extend(lower::create(table, comment)?);
+            requests.extend(lower::create(table, comment, balancer)?);
         }
         Ok(requests)
     }

@@ -14,7 +14,9 @@
 
 pub(crate) mod conntrack;
 mod kernel;
-mod lower;
+pub(crate) mod lower;
 pub(crate) mod raise;
+pub(crate) mod support;
 
 pub use network_plan::rules::*;
+pub use support::IMITATE_MISSING;

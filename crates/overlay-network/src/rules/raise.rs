@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use netlink::attributes;
-use netlink::filter::{Element, Expression, Target, Verdict};
+use netlink::filter::{Element, Expression, IPTABLES_MATCH, Target, Verdict};
 use nix::libc;
 
 use super::Protocol;
@@ -34,7 +34,7 @@ const FIELDS: [Field; 9] = [
 
 const STATE: u32 = libc::NFT_CT_STATE.cast_unsigned();
 const STATUS: u32 = libc::NFT_CT_STATUS.cast_unsigned();
-const RANDOM: u32 = libc::NFT_NG_RANDOM.cast_unsigned();
+const RANDOM: u32 = libc::NFT_META_PRANDOM.cast_unsigned();
 const INCREMENTAL: u32 = libc::NFT_NG_INCREMENTAL.cast_unsigned();
 const RESET: u32 = libc::NFT_REJECT_TCP_RST.cast_unsigned();
 const UNREACHABLE: u32 = libc::NFT_REJECT_ICMPX_UNREACH.cast_unsigned();
@@ -57,9 +57,25 @@ pub fn rule(expressions: &[Expression], anonymous: &AnonymousSets) -> Option<Rul
     }
 }
 
+/// Decompiles one of the rules that balance connections on a kernel without `numgen`. The result is an
+/// [`Action::Balance`] with only that rule's backend.
+pub fn turn(expressions: &[Expression], anonymous: &AnonymousSets) -> Option<Rule> {
+    use Expression::{Immediate, Other, Translate};
+    let at = expressions.iter().position(|one| matches!(one, Other(name) if name == IPTABLES_MATCH))?;
+    let (address, port) = match expressions.get(at + 1..)? {
+        [Immediate { value, .. }, Translate { kind: DESTINATION, .. }] => (value, None),
+        [Immediate { value, .. }, Immediate { value: port, .. }, Translate { kind: DESTINATION, .. }] => {
+            (value, Some(u16::from_be_bytes(port.as_slice().try_into().ok()?)))
+        }
+        _ => return None,
+    };
+    let conditions = [expressions.get(..at)?, &[Expression::Decide(Verdict::Accept)]].concat();
+    Some(Rule::new(rule(&conditions, anonymous)?.matches, Action::Balance(vec![attributes::ip(address)?], port)))
+}
+
 /// Parses the rule condition at the start of `rest`. Returns the condition and the number of expressions consumed.
 fn matched(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match, usize)> {
-    use Expression::{Compare, Connection, DestinationType, Lookup, Mask, NetworkOrder, Number};
+    use Expression::{Compare, Connection, DestinationType, Lookup, Mask, Meta, NetworkOrder};
     Some(match rest {
         [Connection { key: STATE, .. }, Mask { mask, .. }, Compare { operator: UNEQUAL, .. }, ..]
             if *mask == ESTABLISHED.to_ne_bytes() =>
@@ -76,12 +92,9 @@ fn matched(rest: &[Expression], anonymous: &AnonymousSets) -> Option<(Match, usi
         {
             (Match::LocalDestination, 2)
         }
-        [
-            Number { kind: RANDOM, modulus: CHANCES, .. },
-            NetworkOrder { .. },
-            Compare { operator: LESS, value, .. },
-            ..,
-        ] => (Match::Chance(attributes::network_number(value)?), 3),
+        [Meta { key: RANDOM, .. }, NetworkOrder { .. }, Compare { operator: LESS, value, .. }, ..] => {
+            (Match::Chance(chances_below(attributes::network_number(value)?)), 3)
+        }
         [first, Lookup { set, to: None, .. }, ..]
             if set.starts_with(ANONYMOUS) && field(first) == Some(Field::Protocol) =>
         {

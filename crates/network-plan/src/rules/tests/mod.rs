@@ -200,12 +200,20 @@ fn faults_apply_to_input_forward_and_output() {
 }
 
 #[test]
+fn every_loss_rate_is_read_back_from_its_random_limit() {
+    use super::table::{CHANCES, chances_below, random_limit};
+    assert!((0..CHANCES).all(|chances| chances_below(random_limit(chances)) == chances));
+}
+
+#[test]
 fn an_out_of_range_loss_rate_is_clamped() {
     let drawn = |percent| text(fault_table(&[FaultRule::Loss { peer: None, percent }]));
-    for (percent, expected) in [(-1.0, Some(0)), (f64::NAN, Some(0)), (0.0001, Some(1)), (100.0, None), (1e300, None)] {
+    for (percent, expected) in
+        [(-1.0, Some(0)), (f64::NAN, Some(0)), (0.0001, Some(4295)), (100.0, None), (1e300, None)]
+    {
         let text = drawn(percent);
         let rule = match expected {
-            Some(chances) => format!("\t\tiifname != \"lo\" numgen random mod 1000000 < {chances} drop\n"),
+            Some(limit) => format!("\t\tiifname != \"lo\" meta random < {limit} drop\n"),
             None => "\t\tiifname != \"lo\" drop\n".to_owned(),
         };
         assert!(text.contains(&rule), "{percent}: {text}");

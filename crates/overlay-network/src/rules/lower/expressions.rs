@@ -49,12 +49,22 @@ pub(super) struct Lowering<'a, 'b> {
 impl<'a, 'b> Lowering<'a, 'b> {
     /// Compiles a rule. Its anonymous sets are added to `anonymous`, and must be created before the rule.
     pub(super) fn of(rule: &Rule, anonymous: &'a mut Anonymous<'b>) -> Result<Vec<Expression>, NetError> {
-        let mut lowering = Self { expressions: Vec::new(), family: None, anonymous };
-        for matched in &rule.matches {
-            lowering.add_match(matched);
-        }
+        let mut lowering = Self::matching(&rule.matches, anonymous);
         lowering.add_action(&rule.action)?;
         Ok(lowering.expressions)
+    }
+
+    /// Compiles only the conditions of a rule.
+    pub(super) fn conditions(matches: &[Match], anonymous: &'a mut Anonymous<'b>) -> Vec<Expression> {
+        Self::matching(matches, anonymous).expressions
+    }
+
+    fn matching(matches: &[Match], anonymous: &'a mut Anonymous<'b>) -> Self {
+        let mut lowering = Self { expressions: Vec::new(), family: None, anonymous };
+        for matched in matches {
+            lowering.add_match(matched);
+        }
+        lowering
     }
 
     fn meta(&mut self, key: i32, to: u32) {
@@ -154,11 +164,10 @@ impl<'a, 'b> Lowering<'a, 'b> {
                 self.compare(EQUAL, u32::from(libc::RTN_LOCAL).to_ne_bytes());
             }
             Match::Chance(chances) => {
-                let kind = libc::NFT_NG_RANDOM.cast_unsigned();
-                self.expressions.push(Expression::Number { kind, modulus: CHANCES, to: FIRST });
+                self.meta(libc::NFT_META_PRANDOM, FIRST);
                 // The kernel compares values byte by byte, so the most significant byte must come first.
                 self.expressions.push(Expression::NetworkOrder { at: FIRST });
-                self.compare(LESS, chances.to_be_bytes());
+                self.compare(LESS, random_limit(*chances).to_be_bytes());
             }
         }
     }
@@ -217,6 +226,14 @@ impl<'a, 'b> Lowering<'a, 'b> {
         self.expressions.push(Expression::Immediate { to: FIRST, value: bytes(&Datum::Address(address)) });
         self.expressions.push(translate(kind, Family::of(address), None));
     }
+}
+
+/// Returns the expressions that send a connection to one backend, and to another port if one is given.
+pub(super) fn to_backend(address: IpAddr, port: Option<u16>) -> Vec<Expression> {
+    let mut expressions = vec![Expression::Immediate { to: FIRST, value: bytes(&Datum::Address(address)) }];
+    expressions.extend(port.map(|port| Expression::Immediate { to: SECOND, value: port.to_be_bytes().to_vec() }));
+    expressions.push(translate(libc::NFT_NAT_DNAT, Family::of(address), port.map(|_| SECOND)));
+    expressions
 }
 
 /// Returns the expression that loads a field into register `to`.

@@ -5,6 +5,8 @@
 
 pub mod expressions;
 
+use std::num::NonZeroU32;
+
 use netlink::Request;
 use netlink::filter::{self, NewSet, Target as Mapping, Type, Verdict, datatype, set_flags};
 use nix::libc;
@@ -22,10 +24,20 @@ const INTERFACE_BYTES: usize = libc::IFNAMSIZ;
 const FIRST_NAMED: u32 = 1;
 const FIRST_ANONYMOUS: u32 = 1 << 16;
 
+/// How the backends of an [`Action::Balance`] take turns.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Balancer {
+    /// One rule picks the backend from a map, with the `numgen` expression.
+    Numgen,
+    /// Each backend has a rule, which counts connections with the `statistic` match of iptables. Of three backends, the
+    /// first takes every third connection, the second every other one of the rest, and the third all that remain.
+    Statistic,
+}
+
 /// Returns the requests that create `table` with the given comment. The table must not exist when they run.
 ///
 /// Objects are created before they are referenced: set elements refer to chains, and rules refer to chains and sets.
-pub fn create(table: &Table, comment: &str) -> Result<Vec<Request>, NetError> {
+pub fn create(table: &Table, comment: &str, balancer: Balancer) -> Result<Vec<Request>, NetError> {
     let mut requests = vec![filter::create_table(&table.name, comment)];
     let sets: Vec<NewSet<'_>> =
         (FIRST_NAMED..).zip(&table.sets).map(|(number, set)| named_set(&table.name, set, number)).collect();
@@ -40,6 +52,17 @@ pub fn create(table: &Table, comment: &str) -> Result<Vec<Request>, NetError> {
     let mut anonymous = Anonymous { table: &table.name, requests: Vec::new(), next: FIRST_ANONYMOUS };
     for chain in &table.chains {
         for rule in &chain.rules {
+            if let (Action::Balance(backends, port), Balancer::Statistic) = (&rule.action, balancer) {
+                for (index, backend) in backends.iter().enumerate() {
+                    let remaining = u32::try_from(backends.len() - index).ok().and_then(NonZeroU32::new);
+                    let period = remaining.ok_or_else(|| invalid("too many backends"))?;
+                    let conditions = Lowering::conditions(&rule.matches, &mut anonymous);
+                    let action = expressions::to_backend(*backend, *port);
+                    requests.append(&mut anonymous.requests);
+                    requests.push(filter::add_periodic_rule(&table.name, &chain.name, &conditions, period, &action));
+                }
+                continue;
+            }
             let expressions = Lowering::of(rule, &mut anonymous)?;
             requests.append(&mut anonymous.requests);
             requests.push(filter::add_rule(&table.name, &chain.name, &expressions));

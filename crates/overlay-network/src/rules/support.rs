@@ -1,0 +1,60 @@
+//! Finds out which optional nftables expressions the kernel lacks. WSL 2 before version 2.7 has no `fib`, and LinuxKit
+//! has neither `fib` nor `numgen`.
+
+use std::net::Ipv4Addr;
+use std::sync::OnceLock;
+
+use netlink::filter;
+
+use super::lower::{self, Balancer};
+use super::table::{Action, Chain, DSTNAT, Hook, Match, Rule, Table};
+use crate::apply::NetNamespace;
+
+/// The environment variable that imitates such a kernel, for tests: `fib`, `numgen`, or both separated by a comma.
+pub const IMITATE_MISSING: &str = "SWARMLAB_NFT_WITHOUT";
+
+/// The result of [`NetNamespace::detect_missing`]. All namespaces share one kernel.
+static DETECTED: OnceLock<Missing> = OnceLock::new();
+
+/// The optional expressions that can't be used.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Missing {
+    pub fib: bool,
+    pub numgen: bool,
+}
+
+impl Missing {
+    /// Returns what is known so far. Most kernels have both expressions, so they aren't probed until a table is refused.
+    pub fn known() -> Self {
+        DETECTED.get().copied().unwrap_or_else(|| {
+            let names = std::env::var(IMITATE_MISSING).unwrap_or_default();
+            let has = |name| names.split(',').any(|listed| listed.trim() == name);
+            Self { fib: has("fib"), numgen: has("numgen") }
+        })
+    }
+
+    pub fn balancer(self) -> Balancer {
+        if self.numgen { Balancer::Statistic } else { Balancer::Numgen }
+    }
+}
+
+impl NetNamespace {
+    /// Probes the kernel, unless this process already has. Each probe creates and deletes a table in one transaction,
+    /// so no packet meets it.
+    pub(super) fn detect_missing(&self) -> Missing {
+        let known = Missing::known();
+        let is_unknown = |rule: Rule| {
+            let chains = vec![Chain::base("probe", true, Hook::Prerouting, DSTNAT, vec![rule])];
+            let table = Table { name: "swarmlab-probe".into(), sets: Vec::new(), chains };
+            let (Ok(mut requests), Ok(socket)) = (lower::create(&table, "", Balancer::Numgen), self.filter()) else {
+                return false;
+            };
+            requests.push(filter::delete_table(&table.name));
+            socket.change_filter(&requests).is_err_and(|error| error.is_not_found())
+        };
+        *DETECTED.get_or_init(|| Missing {
+            fib: known.fib || is_unknown(Rule::new([Match::LocalDestination], Action::Accept)),
+            numgen: known.numgen || is_unknown(Rule::new([], Action::Balance(vec![Ipv4Addr::LOCALHOST.into()], None))),
+        })
+    }
+}
