@@ -100,7 +100,7 @@ impl Host {
     /// mounts.
     pub(crate) fn set_up_mounts() -> nix::Result<()> {
         unshare(CloneFlags::CLONE_NEWNS)?;
-        let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
+        let flags = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC | crate::atime::atime_flags(c"/proc");
         mount(Some("proc"), "/proc", Some("proc"), flags, None::<&str>)
     }
 }

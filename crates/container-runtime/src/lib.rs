@@ -27,6 +27,7 @@
 //!
 //! Networks, volume management, registries, restart policies and the Docker API's JSON are implemented in other crates.
 
+mod atime;
 mod caps;
 pub mod config;
 mod confined;
@@ -55,6 +56,7 @@ pub mod signal;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
+pub use atime::atime_flags;
 pub use config::{ContainerConfig, Healthcheck};
 pub use daemon::events::{Event, EventKind};
 pub use daemon::exec::{ExecConfig, ExecState};

@@ -21,10 +21,14 @@ pub fn give_back() {
     }
 }
 
-fn release_stack() {
-    let stack_marker = 0u8;
+/// Returns the size of a memory page in bytes. On arm64, it is 4, 16 or 64 KiB, depending on the kernel.
+pub(crate) fn page_size() -> usize {
     let page = nix::unistd::sysconf(nix::unistd::SysconfVar::PAGE_SIZE).ok().flatten();
-    let page = page.and_then(|size| usize::try_from(size).ok()).unwrap_or(64 << 10);
+    page.and_then(|size| usize::try_from(size).ok()).unwrap_or(64 << 10)
+}
+
+fn release_stack() {
+    let (stack_marker, page) = (0u8, page_size());
     let end = ((&raw const stack_marker).addr() - STACK_MARGIN) & !(page - 1);
     // SAFETY: the main thread's stack grows down, so nothing below this frame is in use. If the range extends past the
     // stack, it only reaches the kernel's unmapped 1 MB guard gap, and the call returns `ENOMEM`.

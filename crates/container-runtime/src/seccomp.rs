@@ -15,6 +15,12 @@ use seccompiler::{
 
 use crate::caps::Caps;
 
+/// The `libc` crate lacks this number for arm64 with musl.
+#[cfg(target_arch = "aarch64")]
+const SYS_KEXEC_FILE_LOAD: c_long = 294;
+#[cfg(not(target_arch = "aarch64"))]
+const SYS_KEXEC_FILE_LOAD: c_long = libc::SYS_kexec_file_load;
+
 /// System calls that are always blocked.
 const ALWAYS_BLOCKED: &[c_long] = &[
     libc::SYS_add_key,
@@ -22,7 +28,7 @@ const ALWAYS_BLOCKED: &[c_long] = &[
     libc::SYS_io_uring_enter,
     libc::SYS_io_uring_register,
     libc::SYS_io_uring_setup,
-    libc::SYS_kexec_file_load,
+    SYS_KEXEC_FILE_LOAD,
     libc::SYS_kexec_load,
     libc::SYS_keyctl,
     libc::SYS_mbind,

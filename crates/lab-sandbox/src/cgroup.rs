@@ -121,6 +121,7 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
     let mut created = Vec::new();
     for (hierarchy, path) in wanted {
         if hierarchy.is_v2() {
+            vacate_top(&hierarchy.mount);
             enable_controllers(&hierarchy.mount);
         }
         // This cgroup may be left over from a killed sandbox whose state directory is gone. Remove the cgroup and
@@ -136,6 +137,27 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
         }
     }
     Ok(created)
+}
+
+/// Inside a container, moves all processes from the top v2 cgroup to a child named `init`, as systemd and Docker in
+/// Docker do. The kernel enables controllers only below a cgroup that has no processes, or below the machine's real root.
+fn vacate_top(top: &Path) {
+    // Every cgroup except the real root has this file.
+    if !top.join("cgroup.type").exists() {
+        return;
+    }
+    let leaf = top.join("init");
+    // Repeat, because a process may fork between being listed and being moved.
+    for _ in 0..5 {
+        let processes = fs::read_to_string(top.join("cgroup.procs")).unwrap_or_default();
+        if processes.is_empty() || make_group(&leaf).is_err() {
+            return;
+        }
+        for pid in processes.lines() {
+            // The process may have exited.
+            let _ = fs::write(leaf.join("cgroup.procs"), pid);
+        }
+    }
 }
 
 /// Creates a cgroup that processes can join immediately.

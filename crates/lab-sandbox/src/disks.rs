@@ -6,14 +6,17 @@
 //!
 //! In three cases, the sandbox's own [state] directory serves as the disk directory instead: when `SWARMLAB_STATE_DIR`
 //! is set, when the home directory can't hold disks, and when a lab that was stopped by swarmlab 0.1.0 hasn't been
-//! moved yet. Temporary clusters use this module only for snapshots.
+//! moved yet. A temporary cluster has its disks in its state directory too, unless that is on a file system that
+//! can't hold image layers.
 
 use std::fs::{self, File};
 use std::io;
+use std::os::fd::AsRawFd;
 use std::os::unix::fs::{DirBuilderExt, MetadataExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use nix::errno::Errno;
 use nix::sys::statfs::statfs;
 use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::AccessFlags;
@@ -30,6 +33,10 @@ const LOCK_TIMEOUT: Duration = Duration::from_secs(15);
 const SNAPSHOT_ATTEMPTS: u32 = 3;
 /// The name prefix of a disk directory that is still being copied.
 const MOVING: &str = ".moving-";
+/// The name prefix of a temporary cluster's disk directory.
+const TEMPORARY: &str = ".temporary-";
+/// A temporary disk directory that isn't locked counts as abandoned at this age. A younger one may be about to be locked.
+const ABANDONED_AFTER: Duration = Duration::from_secs(60);
 /// The file systems that can be the upper layer of an overlay, as statfs(2) magic numbers: ext4, XFS, Btrfs, F2FS,
 /// bcachefs and tmpfs. Containers need an overlay, so a home directory on NFS or eCryptfs can't hold a lab's disks.
 const OVERLAY_CAPABLE: [u32; 6] = [0xef53, 0x5846_5342, 0x9123_683e, 0xf2f5_2010, 0xca45_1a4e, 0x0102_1994];
@@ -74,6 +81,35 @@ impl DiskStore {
     /// directory.
     pub fn separate_dir_of(&self, name: &str) -> Option<PathBuf> {
         Some(self.dir_of(name)).filter(|dir| *dir != self.runtime.join(name))
+    }
+
+    /// Returns the directory in which temporary clusters have their disks.
+    ///
+    /// That is the runtime directory, unless only the persistent directory supports the extended attributes that
+    /// overlayfs needs for replaced directories. The runtime directory is usually a tmpfs, which has them from Linux 6.6.
+    pub fn temporary_path(&self) -> &Path {
+        let is_better = |dir: &Path| create_private(dir).is_ok() && has_user_attributes(dir);
+        if !has_user_attributes(&self.runtime) && is_better(&self.persistent) {
+            &self.persistent
+        } else {
+            &self.runtime
+        }
+    }
+
+    /// Returns the value of [`SandboxSpec::disks`] for a temporary cluster, and deletes the disks that such clusters
+    /// left behind when the machine lost power.
+    pub fn temporary_dir_of(&self, name: &str) -> Option<PathBuf> {
+        let parent = Some(self.temporary_path()).filter(|parent| *parent != self.runtime)?;
+        for dir in
+            state::folders(parent).iter().filter(|name| name.starts_with(TEMPORARY)).map(|name| parent.join(name))
+        {
+            let age = fs::metadata(&dir).and_then(|dir| dir.modified()).ok().and_then(|time| time.elapsed().ok());
+            if age.is_some_and(|age| age > ABANDONED_AFTER) && state::is_free(&dir) {
+                // If this fails, the next boot tries again.
+                let _ = state::remove(&dir);
+            }
+        }
+        Some(parent.join(format!("{TEMPORARY}{name}-{}", jiff::Timestamp::now().as_nanosecond())))
     }
 
     /// Whether a lab of this name has disks and isn't running.
@@ -189,6 +225,15 @@ fn persistent_dir() -> Result<PathBuf, PersistentDirError> {
     Ok(dir)
 }
 
+/// Returns whether the file system of `dir` supports extended attributes in the `user` namespace.
+pub fn has_user_attributes(dir: &Path) -> bool {
+    let Ok(dir) = File::open(dir) else { return false };
+    // SAFETY: The name is NUL-terminated, and a size of 0 asks only for the length of the value.
+    let length =
+        unsafe { nix::libc::fgetxattr(dir.as_raw_fd(), c"user.overlay.opaque".as_ptr(), std::ptr::null_mut(), 0) };
+    Errno::result(length) != Err(Errno::EOPNOTSUPP)
+}
+
 fn create_private(dir: &Path) -> Result<(), SandboxError> {
     fs::DirBuilder::new().mode(0o700).recursive(true).create(dir).map_err(io_error(format!("create {}", dir.display())))
 }
@@ -208,7 +253,7 @@ pub fn claim(dir: &Path, nodes: &[NodeSpec]) -> Result<File, SandboxError> {
     create_private(dir)?;
     let lock = lock(dir)?;
     for disk in nodes.iter().flat_map(|node| state::DISKS.map(|disk| state::node_dir(dir, &node.name).join(disk))) {
-        fs::create_dir_all(&disk).map_err(io_error(format!("create {}", disk.display())))?;
+        state::create_node_dir(&disk)?;
     }
     Ok(lock)
 }

@@ -7,7 +7,7 @@ use std::os::unix::fs::symlink;
 use std::path::Path;
 
 /// The entries of `/etc` to copy, if they exist.
-const NEEDED: [&str; 37] = [
+const NEEDED: [&str; 38] = [
     "alternatives",
     "bash.bashrc",
     "bash_completion.d",
@@ -19,6 +19,7 @@ const NEEDED: [&str; 37] = [
     "host.conf",
     "inputrc",
     "issue",
+    "ld-musl-aarch64.path",
     "ld-musl-x86_64.path",
     "ld.so.cache",
     "ld.so.conf",

@@ -123,6 +123,8 @@ fn outlives_state_dir(child: Pid, dir: &Path, lock: &fs::File) -> bool {
 
 /// Starts the sandbox's init process in new namespaces and returns its PID and cgroups.
 fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, Vec<PathBuf>), SandboxError> {
+    // Nodes have the usual umask, whatever the caller's is. The state directory is private, so this exposes nothing.
+    nix::sys::stat::umask(nix::sys::stat::Mode::from_bits_truncate(0o022));
     let root = state::privileged();
     if root {
         mounts::remount_sys_writable();

@@ -38,14 +38,15 @@ pub fn map_identity(child: Pid) -> Result<(), SandboxError> {
 }
 
 fn map_ranges(child: Pid, uid: Uid, gid: Gid) -> Option<()> {
-    let user = nix::unistd::User::from_uid(uid).ok().flatten()?.name;
+    // A static build can't look up accounts in a directory such as LDAP. Their ranges can still be listed by user ID.
+    let user = nix::unistd::User::from_uid(uid).ok().flatten().map_or_else(|| uid.to_string(), |user| user.name);
     let (uid_start, uid_count) = sub_range("/etc/subuid", &user, uid.as_raw())?;
     let (gid_start, gid_count) = sub_range("/etc/subgid", &user, uid.as_raw())?;
     let run = |program: &str, own_id: u32, start: u32, count: u32| {
         std::process::Command::new(program)
             .args([child.to_string(), "0".into(), own_id.to_string(), "1".into()])
             .args(["1".to_owned(), start.to_string(), count.to_string()])
-            .env("PATH", "/usr/local/bin:/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin")
+            .env("PATH", "/run/wrappers/bin:/usr/local/bin:/usr/bin:/bin:/usr/local/sbin:/usr/sbin:/sbin")
             .stdin(std::process::Stdio::null())
             .stderr(std::process::Stdio::null())
             .status()

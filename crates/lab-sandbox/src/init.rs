@@ -29,7 +29,9 @@ use crate::cgroup::{self, Hierarchy};
 use crate::fault::{self, Fault, NodeFaults, Protocol};
 use crate::forwarded::Forwards;
 use crate::protocol::{DownNode, FaultState, Reply, Request};
-use crate::{NodeSpec, SandboxError, SandboxSpec, backup, io_error, node_init, process, protocol, root, share};
+use crate::{
+    NodeSpec, SandboxError, SandboxSpec, backup, io_error, neighbors, node_init, process, protocol, root, share,
+};
 
 /// The bridge that connects the nodes.
 const BRIDGE: &str = "lab0";
@@ -181,7 +183,17 @@ impl<'a> Init<'a> {
             await_status(node, &starting, process::READY)?;
             self.nodes.push(Node { spec: node.clone(), pid: starting.pid, state: State::Running, delay_line: None });
         }
-        Ok(())
+        self.pin_neighbors()
+    }
+
+    /// Updates the ARP entries of a large cluster after a node was switched on or off.
+    fn pin_neighbors(&self) -> Result<(), SandboxError> {
+        if self.nodes.len() <= neighbors::MAX_NODES_WITH_ARP {
+            return Ok(());
+        }
+        let live = self.nodes.iter().filter(|node| node.state != State::Dead);
+        let live: Vec<_> = live.map(|node| (node.pid, node.spec.address)).collect();
+        self.runtime.block_on(neighbors::pin(&live)).map_err(network_error)
     }
 
     fn restart(&mut self, index: usize) -> Result<(), SandboxError> {
@@ -197,7 +209,7 @@ impl<'a> Init<'a> {
         release(&starting)?;
         await_status(&spec, &starting, process::READY)?;
         self.nodes[index].state = State::Running;
-        Ok(())
+        self.pin_neighbors()
     }
 
     fn clone_node(&self, node: &NodeSpec) -> Result<Starting, SandboxError> {
@@ -585,7 +597,8 @@ impl<'a> Init<'a> {
             here.delete_link(&names.between).await?;
             here.delete_link(&names.port).await
         };
-        self.runtime.block_on(remove).map_err(network_error)
+        self.runtime.block_on(remove).map_err(network_error)?;
+        self.pin_neighbors()
     }
 
     fn index(&self, name: &str) -> Result<usize, SandboxError> {

@@ -30,9 +30,17 @@ pub fn mount_tmpfs(path: &Path, options: &str) -> Result<(), SandboxError> {
         .map_err(io_error(format!("mount tmpfs at {}", path.display())))
 }
 
+/// Mounts a new `proc` or `sysfs`.
 pub fn mount_kernel(path: &Path, kind: &str) -> Result<(), SandboxError> {
-    mount(Some(kind), path, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC, None::<&str>)
-        .map_err(io_error(format!("mount {kind} at {}", path.display())))
+    let atime = container_runtime::atime_flags(if kind == "proc" { c"/proc" } else { c"/sys" });
+    mount(
+        Some(kind),
+        path,
+        Some(kind),
+        MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC | atime,
+        None::<&str>,
+    )
+    .map_err(io_error(format!("mount {kind} at {}", path.display())))
 }
 
 /// Remounts `/sys` as writable if a container runtime made it read-only. While `/sys` is read-only, a nested user

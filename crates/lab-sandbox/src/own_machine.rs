@@ -113,7 +113,8 @@ fn supervise(mut daemon: Command, ready_write: OwnedFd, signals: &SigSet) -> Res
     // Let mounts that are later made on the machine appear in this namespace, but not the other way around.
     mount(none, "/", none, MsFlags::MS_REC | MsFlags::MS_SLAVE, none).map_err(io_error("isolate the node's mounts"))?;
     let plain = MsFlags::MS_NOSUID | MsFlags::MS_NODEV | MsFlags::MS_NOEXEC;
-    mount(Some("proc"), "/proc", Some("proc"), plain, none).map_err(io_error("mount /proc"))?;
+    mount(Some("proc"), "/proc", Some("proc"), plain | container_runtime::atime_flags(c"/proc"), none)
+        .map_err(io_error("mount /proc"))?;
     mount(Some("tmpfs"), PINS, Some("tmpfs"), plain, Some("mode=755,size=1m"))
         .map_err(io_error(format!("mount {PINS}")))?;
 

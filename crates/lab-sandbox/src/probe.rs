@@ -36,6 +36,7 @@ pub fn run() -> Result<Vec<Ability>, SandboxError> {
         .args(["sandbox-init", "probe"])
         .arg(&dir)
         .env_clear()
+        .envs(std::env::vars_os().filter(|(name, _)| name == overlay_network::rules::IMITATE_MISSING))
         .stdin(Stdio::null())
         .output();
     drop(lock);
@@ -132,8 +133,14 @@ fn overlay(dir: &Path) -> Result<(), std::io::Error> {
 fn mount_fresh(dir: &Path, kind: &str) -> Result<(), std::io::Error> {
     let mount_point = dir.join(kind);
     fs::create_dir(&mount_point)?;
-    let options = (kind == "devpts").then_some("newinstance,ptmxmode=0666");
-    Ok(mount(Some(kind), &mount_point, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC, options)?)
+    let mounted = if kind == "devpts" {
+        let (flags, options) = (MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC, "newinstance,ptmxmode=0666");
+        mount(Some(kind), &mount_point, Some(kind), flags, Some(options))
+    } else {
+        let atime = container_runtime::atime_flags(if kind == "proc" { c"/proc" } else { c"/sys" });
+        mount(Some(kind), &mount_point, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC | atime, None::<&str>)
+    };
+    Ok(mounted?)
 }
 
 /// Runs a test in a child process. Only children enter the new PID namespace, and the namespace is destroyed when the

@@ -12,6 +12,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use std::sync::{LazyLock, Mutex, PoisonError};
 
+use nix::sys::statvfs::{FsFlags, statvfs};
+
 use crate::embedded;
 
 /// The binary's file name in a sandbox's state directory.
@@ -28,7 +30,7 @@ pub fn put(dir: &Path) -> PathBuf {
         return PathBuf::from("/proc/self/exe");
     }
     let here = dir.join(PROGRAM);
-    match install(cache().as_deref(), dir, &here) {
+    match install(cache().filter(|cache| allows_programs(cache)).as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
             tracing::warn!(%error, "couldn't remove the exercise solutions from the nodes' copy of swarmlab, so they can be read on the nodes");
@@ -42,7 +44,13 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     /// When several sandboxes boot concurrently, as during grading, this lock ensures that only one thread copies the
     /// binary while the others wait.
     static COPYING: Mutex<()> = Mutex::new(());
-    let Some(cache) = cache else { return copy_to(here) };
+    let copy_here = || match allows_programs(dir) {
+        true => copy_to(here),
+        false => {
+            Err(io::Error::other("both the cache directory and the state directory are unwritable or mounted `noexec`"))
+        }
+    };
+    let Some(cache) = cache else { return copy_here() };
     let id = build_id()?;
     let copy = cache.join(format!("{COPY}{id}"));
     let copying = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
@@ -51,7 +59,7 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
         let result = copy_to(&next).and_then(|()| fs::rename(&next, &copy));
         if result.is_err() {
             let _ = fs::remove_file(&next);
-            return copy_to(here);
+            return copy_here();
         }
         remove_other_builds(cache, &copy);
     }
@@ -65,6 +73,11 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     let _ = fs::remove_file(&link);
     fs::hard_link(&copy, &link)?;
     std::os::unix::fs::symlink(&link, here)
+}
+
+/// Returns `false` if `dir` is on a file system that is mounted `noexec`.
+pub fn allows_programs(dir: &Path) -> bool {
+    !statvfs(dir).is_ok_and(|found| found.flags().contains(FsFlags::ST_NOEXEC))
 }
 
 /// Removes the sandbox's hard link from the cache, if it has one there.

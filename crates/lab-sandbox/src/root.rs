@@ -39,6 +39,9 @@ pub fn is_visible(name: &str) -> bool {
     matches!(name, "usr" | "bin" | "sbin" | "etc" | "opt" | "nix" | "gnu") || name.starts_with("lib")
 }
 
+/// The directories with the installed programs of NixOS and Guix.
+const SYSTEM_PROFILES: [&str; 2] = ["/run/current-system/sw/bin", "/run/current-system/profile/bin"];
+
 const DEVICES: [&str; 8] = ["null", "zero", "full", "random", "urandom", "tty", "fuse", "kmsg"];
 
 /// Builds the sandbox's root file system at `DIR/root` and moves this process into it.
@@ -63,6 +66,12 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
             make_dir(&here)?;
             bind_read_only(&entry.path(), &here)?;
         }
+    }
+    // NixOS and Guix have no `/sbin`. Mounting their programs there puts them on the `PATH` of nodes and containers.
+    let profile = SYSTEM_PROFILES.iter().map(Path::new).find(|profile| profile.is_dir());
+    if let Some(profile) = profile.filter(|_| fs::symlink_metadata("/sbin").is_err()) {
+        make_dir(&root.join("sbin"))?;
+        bind_read_only(profile, &root.join("sbin"))?;
     }
     for name in ["proc", "sys", "dev", "tmp", "run", "var", "root", "home", "mnt", "swarmlab/bin"] {
         make_dir(&root.join(name))?;

@@ -7,7 +7,7 @@
 use std::fs::{self, File, OpenOptions};
 use std::io;
 use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt, PermissionsExt};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
@@ -114,7 +114,7 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
     let (dir, lock) = create_locked(base, &spec.name)?;
     for node in &spec.nodes {
         for folder in seen(&node_dir(&dir, &node.name)) {
-            fs::create_dir_all(folder).map_err(io_error("create a node's directory"))?;
+            create_node_dir(&folder)?;
         }
     }
     for mount_point in [dir.join("root"), budget::disks(&dir)] {
@@ -124,6 +124,15 @@ pub fn create(base: &Path, spec: &SandboxSpec) -> Result<(PathBuf, File), Sandbo
         serde_json::to_vec_pretty(spec).map_err(|error| SandboxError::Remote(format!("encode spec: {error}")))?;
     fs::write(dir.join(SPEC), text).map_err(io_error("write sandbox.json"))?;
     Ok((dir, lock))
+}
+
+/// Creates a directory that is visible in a node, unless it exists. Its mode doesn't depend on the caller's umask.
+pub fn create_node_dir(dir: &Path) -> Result<(), SandboxError> {
+    if dir.is_dir() {
+        return Ok(());
+    }
+    let created = fs::create_dir_all(dir).and_then(|()| fs::set_permissions(dir, fs::Permissions::from_mode(0o755)));
+    created.map_err(io_error(format!("create {}", dir.display())))
 }
 
 /// Creates and locks a directory. It counts as in use while any copy of the returned file is open.
@@ -210,7 +219,7 @@ pub fn open_lock(dir: &Path) -> Result<Option<File>, SandboxError> {
 }
 
 /// Returns `true` if no process holds the directory's lock.
-fn is_free(dir: &Path) -> bool {
+pub(crate) fn is_free(dir: &Path) -> bool {
     match open_lock(dir) {
         // Test with a shared lock. With an exclusive lock, two concurrent calls could block each other and wrongly
         // report that the directory is in use.

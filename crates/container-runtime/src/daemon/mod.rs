@@ -163,6 +163,8 @@ impl<K: ContainerMetadata> Runtime<K> {
             CgroupMode::Enforce { parent } => Some(format!("/{}", parent.trim_matches('/'))),
             CgroupMode::Ignore => None,
         };
+        // Like Docker, run containers without their limits if this machine can't enforce them.
+        let cgroup_parent = cgroup_parent.filter(|parent| crate::shim::cgroup::can_enforce(parent));
         let state_dir = std::path::absolute(state_dir).context(|| "failed to find the state directory".into())?;
         let setup = Setup {
             exe,

@@ -158,7 +158,7 @@ fn read(pid: i32) -> Option<Process> {
         cpu_ticks: number(11)? + number(12)?,
         start_ticks: number(19)?,
         command: if words.is_empty() { format!("[{}]", &stat[open + 1..close]) } else { words.join(" ") },
-        resident: number(21)? * 4096,
+        resident: number(21)? * crate::memory::page_size() as u64,
     })
 }
 

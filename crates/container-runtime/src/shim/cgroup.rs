@@ -70,6 +70,13 @@ pub(crate) fn create(path: &str) -> Result<()> {
     Ok(())
 }
 
+/// Creates the cgroup `parent`, and returns whether limits can be enforced in it. They can't if the cgroup file system is
+/// missing or read-only, or if the memory controller isn't available there.
+pub(crate) fn can_enforce(parent: &str) -> bool {
+    let has_limit = |dir: &PathBuf| ["memory.limit_in_bytes", "memory.max"].iter().any(|file| dir.join(file).exists());
+    create(parent).is_ok() && directories(parent).iter().any(has_limit)
+}
+
 /// Opens a cgroup's files for a later call to [`join`]. They are opened early because the process might not be able to
 /// see the cgroup filesystem when it calls `join`.
 pub(crate) fn open(path: &str) -> Result<Vec<File>> {

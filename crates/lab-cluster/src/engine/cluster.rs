@@ -128,8 +128,13 @@ pub fn boot(
     spec.validate()?;
     let started = Instant::now();
     let nodes = spec.nodes();
-    let BootDisks { dir, saved } =
-        if spec.persistent { stopped::prepare(spec, &*daemon)? } else { BootDisks::default() };
+    let BootDisks { dir, saved } = match (spec.persistent, daemon.keeps_disks() && !spec.strict) {
+        (true, _) => stopped::prepare(spec, &*daemon)?,
+        (false, true) => {
+            BootDisks { dir: DiskStore::open().map_err(explain)?.temporary_dir_of(&spec.name), saved: None }
+        }
+        (false, false) => BootDisks::default(),
+    };
     let booted = jiff::Timestamp::now();
     let wanted = SandboxSpec {
         name: spec.name.clone(),
@@ -196,9 +201,7 @@ fn explain(error: SandboxError) -> EngineError {
         id: "page",
         severity: machine::Severity::Missing,
         what: "you can use the book's web edition instead, which runs the labs in your browser".into(),
-        remedy:
-            "ask your teacher for the web edition's URL, or publish your own copy (see \"On the web\" in README.md)"
-                .into(),
+        remedy: "ask your teacher for the web edition's URL, or publish your own copy (see docs/online-book.md)".into(),
     });
     missing.extend(local_docker::instead());
     EngineError::Machine(missing)

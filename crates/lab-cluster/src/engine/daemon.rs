@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::os::fd::AsFd;
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
 
@@ -13,8 +14,9 @@ use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who};
 /// The number of log lines to include in the error when a daemon fails.
 const LOG_LINES: usize = 12;
 
-/// The environment variables that are passed on to the daemons. They control logging and the timeouts between nodes.
-const INHERITED_ENV: [&str; 2] = ["SWARMLAB_LOG", "SWARMLAB_CALM"];
+/// The environment variables that are passed on to the daemons. They control logging, the timeouts between nodes, and
+/// which kernel features are used.
+const INHERITED_ENV: [&str; 3] = ["SWARMLAB_LOG", "SWARMLAB_CALM", overlay_network::rules::IMITATE_MISSING];
 
 /// The daemon that an engine runs in every node.
 pub trait Daemon: Send + Sync {
@@ -74,7 +76,10 @@ pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<
     let log = dir.join("daemon.log");
     let out = File::options().create(true).append(true).open(&log).map_err(|error| io("open the daemon log", error))?;
     let input = dir.join("daemon.json");
-    let input = fs::write(&input, config).and_then(|()| File::open(&input));
+    // The daemon reopens this file as `/dev/stdin`, possibly as another user, so the caller's umask must not apply.
+    let input = fs::write(&input, config)
+        .and_then(|()| fs::set_permissions(&input, fs::Permissions::from_mode(0o644)))
+        .and_then(|()| File::open(&input));
     let input = input.map_err(|error| io("write the daemon configuration", error))?;
     let socket = dir.join("docker.sock");
     // Remove the socket of a previous run.

@@ -18,7 +18,7 @@ pub fn instead() -> Option<Finding> {
     let remedy = if cfg!(feature = "docker") {
         ""
     } else {
-        "rebuild swarmlab with `cargo build --release --features docker`, then "
+        "install a release of swarmlab or rebuild it with `--features docker`, then "
     };
     Some(Finding {
         id: "docker",
@@ -36,7 +36,7 @@ fn missing(what: String, remedy: &str) -> Finding {
 pub fn not_built() -> Finding {
     missing(
         "swarmlab was built without support for `--engine docker`".into(),
-        "cargo build --release --features docker",
+        "install a release of swarmlab, or rebuild it with `cargo build --features docker`",
     )
 }
 

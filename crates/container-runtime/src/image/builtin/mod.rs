@@ -321,7 +321,10 @@ pub(crate) fn add_machine_files(dir: &Path) -> std::io::Result<()> {
 pub(crate) fn machine_binds() -> Vec<&'static str> {
     let real_dir = |p: &&'static str| fs::symlink_metadata(p).is_ok_and(|m| m.is_dir());
     let mut binds: Vec<&str> =
-        ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/lib32", "/libx32"].into_iter().filter(real_dir).collect();
+        ["/usr", "/bin", "/sbin", "/lib", "/lib64", "/lib32", "/libx32", "/nix/store", "/gnu/store"]
+            .into_iter()
+            .filter(real_dir)
+            .collect();
     // From `/etc`, mount only the files that the programs in `/usr` need. None of these files identifies the machine's
     // users.
     let etc = [
@@ -334,6 +337,7 @@ pub(crate) fn machine_binds() -> Vec<&'static str> {
         "/etc/services",
         "/etc/mime.types",
         "/etc/terminfo",
+        "/etc/ld-musl-aarch64.path",
         "/etc/ld-musl-x86_64.path",
     ];
     binds.extend(etc.into_iter().filter(|p| fs::symlink_metadata(p).is_ok_and(|m| m.is_dir() || m.is_file())));

@@ -19,6 +19,7 @@ use nix::mount::{MntFlags, umount2};
 use nix::sys::stat::SFlag;
 use nix::unistd::{chdir, fchdir, pivot_root, symlinkat};
 
+use crate::atime::atime_attributes;
 use crate::config::{Mount, MountSource, Network};
 use crate::error::{Context, Result};
 use crate::image::builtin;
@@ -118,7 +119,7 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
         put(root, target, Tree::new(kind, options, attributes))
     };
     let dev = MOUNT_ATTR_NOSUID | MOUNT_ATTR_STRICTATIME | no_devices(plan);
-    fresh("/proc", c"proc", &[], DATA)?;
+    fresh("/proc", c"proc", &[], DATA | atime_attributes(c"/proc"))?;
     fresh("/dev", c"tmpfs", &[(c"mode", "755"), (c"size", "65536k")], dev)?;
     let mut terminals = vec![(c"ptmxmode", "0666"), (c"mode", "0620")];
     // The `tty` group only exists if the user namespace maps more than one ID.
@@ -135,7 +136,7 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
             host_sys.and_then(|tree| restrict(&tree, sys | MOUNT_ATTR_RDONLY, Reach::Below).map(|()| tree));
         put(root, "/sys", restricted)?;
     } else {
-        fresh("/sys", c"sysfs", &[], sys)?;
+        fresh("/sys", c"sysfs", &[], sys | atime_attributes(c"/sys"))?;
     }
     fresh("/dev/mqueue", c"mqueue", &[], DATA)?;
     fresh("/dev/shm", c"tmpfs", &[(c"mode", "1777"), (c"size", &plan.shm_size.to_string())], DATA)
