@@ -4,7 +4,7 @@
 use std::io::IsTerminal;
 use std::process::ExitCode;
 
-use lab_cluster::machine::{Severity, check};
+use lab_cluster::machine::{Finding, Severity, check};
 use lab_runner::text::{columns, wrap};
 
 /// Terminals with fewer columns than this are too narrow for a table.
@@ -29,8 +29,12 @@ pub enum Format {
 
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
-    let findings = check();
-    let ok = findings.iter().all(|finding| finding.severity != Severity::Missing);
+    let is_fine = |findings: &[Finding]| findings.iter().all(|finding| finding.severity != Severity::Missing);
+    let mut findings = check();
+    if is_fine(&findings) {
+        findings.extend(lab_cluster::trial::run());
+    }
+    let ok = is_fine(&findings);
     match args.format {
         Format::Json => {
             let report = serde_json::json!({ "format_version": 1, "ok": ok, "findings": findings });

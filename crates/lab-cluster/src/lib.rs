@@ -11,5 +11,8 @@ pub mod interrupt;
 pub mod local_node;
 pub mod machine;
 pub mod netview;
+mod platform;
 pub mod probe;
+pub mod speed;
+pub mod trial;
 pub mod tunnel;

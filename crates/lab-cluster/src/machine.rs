@@ -6,11 +6,13 @@
 use std::fs;
 use std::sync::OnceLock;
 
-use overlay_network::ABILITIES;
 use overlay_network::apply::{NETEM_REMEDY, tap_remedy};
+use overlay_network::{ABILITIES, STATISTIC};
 use serde::Serialize;
 
-use lab_sandbox::{probe, state};
+use crate::platform::{Kernel, Platform};
+use crate::speed;
+use lab_sandbox::{disks, probe, state};
 
 /// The free space that a lab's images and containers need.
 const DISK_NEEDED: u64 = 256 << 20;
@@ -43,15 +45,15 @@ pub enum Severity {
 }
 
 impl Finding {
-    fn ok(id: &'static str, what: impl Into<String>) -> Self {
+    pub(crate) fn ok(id: &'static str, what: impl Into<String>) -> Self {
         Self { id, severity: Severity::Ok, what: what.into(), remedy: String::new() }
     }
 
-    fn note(id: &'static str, what: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub(crate) fn note(id: &'static str, what: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { id, severity: Severity::Note, what: what.into(), remedy: remedy.into() }
     }
 
-    fn missing(id: &'static str, what: impl Into<String>, remedy: impl Into<String>) -> Self {
+    pub(crate) fn missing(id: &'static str, what: impl Into<String>, remedy: impl Into<String>) -> Self {
         Self { id, severity: Severity::Missing, what: what.into(), remedy: remedy.into() }
     }
 }
@@ -66,7 +68,12 @@ pub fn describe(findings: &[Finding]) -> String {
     lines.join("\n")
 }
 
-/// Runs all checks on this machine.
+/// Returns whether swarmlab runs in a container.
+pub(crate) fn in_container() -> bool {
+    Platform::detect().kernel == Kernel::Host
+}
+
+/// Runs all checks on this machine, except for the [trial](crate::trial).
 pub fn check() -> Vec<Finding> {
     let mut findings = vec![system()];
     match probe::run() {
@@ -79,7 +86,9 @@ pub fn check() -> Vec<Finding> {
     }
     findings.push(disk());
     findings.extend(lab_disks());
-    findings.push(limits());
+    findings.extend(image_layers());
+    findings.extend(programs());
+    findings.push(machine_speed());
     if !state::privileged() {
         findings.push(users());
     }
@@ -118,8 +127,7 @@ fn system() -> Finding {
 
 /// Converts the probe's result for one kernel feature to a finding.
 fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
-    let load =
-        |module: &str, option: &str| format!("sudo modprobe {module}; if that fails, use a kernel built with {option}");
+    let load = |module: &str, option: &str| Platform::detect().load_module(module, option);
     let why = match result {
         Ok(()) => return Finding::ok(static_id(name), "works"),
         Err(probe::Refusal(why)) => why,
@@ -149,8 +157,11 @@ fn feature_finding(name: &str, result: &Result<(), probe::Refusal>) -> Finding {
         }
         "nft-nat" => Finding::note("nft-nat", networks(&seen), load("nft_chain_nat", "CONFIG_NFT_NAT")),
         "nft-masquerade" => Finding::note("nft-masquerade", networks(&seen), load("nft_masq", "CONFIG_NFT_MASQ")),
-        "nft-numgen" => Finding::note("nft-numgen", networks(&seen), load("nft_numgen", "CONFIG_NFT_NUMGEN")),
-        "nft-fib" => Finding::note("nft-fib", networks(&seen), load("nft_fib_inet", "CONFIG_NFT_FIB_INET")),
+        "nft-numgen" => Finding::note("nft-numgen", "not available, so connections are balanced with xt-statistic", ""),
+        "nft-fib" => {
+            Finding::note("nft-fib", "not available, so published ports use a list of the node's addresses", "")
+        }
+        STATISTIC => Finding::note(STATISTIC, networks(&seen), load("nft_numgen", "CONFIG_NFT_NUMGEN")),
         "nft-conntrack" => Finding::note("nft-conntrack", networks(&seen), load("nft_ct", "CONFIG_NFT_CT")),
         "netem" => Finding::note(
             "netem",
@@ -179,7 +190,7 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
     let alternatives: &[&[&str]] = match feature {
         "delay" => &[&["netem"], &["tap"]],
         "encryption" => &[&["vxlan", "tap"]],
-        "vip" => &[&["vxlan", "nftables", "nft-nat", "nft-numgen", "nft-fib", "nft-conntrack"]],
+        "vip" => &[&["vxlan", "nftables", "nft-nat", STATISTIC, "nft-conntrack"]],
         _ => return None,
     };
     // Don't report a probe that fails to run. In that case the cluster can't boot either, and the boot error reports
@@ -198,7 +209,7 @@ pub fn kernel_lacks(feature: &str) -> Option<String> {
 fn static_id(name: &str) -> &'static str {
     const SANDBOX_FEATURES: [&str; 7] =
         ["user-namespaces", "namespaces", "mount", "overlayfs", "proc", "sysfs", "devpts"];
-    SANDBOX_FEATURES.into_iter().chain(ABILITIES).find(|known| *known == name).unwrap_or("other")
+    SANDBOX_FEATURES.into_iter().chain(ABILITIES).chain([STATISTIC]).find(|known| *known == name).unwrap_or("other")
 }
 
 /// Explains why namespaces are forbidden, naming the responsible sysctl if there is one.
@@ -224,11 +235,16 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
             id,
             "AppArmor restricts unprivileged user namespaces (Ubuntu 23.10 and newer)",
             format!(
-                "to allow user namespaces for swarmlab only: echo 'abi <abi/4.0>, include <tunables/global> profile swarmlab {binary} \
-                 flags=(unconfined) {{ userns, }}' | sudo tee /etc/apparmor.d/swarmlab && sudo apparmor_parser -r \
-                 /etc/apparmor.d/swarmlab; to allow them for all programs instead: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
+                "install swarmlab's .deb package, or allow user namespaces for this program only: echo 'abi <abi/4.0>, \
+                 profile swarmlab-local \"{binary}\" flags=(unconfined) {{ userns, }}' | sudo tee /etc/apparmor.d/swarmlab-local \
+                 && sudo apparmor_parser -r /etc/apparmor.d/swarmlab-local; to allow them for all programs instead: sudo sysctl -w kernel.apparmor_restrict_unprivileged_userns=0"
             ),
         );
+    }
+    if in_container() {
+        let remedy = "start the container with --cap-add SYS_ADMIN --cap-add NET_ADMIN --security-opt seccomp=unconfined \
+                      --security-opt apparmor=unconfined --security-opt systempaths=unconfined";
+        return Finding::missing(id, seen, remedy);
     }
     Finding::missing(
         id,
@@ -272,37 +288,61 @@ fn lab_disks() -> Option<Finding> {
     })
 }
 
-fn limits() -> Finding {
-    if state::privileged() {
-        return Finding::ok("cgroups", "memory and CPU limits are enforced, for containers and for whole labs");
+/// Checks that overlayfs can mark a directory as replaced, which it does with an extended attribute.
+fn image_layers() -> Option<Finding> {
+    let store = disks::DiskStore::open().ok()?;
+    let dir = store.temporary_path();
+    (!disks::has_user_attributes(dir)).then(|| {
+        Finding::note(
+            "image-layers",
+            format!("{} has no extended attributes, so an image or container can't replace a directory", dir.display()),
+            "set SWARMLAB_STATE_DIR to a directory on a local disk; a tmpfs needs Linux 6.6 or newer",
+        )
+    })
+}
+
+/// Checks that there is a place for the nodes' copy of swarmlab, and for the programs in their images.
+fn programs() -> Option<Finding> {
+    let dir = state::base_dir().ok().filter(|dir| !lab_sandbox::allows_programs(dir))?;
+    Some(Finding::note(
+        "noexec",
+        format!("{} is mounted `noexec`, so only the programs of the built-in images can run", dir.display()),
+        "set SWARMLAB_STATE_DIR to a directory you own that allows programs",
+    ))
+}
+
+fn machine_speed() -> Finding {
+    let (slowdown, remedy) = (speed::slowdown(), "close other programs, or give a virtual machine more CPUs");
+    match slowdown {
+        1 => Finding::ok("speed", "fast enough for the labs' timeouts"),
+        2..=speed::MAX_STRETCH => {
+            Finding::note("speed", format!("slow or busy, so labs wait up to {slowdown} times as long"), "")
+        }
+        _ => Finding::note("speed", format!("{slowdown} times slower than labs need, so steps may time out"), remedy),
     }
-    Finding::note(
-        "cgroups",
-        "without root privileges, memory and CPU limits are accepted but not enforced: a lab can use all of this machine's memory",
-        "you can ignore this note when you work through the labs yourself; run swarmlab as root to enforce limits or to run \
-         untrusted commands",
-    )
 }
 
 fn users() -> Finding {
     let name = nix::unistd::User::from_uid(nix::unistd::geteuid()).ok().flatten().map(|user| user.name);
-    let name = name.unwrap_or_default();
-    let range =
-        |file: &str| read(file).is_some_and(|text| text.lines().any(|line| line.starts_with(&format!("{name}:"))));
+    let owners = [name.unwrap_or_default(), nix::unistd::geteuid().to_string()];
+    let is_mine = |line: &str| line.split_once(':').is_some_and(|(owner, _)| owners.iter().any(|mine| mine == owner));
+    let range = |file: &str| read(file).is_some_and(|text| text.lines().any(is_mine));
     let helper = |program: &str| {
-        ["/usr/bin", "/bin", "/usr/local/bin"].iter().any(|dir| fs::exists(format!("{dir}/{program}")).unwrap_or(false))
+        ["/usr/bin", "/bin", "/usr/local/bin", "/run/wrappers/bin"]
+            .iter()
+            .any(|dir| fs::exists(format!("{dir}/{program}")).unwrap_or(false))
     };
     let ranges = range("/etc/subuid") && range("/etc/subgid");
-    if ranges && helper("newuidmap") && helper("newgidmap") {
-        return Finding::ok("user-ids", "containers can run as non-root users");
-    }
-    let missing =
-        if ranges { "newuidmap is not installed" } else { "no subordinate ID range in /etc/subuid and /etc/subgid" };
+    let platform = Platform::detect();
+    let (missing, remedy) = match (ranges, helper("newuidmap") && helper("newgidmap")) {
+        (true, true) => return Finding::ok("user-ids", "containers can run as non-root users"),
+        (_, false) => ("newuidmap is not installed", platform.install_uidmap()),
+        (false, true) => ("no subordinate ID range in /etc/subuid and /etc/subgid", platform.add_id_ranges()),
+    };
     Finding::note(
         "user-ids",
         format!("{missing}: every user in a container is mapped to the container's root user"),
-        "the labs work without non-root users in containers; to enable such users: sudo apt-get install uidmap && sudo usermod --add-subuids \
-         100000-165535 --add-subgids 100000-165535 $USER",
+        format!("the labs work without non-root users in containers; to enable such users: {remedy}"),
     )
 }
 
@@ -318,7 +358,10 @@ mod tests {
             assert_eq!((finding.id, finding.severity), (name, Severity::Missing));
             assert!(!finding.remedy.is_empty(), "{name}");
         }
-        for name in ABILITIES.into_iter().filter(|name| !["bridge", "veth"].contains(name)) {
+        let substituted = ["nft-numgen", "nft-fib"];
+        let others =
+            ABILITIES.into_iter().filter(|name| !["bridge", "veth"].contains(name) && !substituted.contains(name));
+        for name in others.chain([STATISTIC]) {
             let finding = feature_finding(name, &Err(probe::Refusal("EPERM".into())));
             assert_eq!((finding.id, finding.severity), (name, Severity::Note), "single-node labs don't need it");
             assert!(finding.remedy.contains("sudo modprobe") && finding.remedy.contains("CONFIG_"), "{name}");

@@ -1,0 +1,141 @@
+//! Tries what every lab does: boots two nodes, starts a container with a memory limit, and reaches a published port.
+//!
+//! The checks in [`machine`](crate::machine) explain why something fails, but only a trial shows that labs run.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use crate::engine::{Cluster, ClusterSpec, Embedded, Engine, EngineError, Lifetime, api};
+use crate::machine::{self, Finding};
+use crate::{host_http, speed};
+use lab_sandbox::state;
+
+/// How long each part of the trial may take on a machine of normal speed.
+const TIMEOUT: Duration = Duration::from_secs(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(50);
+/// The published port. It is unusual, so that the trial doesn't take a local port that a lab is about to forward.
+const PORT: u16 = 28_417;
+const OTHER_WAYS: &str = "fix the notes above, if there are any. Otherwise, try `--engine docker`, swarmlab's container image \
+                          or the online book";
+
+/// Runs the trial and returns a finding for each part, up to the first that fails.
+pub fn run() -> Vec<Finding> {
+    let began = Instant::now();
+    let cluster = match Embedded.boot(&spec(), &mut |_| {}) {
+        Ok(cluster) => cluster,
+        Err(error) => return vec![Finding::missing("cluster", format!("two nodes didn't boot: {error}"), OTHER_WAYS)],
+    };
+    let mut findings = vec![Finding::ok("cluster", format!("two nodes booted and joined in {:.1?}", began.elapsed()))];
+    match container(&*cluster) {
+        Ok(is_limited) => {
+            findings.extend([Finding::ok("container", "a service's task started"), limits(is_limited)]);
+            findings.push(published_port(&*cluster));
+        }
+        Err(error) => findings.push(Finding::missing("container", format!("a task didn't start: {error}"), OTHER_WAYS)),
+    }
+    // If this fails, the next boot removes what is left.
+    let _ = cluster.shutdown();
+    findings
+}
+
+fn spec() -> ClusterSpec {
+    ClusterSpec {
+        name: format!("doctor-{}", std::process::id()),
+        managers: 1,
+        workers: 1,
+        plain: 0,
+        form_swarm: true,
+        lifetime: Lifetime::Foreground,
+        listen: None,
+        binds: Vec::new(),
+        settings: BTreeMap::new(),
+        election_timeout: None,
+        heartbeat: None,
+        persistent: false,
+        resume: false,
+        snapshot: None,
+        strict: false,
+    }
+}
+
+/// Starts a web server on the worker, and returns whether its memory limit is enforced.
+fn container(cluster: &dyn Cluster) -> Result<bool, EngineError> {
+    let failed = |what: &str, why: String| EngineError::Api { node: "manager1".into(), what: what.into(), why };
+    let call = |node: &str, method: &str, path: &str, body: Option<&Value>| {
+        api::call(&cluster.socket(node)?, method, path, body, TIMEOUT).map_err(|error| failed(path, error.to_string()))
+    };
+    let service = json!({
+        "Name": "trial",
+        "TaskTemplate": {
+            "ContainerSpec": { "Image": "swarmlab/web:1.0" },
+            "Resources": { "Limits": { "MemoryBytes": 128 << 20 } },
+            "Placement": { "Constraints": ["node.role==worker"] },
+            "RestartPolicy": { "Condition": "none" },
+        },
+        "EndpointSpec": { "Ports": [{ "PublishedPort": PORT, "TargetPort": 80 }] },
+    });
+    call("manager1", "POST", "/services/create", Some(&service))?;
+    let deadline = Instant::now() + TIMEOUT * speed::stretch();
+    loop {
+        let tasks = call("manager1", "GET", "/tasks", None)?;
+        let status = &tasks[0]["Status"];
+        match (status["State"].as_str().unwrap_or("new"), status["Err"].as_str()) {
+            // A node that claims to enforce limits fails a task whose limit it can't set.
+            ("running", _) => return Ok(call("worker1", "GET", "/info", None)?["MemoryLimit"] == true),
+            (state @ ("failed" | "rejected"), why) => return Err(failed(state, why.unwrap_or_default().into())),
+            (state, why) if Instant::now() > deadline => {
+                return Err(failed(&format!("still {state}"), why.unwrap_or("timed out").into()));
+            }
+            _ => std::thread::sleep(POLL_INTERVAL),
+        }
+    }
+}
+
+fn limits(is_limited: bool) -> Finding {
+    if is_limited {
+        return Finding::ok("cgroups", "memory and CPU limits are enforced, for containers and for whole labs");
+    }
+    let effect = "memory and CPU limits are accepted but not enforced: a lab can use all of this machine's memory";
+    if !state::privileged() {
+        let remedy = "you can ignore this note when you work through the labs yourself; run swarmlab as root to enforce \
+                      limits or to run untrusted commands";
+        return Finding::note("cgroups", format!("without root privileges, {effect}"), remedy);
+    }
+    let remedy = match machine::in_container() {
+        true => {
+            "grading needs limits: run `mount -o remount,rw /sys/fs/cgroup`, or start the container with --privileged"
+        }
+        false => "grading needs limits: mount cgroup2 writable at /sys/fs/cgroup, and boot with cgroup_enable=memory",
+    };
+    Finding::note(
+        "cgroups",
+        format!("cgroups are missing, read-only or without the memory controller, so {effect}"),
+        remedy,
+    )
+}
+
+/// Requests the published port from this machine. The request enters at the manager, so it crosses the routing mesh.
+fn published_port(cluster: &dyn Cluster) -> Finding {
+    let deadline = Instant::now() + TIMEOUT * speed::stretch();
+    loop {
+        let why = match host_http::get(cluster, &format!("http://localhost:{PORT}/"), 1).as_deref() {
+            Ok([lab::Reply::Ok { status: 200, .. }]) => {
+                return Finding::ok("published-port", "reached from this machine, through the routing mesh");
+            }
+            Ok([lab::Reply::Ok { status, .. }]) => format!("status {status}"),
+            Ok([lab::Reply::Err(why)]) => why.clone(),
+            Ok(_) => "no response".into(),
+            Err(error) => error.to_string(),
+        };
+        if Instant::now() > deadline || machine::kernel_lacks("vip").is_some() {
+            return Finding::missing(
+                "published-port",
+                format!("a published port couldn't be reached: {why}"),
+                OTHER_WAYS,
+            );
+        }
+        std::thread::sleep(POLL_INTERVAL);
+    }
+}
