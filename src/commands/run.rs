@@ -7,11 +7,11 @@ use lab::report::Reports;
 use lab::{Lab, Source, Status};
 
 use crate::commands::args::{LabsDir, Listen};
-use lab_cluster::engine;
+use lab_cluster::engine::{self, EngineError};
 use lab_learner::progress_file::{Open, ProgressFile, cluster_name};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::executor::{Options, run_chapter};
+use lab_runner::executor::{Event, Options, not_run, run_chapter};
 use lab_runner::report::{self, Format, Live};
 use lab_runner::steps::find_step;
 
@@ -60,13 +60,27 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let listen = args.listen.address()?;
     lab_cluster::interrupt::watch();
     let mut chapters = Vec::new();
+    // The chapter that showed that this machine can't boot any cluster.
+    let mut unbootable = None;
     for (source, lab) in &labs {
+        if let Some(failed) = unbootable {
+            chapters.push(not_run(lab, engine.name(), failed));
+            continue;
+        }
         let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
         let fixtures = fixtures(&content, source, scratch.path(), args.keep)?;
         let keep = args.keep.then(|| cluster_name(&lab.id));
         let options = Options { step: args.step.clone(), keep: keep.clone(), listen, fixtures };
         let mut live = Live::new(args.format);
-        let report = run_chapter(lab, &*engine, &options, &mut |event| live.event(&event));
+        let report = run_chapter(lab, &*engine, &options, &mut |event| {
+            // If an earlier cluster did boot, the machine works, and the next chapter is worth trying.
+            if chapters.is_empty()
+                && matches!(event, Event::BootFailed(error) if !matches!(error, EngineError::Spec(_)))
+            {
+                unbootable = Some(lab.id.as_str());
+            }
+            live.event(&event);
+        });
         live.summary(&report);
         if keep.is_some() && report.trouble.is_none() {
             open_kept_lab(&content, lab, &args.engine)?;

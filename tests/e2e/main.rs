@@ -30,6 +30,7 @@ mod network;
 mod node;
 mod partition;
 mod persistence;
+mod platforms;
 mod prepared;
 mod registry;
 mod release_0_1_0;

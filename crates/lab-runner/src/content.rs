@@ -10,6 +10,7 @@ use std::{fs, io};
 
 use lab::{Diagnostic, Lab, Source};
 
+use crate::fixtures;
 use lab_sandbox::embedded;
 
 /// An error from finding or parsing a lab.
@@ -180,7 +181,7 @@ impl Content {
             let exercise_dir = folder.join("exercises").join(id);
             let read = |name: &str| {
                 let path = exercise_dir.join(name);
-                fs::read_to_string(&path).map_err(|why| ContentError::Io { path, why })
+                read_text(path)
             };
             return Ok(Source {
                 id: id.to_owned(),
@@ -211,7 +212,7 @@ impl Content {
             }
             Self::Folder(folder) => {
                 let path = folder.join(name);
-                fs::read_to_string(&path).map_err(|why| ContentError::Io { path, why })
+                read_text(path)
             }
         }
     }
@@ -268,24 +269,20 @@ impl Content {
     }
 
     /// Returns the directory with a lab's fixtures (the files that nodes see in `/lab`), or `None` if the lab has none.
-    /// Fixtures that are embedded in the binary are extracted to `dest`, so don't delete `dest` while they are in use.
+    /// The fixtures may be copied to `dest`, so don't delete `dest` while they are in use.
     pub fn fixtures(&self, id: &str, dest: &Path) -> Result<Option<PathBuf>, ContentError> {
-        match self {
-            Self::Folder(folder) => {
-                let fixtures = folder.join("labs").join(id).join("fixtures");
-                let canonical = fixtures.canonicalize().unwrap_or(fixtures);
-                Ok(canonical.is_dir().then_some(canonical))
-            }
+        let dir = match self {
+            Self::Folder(folder) => folder.join("labs").join(id).join("fixtures"),
             Self::Assignment(folder) if folder.join("exercises").join(id).is_dir() => {
-                let fixtures = folder.join("exercises").join(id).join("fixtures");
-                Ok(fixtures.canonicalize().ok().filter(|canonical| canonical.is_dir()))
+                folder.join("exercises").join(id).join("fixtures")
             }
             Self::Embedded | Self::Assignment(_) => {
                 let prefix = format!("labs/{id}/fixtures/");
-                let written = write_files(&prefix, dest)?;
-                Ok((written > 0).then(|| dest.to_owned()))
+                return Ok(extract(&prefix, dest)?.then(|| dest.to_owned()));
             }
-        }
+        };
+        let Some(dir) = dir.canonicalize().ok().filter(|dir| dir.is_dir()) else { return Ok(None) };
+        fixtures::prepare(&dir, dest).map(Some).map_err(|why| ContentError::Io { path: dir, why })
     }
 
     /// Returns a directory that contains the book and the labs, because mdBook can only read from disk. Content that is
@@ -294,28 +291,30 @@ impl Content {
         match self {
             Self::Folder(folder) => Ok(folder.clone()),
             Self::Embedded | Self::Assignment(_) => {
-                write_files("", dest)?;
+                extract("", dest)?;
                 Ok(dest.to_owned())
             }
         }
     }
 }
 
-/// Extracts the embedded files under `prefix`, and returns how many there were.
-fn write_files(prefix: &str, dest: &Path) -> Result<usize, ContentError> {
-    let mut written = 0;
-    for (path, from, to) in embedded::index() {
-        let bytes = &embedded::bytes()[*from..*to];
-        let Some(rest) = path.strip_prefix(prefix) else { continue };
-        let to = dest.join(rest);
-        let io = |why| ContentError::Io { path: to.clone(), why };
-        if let Some(folder) = to.parent() {
-            fs::create_dir_all(folder).map_err(io)?;
-        }
-        fs::write(&to, bytes).map_err(io)?;
-        written += 1;
-    }
-    Ok(written)
+fn read_text(path: PathBuf) -> Result<String, ContentError> {
+    fs::read_to_string(&path).map(|text| lab::unix_text(&text)).map_err(|why| ContentError::Io { path, why })
+}
+
+/// Returns the embedded files under `prefix`, with their paths relative to it.
+fn embedded_files(prefix: &str) -> impl Iterator<Item = (&'static Path, &'static [u8])> {
+    let file = move |(path, from, to): &(&'static str, usize, usize)| {
+        Some((Path::new(path.strip_prefix(prefix)?), &embedded::bytes()[*from..*to]))
+    };
+    embedded::index().iter().filter_map(file)
+}
+
+/// Extracts the embedded files under `prefix`, and returns whether there are any.
+fn extract(prefix: &str, dest: &Path) -> Result<bool, ContentError> {
+    let files = embedded_files(prefix).map(|(path, content)| (path, content, false));
+    fixtures::write(files, dest).map_err(|why| ContentError::Io { path: dest.to_owned(), why })?;
+    Ok(embedded_files(prefix).next().is_some())
 }
 
 /// Returns `path` relative to the current directory, if `path` is inside that directory.

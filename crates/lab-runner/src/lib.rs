@@ -10,6 +10,7 @@ pub mod content;
 pub mod digest;
 pub mod error;
 pub mod executor;
+mod fixtures;
 pub mod folder;
 pub mod listener;
 pub mod preprocessor;

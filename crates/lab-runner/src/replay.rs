@@ -1,7 +1,8 @@
 //! Replays a student's answer: runs its commands again, on a fresh cluster. The replay is repeated if a failure may be
 //! the grading machine's fault.
 //!
-//! Only a failure to reach the exercise's starting state counts as an infrastructure error. If the student's commands
+//! Only a failure to reach the exercise's starting state, or a machine that is too slow even without the student's
+//! cluster, counts as an infrastructure error. If the student's commands
 //! break the cluster on every attempt, the answer fails. Treating that as an infrastructure error would let students
 //! avoid a failing grade by breaking the cluster.
 
@@ -19,10 +20,12 @@ use lab::report::CheckReport;
 use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
 
 use crate::content::Content;
-use crate::digest;
 use crate::executor::answer_shell;
-use crate::executor::{Executor, ExecutorState, Proof, Snapshot, StartError, boot, cluster_spec, verify_step};
+use crate::executor::{
+    Executor, ExecutorState, Proof, Snapshot, StartError, boot, cluster_spec, too_slow, verify_step,
+};
 use crate::worker_pool::{self, Jobs, Semaphore};
+use crate::{digest, fixtures};
 use lab_cluster::engine::{self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, Lifetime};
 
 /// The maximum number of times that the grader runs one answer. After that, the last result is final.
@@ -215,6 +218,10 @@ impl<'a> Replayer<'a> {
                 Err(error) => last = Replay { trouble: Some(error.to_string()), ..blank.clone() },
             }
         }
+        // The student's cluster is gone by now, so it can't be what slows the machine down.
+        if let Some(note) = too_slow() {
+            return Replay { trouble: Some(note), ..blank };
+        }
         for check in last.checks.iter_mut().filter(|check| check.status == Status::Error) {
             check.status = Status::Fail;
         }
@@ -272,8 +279,7 @@ impl<'a> Replayer<'a> {
 
     /// Returns the specification of a uniquely named cluster for this exercise.
     fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, StartError> {
-        let to_error = StartError::Fixtures;
-        let fixtures_dir = self.fixtures(&exercise.lab.id, fixtures).map_err(to_error)?;
+        let fixtures_dir = self.fixtures(&exercise.lab.id, fixtures).map_err(StartError::Fixtures)?;
         let name = format!("grade-{}-{}", std::process::id(), self.clusters.fetch_add(1, Ordering::SeqCst));
         Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, fixtures_dir) })
     }
@@ -297,7 +303,7 @@ impl<'a> Replayer<'a> {
         let folder = self.scratch.path().join(&key);
         let dir = match custom {
             Some(files) => {
-                write(files, &folder)?;
+                fixtures::write(files.iter().map(|(path, content)| (Path::new(path), content, false)), &folder)?;
                 (!files.is_empty()).then_some(folder)
             }
             None => self.content.fixtures(lab, &folder).map_err(|error| io::Error::other(error.to_string()))?,

@@ -113,7 +113,7 @@ fn join(
 ) -> Result<Lab, Vec<Diagnostic>> {
     let mut found = Vec::new();
     let blocks = chapter::read(chapter_path, chapter_text, None, &mut found);
-    let file = lab_file::read(lab_path, lab_toml, handed_out, &mut found);
+    let file = lab_file::read(lab_path, &unix_text(lab_toml), handed_out, &mut found);
     let lab = match (blocks, file) {
         (Some(blocks), Some(file)) => link::join(chapter_path, lab_path, blocks, file, &mut found),
         _ => None,
@@ -123,6 +123,11 @@ fn join(
         Some(lab) if found.is_empty() => Ok(lab),
         _ => Err(found),
     }
+}
+
+/// Removes what Windows editors add to a text file: the byte order mark, and the carriage return before each line feed.
+pub fn unix_text(text: &str) -> String {
+    text.strip_prefix('\u{feff}').unwrap_or(text).replace("\r\n", "\n")
 }
 
 /// Returns whether a chapter contains step blocks. This doesn't need the chapter's `lab.toml`.

@@ -31,7 +31,7 @@ impl Source {
 
     /// Returns the example answers of each exercise, by step id. Errors in them are reported by [`parse`](Self::parse).
     pub fn examples(&self) -> BTreeMap<String, Examples> {
-        let file = crate::lab_file::read(&self.lab_path, &self.lab, false, &mut Vec::new());
+        let file = crate::lab_file::read(&self.lab_path, &crate::unix_text(&self.lab), false, &mut Vec::new());
         file.into_iter().flat_map(|file| file.steps).map(|step| (step.id, step.examples)).collect()
     }
 }

@@ -96,6 +96,8 @@ pub struct StepJudge {
     all_since: Option<Duration>,
     lag: Duration,
     expired: bool,
+    /// The factor by which timeouts are multiplied.
+    stretch: u32,
 }
 
 fn passes(result: &CheckResult) -> bool {
@@ -117,7 +119,14 @@ impl StepJudge {
             all_since: None,
             lag: Duration::ZERO,
             expired: false,
+            stretch: 1,
         }
+    }
+
+    /// Multiplies the checks' timeouts and the policy's `limit` by `factor`, for a slow machine. The largest factor
+    /// given so far applies. What counts as passing doesn't change.
+    pub fn stretch(&mut self, factor: u32) {
+        self.stretch = self.stretch.max(factor);
     }
 
     /// Returns the checks that each round must observe.
@@ -166,7 +175,8 @@ impl StepJudge {
         self.expired = match self.policy {
             WaitPolicy::Timeouts => self.next_to_wait_for().is_none(),
             WaitPolicy::WhileConverging { grace, limit } => {
-                now >= first + limit || now >= self.last_activity.unwrap_or(first) + grace + self.lag
+                now >= first + limit.saturating_mul(self.stretch)
+                    || now >= self.last_activity.unwrap_or(first) + grace + self.lag
             }
             WaitPolicy::Forever => false,
         };
@@ -219,7 +229,8 @@ impl StepJudge {
 
     /// Returns the first check that hasn't passed and hasn't used up its timeout.
     fn next_to_wait_for(&self) -> Option<usize> {
-        let timeout = |index: usize| self.checks[index].eventually.map_or(Duration::ZERO, |rule| rule.timeout);
+        let timeout =
+            |index: usize| self.checks[index].eventually.map_or(Duration::ZERO, |rule| rule.timeout * self.stretch);
         (0..self.checks.len()).find(|index| !self.has_lasted(*index) && self.history[*index].waited < timeout(*index))
     }
 

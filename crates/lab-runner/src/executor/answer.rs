@@ -74,8 +74,9 @@ impl Executor<'_> {
         if commands.iter().any(|command| command.node == LAB_NODE) {
             self.shorten_heartbeat();
         }
-        let mut overall_deadline = Instant::now() + step.timeout * TOTAL_TIMEOUT_FACTOR;
-        let mut interrupt_budget = INTERRUPTED_TOTAL.max(step.timeout * TOTAL_TIMEOUT_FACTOR);
+        let step_timeout = step.timeout * lab_cluster::speed::stretch();
+        let mut overall_deadline = Instant::now() + step_timeout * TOTAL_TIMEOUT_FACTOR;
+        let mut interrupt_budget = INTERRUPTED_TOTAL.max(step_timeout * TOTAL_TIMEOUT_FACTOR);
         let interrupted = |command: &Command| matches!(Annotation::of(&command.line), Some(Annotation::Interrupted(_)));
         let share = interrupt_budget
             / u32::try_from(commands.iter().filter(|other| interrupted(other)).count().max(1)).unwrap_or(u32::MAX);
@@ -91,7 +92,7 @@ impl Executor<'_> {
             if remaining.is_zero() {
                 let reason = format!(
                     "the exercise's commands exceeded their total time limit of {} s",
-                    (step.timeout * TOTAL_TIMEOUT_FACTOR).as_secs()
+                    (step_timeout * TOTAL_TIMEOUT_FACTOR).as_secs()
                 );
                 results.push(ran(command, End::Stopped(reason), String::new()));
                 break;
@@ -99,7 +100,7 @@ impl Executor<'_> {
             let command_timeout = if runs_until_interrupted(&command.line) {
                 ENDLESS_COMMAND_TIMEOUT.min(step.timeout)
             } else {
-                step.timeout
+                step_timeout
             };
             // Allow this command only half of the remaining time, so that later commands can still run if it hangs.
             let remaining = if index + 1 < commands.len() { remaining / 2 } else { remaining };

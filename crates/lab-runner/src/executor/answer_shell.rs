@@ -87,7 +87,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
     // SAFETY: `nice` takes no pointers and only lowers the priority of this process and its children.
     unsafe { nix::libc::nice(10) };
     let (mut output, writer) = std::io::pipe()?;
-    let bash = ["/bin/bash", "/usr/bin/bash"].into_iter().find(|path| Path::new(path).exists());
+    let bash = ["/bin/bash", "/usr/bin/bash", "/sbin/bash"].into_iter().find(|path| Path::new(path).exists());
     let shell = std::fs::read_to_string(CURRENT_SHELL).unwrap_or_else(|_| "1".to_owned());
     let mut command = Command::new(bash.unwrap_or("/bin/sh"));
     match bash {

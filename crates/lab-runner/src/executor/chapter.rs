@@ -86,7 +86,10 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     let spec = ClusterSpec { listen: options.listen, ..cluster_spec(lab, name, lifetime, options.fixtures.clone()) };
     let cluster = match engine.check_name_conflicts(&names(&selected)).and_then(|()| boot(engine, &spec, listen)) {
         Ok(cluster) => cluster,
-        Err(error) => return boot_failure_report(lab, engine.name(), started, began, &selected, &error.to_string()),
+        Err(error) => {
+            listen(Event::BootFailed(&error));
+            return boot_failure_report(lab, engine.name(), started, began, &selected, &error.to_string());
+        }
     };
     let _guard = lab_cluster::interrupt::end_on_signal(&cluster, options.keep.is_some());
     let boot_ms = millis(began.elapsed());
@@ -136,6 +139,12 @@ pub fn run_steps(executor: &mut Executor<'_>, steps: &[&Step], listen: &mut List
         reports.push(report);
     }
     reports
+}
+
+/// Returns the report for a chapter that wasn't tried, because the cluster of the chapter `failed` didn't boot.
+pub fn not_run(lab: &Lab, engine: &str, failed: &str) -> Report {
+    let message = format!("not run, because this machine couldn't boot the cluster of {failed}");
+    boot_failure_report(lab, engine, now(), Instant::now(), &Vec::from_iter(&lab.steps), &message)
 }
 
 fn boot_failure_report(

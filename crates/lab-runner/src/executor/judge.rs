@@ -6,6 +6,8 @@ use std::time::{Duration, Instant};
 use lab::report::CheckReport;
 use lab::{Check, CheckResult, Round, Standing, Status, Step, StepJudge, StepKind, WaitPolicy};
 
+use lab_cluster::speed;
+
 use super::observe::Observer;
 use super::{Event, Executor, Listener, convergence, names};
 
@@ -17,6 +19,16 @@ pub const LEARNER_WAIT: WaitPolicy =
 /// If API requests take longer than this, the machine counts as overloaded, and nodes may be missing heartbeats. An
 /// idle machine responds in tens of milliseconds.
 const OVERLOADED: Duration = Duration::from_secs(1);
+
+/// Returns an explanation if this machine is slower than stretched waits can make up for.
+pub fn too_slow() -> Option<String> {
+    let slowdown = speed::slowdown();
+    (slowdown > speed::MAX_STRETCH).then(|| {
+        format!(
+            "this machine is currently {slowdown} times slower than labs need. Close other programs, or use a faster machine"
+        )
+    })
+}
 
 /// The verdict on a step.
 #[derive(Debug, Clone)]
@@ -50,6 +62,9 @@ impl Executor<'_> {
             let round = self.round(&judge, step);
             slow |= round.latency > OVERLOADED;
             let activity = round.activity.clone();
+            if round.results.iter().any(|result| !matches!(result.status, Status::Pass | Status::Skip)) {
+                judge.stretch(speed::stretch());
+            }
             match judge.observe(round) {
                 Standing::Passed => break None,
                 Standing::Failed => break activity,
@@ -64,7 +79,21 @@ impl Executor<'_> {
             // clusters then share the CPUs.
             std::thread::sleep(judge.interval() * if self.grades { 2 } else { 1 });
         };
-        let checks = self.reports(&step.checks, judge.results());
+        let mut results = judge.results();
+        // A failure proves nothing while the swarm is still working on the step. The grader decides that for itself,
+        // because there the student's commands may be what slows the machine down.
+        let failed = |result: &CheckResult| result.status == Status::Fail;
+        if !self.grades
+            && results.iter().any(failed)
+            && let Some(note) = too_slow()
+            && let Some(activity) = convergence::in_progress(self.cluster, step)
+        {
+            for result in results.iter_mut().filter(|result| failed(result)) {
+                result.status = Status::Error;
+                result.seen = format!("{}, and {activity}; {note}", result.seen);
+            }
+        }
+        let checks = self.reports(&step.checks, results);
         checks.iter().for_each(|check| listen(Event::CheckDone(check)));
         Judged { checks, in_progress, slow }
     }

@@ -23,15 +23,15 @@ use std::time::{Duration, Instant};
 use lab::report::{CheckReport, CommandReport, StepReport};
 use lab::{Check, CheckResult, LAB_NODE, RecordingMode, Status, Step, Verdict, WaitPolicy, Watch, recording};
 
-pub use chapter::{Options, boot, cluster_spec, run_chapter};
+pub use chapter::{Options, boot, cluster_spec, not_run, run_chapter};
 pub use cluster_snapshot::{RestoreError, Snapshot};
-pub use judge::{Judged, LEARNER_WAIT};
+pub use judge::{Judged, LEARNER_WAIT, too_slow};
 pub use observe::Observer;
 pub use prepare::{StartError, StepFailure};
 pub use verify::{Proof, verify_chapter, verify_step};
 
 use lab_cluster::engine::{self, Cluster, EngineError, ExecOptions, Progress};
-use lab_cluster::host_command;
+use lab_cluster::{host_command, speed};
 
 /// The text that reports show for a command that was retried after a transient Docker error.
 const RETRIED: &str = "Docker refused the command, so it was retried.";
@@ -43,6 +43,8 @@ pub enum Event<'a> {
     Chapter(&'a lab::Lab),
     /// The cluster is booting.
     Boot(Progress),
+    /// The cluster failed to boot.
+    BootFailed(&'a EngineError),
     /// A step is starting.
     Step(&'a Step),
     /// A command is starting. The fields are the node and the command line.
@@ -171,6 +173,17 @@ impl<'a> Executor<'a> {
         listen: &mut Listener<'_>,
     ) -> Result<bool, EngineError> {
         let last = step.commands_to_run().len();
+        // Only the last command is repeated until it settles. The ones before it run once, so they must not see a swarm
+        // that is still working on an earlier step.
+        if let Some(rule) = step.settle.filter(|_| last > 1) {
+            let began = Instant::now();
+            while let Some(activity) = convergence::in_progress(self.cluster, step)
+                && began.elapsed() < rule.timeout * speed::stretch()
+            {
+                listen(Event::Check(&activity));
+                std::thread::sleep(rule.interval);
+            }
+        }
         for (index, command) in step.commands_to_run().iter().enumerate() {
             let number = index + 1;
             let settle = step.settle.filter(|_| number == last);
@@ -183,7 +196,10 @@ impl<'a> Executor<'a> {
                     listen,
                 );
             }
-            let exit = lab::judge_exit(command, done.exit, timed_out, step.timeout);
+            let mut exit = lab::judge_exit(command, done.exit, timed_out, step.timeout);
+            if let Some(note) = timed_out.then(too_slow).flatten() {
+                exit = CheckResult { status: Status::Error, seen: format!("{}; {note}", exit.seen), ..exit };
+            }
             let exit_ok = exit.status == Status::Pass || (step.continue_on_error && !timed_out);
             if let Some(recording) = &command.recording
                 && step.recording != RecordingMode::Ignored
@@ -221,7 +237,8 @@ impl<'a> Executor<'a> {
         listen: &mut Listener<'_>,
     ) -> Result<(CommandReport, bool, Option<CheckResult>), EngineError> {
         let unrecorded = rule.is_some() && command.recording.as_ref().is_some_and(|r| r.text.is_empty());
-        let mut watch = Watch::new(rule);
+        let stretched = |rule: lab::Eventually| lab::Eventually { timeout: rule.timeout * speed::stretch(), ..rule };
+        let mut watch = Watch::new(rule.map(stretched));
         let mut quiet_since = Instant::now();
         loop {
             listen(Event::Command(&command.node, &command.line));
@@ -301,7 +318,7 @@ impl<'a> Executor<'a> {
             host_command::parse(&line).map_err(invalid).and_then(|known| known.run(self.cluster))
         } else {
             let options = ExecOptions {
-                timeout,
+                timeout: timeout * speed::stretch(),
                 env: self.saved.iter().map(|(k, v)| (k.clone(), v.clone())).collect(),
                 output_limit: lab::limits::OUTPUT_BYTES,
                 ..ExecOptions::default()

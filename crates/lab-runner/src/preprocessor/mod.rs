@@ -14,6 +14,8 @@ use mdbook_preprocessor::book::{Book, Chapter};
 use mdbook_preprocessor::errors::{Error, Result};
 use mdbook_preprocessor::{Preprocessor, PreprocessorContext};
 
+use crate::content::ContentError;
+
 /// The preprocessor that renders steps as HTML.
 pub struct Swarmlab;
 
@@ -26,6 +28,7 @@ impl Preprocessor for Swarmlab {
         let mut errors: Vec<String> = Vec::new();
         book.for_each_chapter_mut(|chapter| {
             if lab::has_steps(&chapter.content) {
+                chapter.content = lab::unix_text(&chapter.content);
                 match lab_of(&context.root, &context.config.book.src, chapter) {
                     Ok(lab) => chapter.content = render::chapter(&chapter.content, &lab),
                     Err(error) => errors.push(error.to_string()),
@@ -46,8 +49,8 @@ impl Preprocessor for Swarmlab {
 enum LabError {
     #[error("{chapter} has steps, but its lab file {lab} cannot be read: {source}")]
     Unreadable { chapter: String, lab: String, source: io::Error },
-    #[error("{}", .0.iter().map(lab::Diagnostic::to_string).collect::<Vec<_>>().join("\n"))]
-    Malformed(Vec<lab::Diagnostic>),
+    #[error(transparent)]
+    Content(ContentError),
 }
 
 /// Parses a chapter's lab, which is `labs/<chapter file stem>/lab.toml` under the book's root directory.
@@ -62,7 +65,7 @@ fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab
         source,
     })?;
     crate::content::parse(&Source { id: stem, chapter_path, chapter: chapter.content.clone(), lab_path, lab })
-        .map_err(LabError::Malformed)
+        .map_err(|found| LabError::Content(ContentError::Malformed(found)))
 }
 
 /// Implements mdBook's preprocessor protocol. mdBook either passes the arguments `supports RENDERER`, or sends the book

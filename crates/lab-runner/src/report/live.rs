@@ -101,6 +101,8 @@ impl Live {
         match event {
             Event::Chapter(lab) => self.chapter(lab),
             Event::Boot(progress) => self.boot(progress),
+            // The chapter's summary shows the error.
+            Event::BootFailed(_) => {}
             Event::Step(step) => {
                 let title = self.paint(&step.title, "1");
                 let kind = if step.kind == lab::StepKind::Exercise { ", exercise" } else { "" };

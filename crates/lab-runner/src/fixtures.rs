@@ -1,0 +1,127 @@
+//! Makes a lab's fixtures usable on its nodes, wherever they were written.
+//!
+//! Under `sudo`, a node's root user isn't the files' owner, so the files must be readable by everyone, whatever the umask
+//! was. Scripts must have Unix line endings, because `sh` takes a carriage return for part of a word. Other files keep
+//! their bytes.
+
+use std::borrow::Cow;
+use std::fs::{self, Permissions};
+use std::io::{self, Read};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use std::path::{Path, PathBuf};
+
+/// The size above which a file isn't treated as a script.
+const MAX_SCRIPT_BYTES: u64 = 1 << 20;
+
+/// Returns `dir` if nodes can use it as it is, so that an author's edits show in a running lab. Otherwise makes a usable
+/// copy in `dest` and returns that.
+pub fn prepare(dir: &Path, dest: &Path) -> io::Result<PathBuf> {
+    if is_usable(dir)? {
+        return Ok(dir.to_owned());
+    }
+    // An earlier copy may have files that the author has since deleted.
+    if dest.exists() {
+        fs::remove_dir_all(dest)?;
+    }
+    copy(dir, dest).map(|()| dest.to_owned())
+}
+
+/// Writes files under `dest`. Each is given as its relative path, its content, and whether it is executable.
+pub fn write<'f>(files: impl Iterator<Item = (&'f Path, &'f [u8], bool)>, dest: &Path) -> io::Result<()> {
+    for (path, content, executable) in files {
+        for dir in path.ancestors().skip(1) {
+            create_dir(&dest.join(dir))?;
+        }
+        let to = dest.join(path);
+        fs::write(&to, for_nodes(path, content))?;
+        fs::set_permissions(to, mode(executable))?;
+    }
+    Ok(())
+}
+
+fn mode(executable: bool) -> Permissions {
+    Permissions::from_mode(if executable { 0o755 } else { 0o644 })
+}
+
+fn create_dir(dir: &Path) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    fs::set_permissions(dir, mode(true))
+}
+
+/// Converts a script's line endings, and returns any other file unchanged.
+fn for_nodes<'c>(path: &Path, content: &'c [u8]) -> Cow<'c, [u8]> {
+    let is_script = |text: &&str| {
+        text.trim_start_matches('\u{feff}').starts_with("#!")
+            || path.extension().is_some_and(|e| e == "sh" || e == "bash")
+    };
+    match std::str::from_utf8(content).ok().filter(is_script) {
+        Some(script) => lab::unix_text(script).into_bytes().into(),
+        None => content.into(),
+    }
+}
+
+/// Returns a file's converted content, or `None` if it needs no conversion.
+fn converted(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    let mut content = Vec::new();
+    if fs::File::open(path)?.take(MAX_SCRIPT_BYTES + 1).read_to_end(&mut content)? as u64 > MAX_SCRIPT_BYTES {
+        return Ok(None);
+    }
+    Ok(Some(for_nodes(path, &content).into_owned()).filter(|new| *new != content))
+}
+
+fn is_usable(path: &Path) -> io::Result<bool> {
+    let found = fs::symlink_metadata(path)?;
+    let others_may = |bits: u32| found.permissions().mode() & bits == bits;
+    if !found.is_dir() {
+        return Ok(!found.is_file() || (others_may(0o004) && converted(path)?.is_none()));
+    }
+    for entry in fs::read_dir(path)? {
+        if !is_usable(&entry?.path())? {
+            return Ok(false);
+        }
+    }
+    Ok(others_may(0o005))
+}
+
+fn copy(from: &Path, to: &Path) -> io::Result<()> {
+    let found = fs::symlink_metadata(from)?;
+    if found.is_symlink() {
+        symlink(fs::read_link(from)?, to)
+    } else if found.is_dir() {
+        create_dir(to)?;
+        fs::read_dir(from)?
+            .try_for_each(|entry| entry.and_then(|entry| copy(&entry.path(), &to.join(entry.file_name()))))
+    } else if found.is_file() {
+        converted(from)?.map_or_else(|| fs::copy(from, to).map(drop), |content| fs::write(to, content))?;
+        fs::set_permissions(to, mode(found.permissions().mode() & 0o100 != 0))
+    } else {
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn fixtures_are_copied_only_if_nodes_could_not_use_them() {
+        let top = tempfile::tempdir().unwrap();
+        let (dir, dest) = (top.path().join("fixtures"), top.path().join("copy"));
+        let files = [("a/run", &b"#!/bin/sh\ntrue\n"[..], true), ("data.csv", b"a,b\r\n", false)];
+        write(files.iter().map(|(path, content, executable)| (Path::new(path), *content, *executable)), &dir).unwrap();
+        assert_eq!(prepare(&dir, &dest).unwrap(), dir);
+
+        fs::write(dir.join("a/run"), "\u{feff}#!/bin/sh\r\ntrue\r\n").unwrap();
+        assert_eq!(prepare(&dir, &dest).unwrap(), dest);
+        assert_eq!(fs::read(dest.join("a/run")).unwrap(), files[0].1);
+        assert_eq!(fs::read(dest.join("data.csv")).unwrap(), files[1].1);
+        assert_eq!(fs::metadata(dest.join("a/run")).unwrap().permissions().mode() & 0o777, 0o755);
+
+        fs::remove_dir_all(dir.join("a")).unwrap();
+        fs::set_permissions(dir.join("data.csv"), Permissions::from_mode(0o600)).unwrap();
+        assert_eq!(prepare(&dir, &dest).unwrap(), dest);
+        assert_eq!(fs::metadata(dest.join("data.csv")).unwrap().permissions().mode() & 0o777, 0o644);
+        assert!(!dest.join("a").exists());
+    }
+}
