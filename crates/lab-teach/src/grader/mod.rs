@@ -11,6 +11,7 @@
 pub mod book_answers;
 pub mod ci;
 pub mod examples;
+mod output;
 pub mod progress;
 pub mod proof;
 mod replay_cache;

@@ -2,13 +2,14 @@
 //! run can resume, and answers don't have to run again when points or dates change. Each result is written atomically
 //! to its own file, whose name is a hash of all the inputs that affect the result.
 
+use std::io;
 use std::path::PathBuf;
-use std::{fs, io};
 
 use classroom::grade::Replay;
 use serde::{Deserialize, Serialize};
 
-use versioned_file::{FileFormat, replace};
+use super::output::{create_dir, replace};
+use versioned_file::FileFormat;
 
 const FORMAT: FileFormat = FileFormat { name: "the cached grading result", version: 1, max_bytes: 64 << 20 };
 
@@ -26,7 +27,7 @@ struct File<T> {
 impl ReplayCache {
     /// Opens the cache in `folder`, creating it if necessary.
     pub fn open(folder: PathBuf) -> io::Result<Self> {
-        fs::create_dir_all(&folder)?;
+        create_dir(&folder)?;
         Ok(Self { folder })
     }
 
@@ -68,10 +69,10 @@ mod tests {
         assert_eq!(cache.get("k"), None);
         cache.put("k", &replay).unwrap();
         assert_eq!(cache.get("k"), Some(replay.clone()));
-        fs::write(cache.path("k"), "{\"format_version\": 1, \"rep").unwrap();
+        std::fs::write(cache.path("k"), "{\"format_version\": 1, \"rep").unwrap();
         assert_eq!(cache.get("k"), None);
         let error = cache.put("k", &replay).unwrap_err().to_string();
         assert!(error.contains("k.json is damaged"), "{error}");
-        assert_eq!(fs::read_to_string(cache.path("k")).unwrap(), "{\"format_version\": 1, \"rep");
+        assert_eq!(std::fs::read_to_string(cache.path("k")).unwrap(), "{\"format_version\": 1, \"rep");
     }
 }

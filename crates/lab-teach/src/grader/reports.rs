@@ -7,7 +7,7 @@ use std::path::Path;
 use classroom::assignment::Assignment;
 use classroom::report::{ClassGrades, student, systems, table, teacher};
 
-use versioned_file::replace;
+use super::output::replace;
 
 /// The file name of the teacher's overview page.
 pub const PAGE: &str = "class.html";
