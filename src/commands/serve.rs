@@ -1,6 +1,7 @@
 //! `swarmlab serve`: serves the book to a browser, with labs that run from the page.
 
 use std::io::Write;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::PathBuf;
 use std::process::ExitCode;
 
@@ -11,7 +12,7 @@ use lab_runner::book;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::listener::ShutdownSignal;
-use lab_web::{Files, Source};
+use lab_web::{AllowedHosts, Files, Source};
 
 /// Arguments of `swarmlab serve`.
 #[derive(Debug, clap::Args)]
@@ -21,11 +22,22 @@ pub struct Args {
     /// Local port to listen on [default: 7789, or the next free port]
     #[arg(long, value_name = "PORT")]
     port: Option<u16>,
+    /// Address to listen on; in a container, use 0.0.0.0
+    #[arg(long, value_name = "ADDR", default_value_t = Ipv4Addr::LOCALHOST.into())]
+    listen: IpAddr,
+    /// Also accept this host name, such as that of an HTTPS proxy in front of the server (can be repeated)
+    #[arg(long, value_name = "NAME", value_parser = host_name)]
+    allow_host: Vec<String>,
     /// Serve over this serial line, to the page in which this machine is emulated
     #[arg(long, value_name = "DEVICE", hide = true, conflicts_with = "port")]
     line: Option<PathBuf>,
     #[command(flatten)]
     labs: LabsDir,
+}
+
+fn host_name(text: &str) -> Result<String, &'static str> {
+    let is_name = !text.is_empty() && text.chars().all(|c| c.is_ascii_alphanumeric() || "-._".contains(c));
+    is_name.then(|| text.to_owned()).ok_or("expected a name without a scheme, port or path, such as lab.example.org")
 }
 
 /// Runs the command.
@@ -57,16 +69,24 @@ fn execute(args: &Args) -> Result<(), CliError> {
     };
     let key = access_key::load_or_create()?;
     runtime.block_on(async {
-        let port_prefix = args.port.map_or_else(String::new, |port| format!("port {port}: "));
-        let bind_error = |error| CliError::usage(format!("cannot listen for connections: {port_prefix}{error}"));
-        let listener = lab_web::listen(args.port).map_err(bind_error)?;
+        let place = args.port.map_or_else(|| args.listen.to_string(), |port| format!("{}, port {port}", args.listen));
+        let bind_error = |error| CliError::usage(format!("cannot listen for connections on {place}: {error}"));
+        let listener = lab_web::listen(args.listen, args.port).map_err(bind_error)?;
         let port = listener.local_addr().map_err(bind_error)?.port();
-        say!("The book and its labs are available at:\n\n  http://127.0.0.1:{port}/{key}/{page}\n");
+        let shown =
+            SocketAddr::new(if args.listen.is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { args.listen }, port);
+        say!("The book and its labs are available at:\n\n  http://{shown}/{key}/{page}");
+        for name in &args.allow_host {
+            say!("  https://{name}/{key}/{page}  (through your proxy)");
+        }
+        say!("");
+        let is_public = args.listen != Ipv4Addr::LOCALHOST;
+        let hosts = AllowedHosts { port, is_public, names: args.allow_host.clone() };
         say!("Anyone who has this address can use your labs, so keep it private. Press Ctrl-C to stop the server.");
         let _ = std::io::stdout().flush();
         let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
         tokio::select! {
-            () = lab_web::serve((listener, port), files, Source { content, named }, key) => {}
+            () = lab_web::serve(listener, hosts, files, Source { content, named }, key) => {}
             () = shutdown.recv() => {}
         }
         Ok::<_, CliError>(())

@@ -1,7 +1,7 @@
 //! Helpers for swarmlab's web servers: binding a local port, accepting connections, and waiting for shutdown.
 
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +14,12 @@ const PORT_ATTEMPTS: u16 = 10;
 
 /// Listens on the loopback address. Uses `port` if it's set, or else the first free port from `default_port` up.
 pub fn bind_local(port: Option<u16>, default_port: u16) -> io::Result<std::net::TcpListener> {
-    let bind = |port| std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, port));
+    bind(Ipv4Addr::LOCALHOST.into(), port, default_port)
+}
+
+/// Like [`bind_local`], but listens on `address`.
+pub fn bind(address: IpAddr, port: Option<u16>, default_port: u16) -> io::Result<std::net::TcpListener> {
+    let bind = |port| std::net::TcpListener::bind((address, port));
     match port {
         Some(port) => bind(port),
         None => {

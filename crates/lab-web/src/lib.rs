@@ -15,6 +15,7 @@
 //! [serial line](serve_line).
 
 mod files;
+mod hosts;
 mod message;
 pub mod online;
 mod picture;
@@ -26,30 +27,31 @@ mod server;
 mod state;
 mod terminals;
 
+use std::net::IpAddr;
 use std::path::Path;
 use std::sync::Arc;
 
 use tokio::net::TcpListener;
 
 pub use files::Files;
+pub use hosts::AllowedHosts;
 use server::Served;
 use state::AppState;
 pub use state::Source;
 
 /// The default port.
 pub const PORT: u16 = 7789;
-/// Listens on the loopback interface, on `port` or else on the first free port.
-pub fn listen(port: Option<u16>) -> std::io::Result<TcpListener> {
-    let listener = lab_runner::listener::bind_local(port, PORT)?;
+/// Listens on `address`, on `port` or else on the first free port.
+pub fn listen(address: IpAddr, port: Option<u16>) -> std::io::Result<TcpListener> {
+    let listener = lab_runner::listener::bind(address, port, PORT)?;
     listener.set_nonblocking(true)?;
     TcpListener::from_std(listener)
 }
 
-/// Serves a book and its labs under the path `/KEY/`, forever. `port` must be the listener's port, because `Host`
-/// headers are checked against it.
-pub async fn serve((listener, port): (TcpListener, u16), files: Files, source: Source, key: String) {
+/// Serves a book and its labs under the path `/KEY/`, forever.
+pub async fn serve(listener: TcpListener, hosts: AllowedHosts, files: Files, source: Source, key: String) {
     let app = open(source);
-    server::serve(listener, Arc::new(Served { files, app, key, port })).await;
+    server::serve(listener, Arc::new(Served { files, app, key, hosts })).await;
 }
 
 /// Serves the lab over a serial line instead of a socket. This is for the online book, where the only client is the

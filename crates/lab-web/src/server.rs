@@ -1,4 +1,4 @@
-//! Serves the book over HTTP, with one WebSocket per page. The server listens only on loopback and responds only under
+//! Serves the book over HTTP, with one WebSocket per page. The server responds only under
 //! a secret path prefix, which keeps out other websites and other local users.
 
 use std::io;
@@ -24,6 +24,7 @@ use tokio_tungstenite::tungstenite::handshake::derive_accept_key;
 use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use crate::files::Files;
+use crate::hosts::AllowedHosts;
 use crate::message::{self, ClientMessage};
 use crate::state::AppState;
 use crate::terminals::Sent;
@@ -47,8 +48,8 @@ pub struct Served {
     pub app: Arc<AppState>,
     /// The secret first segment of every path.
     pub key: String,
-    /// The port that `Host` headers must name.
-    pub port: u16,
+    /// The names under which browsers may reach the server.
+    pub hosts: AllowedHosts,
 }
 
 type Answer = Response<Full<Bytes>>;
@@ -75,9 +76,14 @@ async fn connection(stream: TcpStream, served: Arc<Served>) -> io::Result<()> {
 }
 
 fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
-    let mut answer = match is_authorized(served, &request) {
-        true => route(served, request),
-        false => text(StatusCode::NOT_FOUND, "Not found. Check that you copied the whole URL.\n"),
+    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let has_key = request.uri().path().split('/').nth(1) == Some(&served.key);
+    let mut answer = match (has_key, served.hosts.has_host(host)) {
+        (true, true) => route(served, request),
+        (true, false) => {
+            text(StatusCode::NOT_FOUND, "To use this host name, pass it to `swarmlab serve --allow-host`.\n")
+        }
+        (false, _) => text(StatusCode::NOT_FOUND, "Not found. Check that you copied the whole URL.\n"),
     };
     let headers = answer.headers_mut();
     headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
@@ -85,14 +91,6 @@ fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
     headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
     headers.insert(CONTENT_SECURITY_POLICY, HeaderValue::from_static("frame-ancestors 'none'"));
     answer
-}
-
-/// Returns whether the request has this server's `Host` and key. The `Host` check prevents DNS rebinding.
-fn is_authorized(served: &Served, request: &Request<Incoming>) -> bool {
-    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    let allowed = [format!("127.0.0.1:{}", served.port), format!("localhost:{}", served.port)];
-    let first = request.uri().path().split('/').nth(1);
-    allowed.iter().any(|allowed| allowed == host) && first == Some(&served.key)
 }
 
 fn route(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
@@ -130,7 +128,8 @@ fn text(status: StatusCode, message: &str) -> Answer {
 fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
     let headers = request.headers();
     let host = headers.get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
-    if headers.get(ORIGIN).is_none_or(|origin| origin.as_bytes() != format!("http://{host}").as_bytes()) {
+    let origin = headers.get(ORIGIN).and_then(|origin| origin.to_str().ok()).unwrap_or_default();
+    if !served.hosts.has_origin(origin, host) {
         return text(StatusCode::FORBIDDEN, "Only pages from this server can connect to the labs.\n");
     }
     let Some(key) = headers.get(SEC_WEBSOCKET_KEY).cloned() else {

@@ -1,0 +1,76 @@
+//! Decides which `Host` and `Origin` headers the server accepts.
+//!
+//! The `Host` check stops DNS rebinding, in which a website points its own name at this server. The `Origin` check stops
+//! other websites from opening the labs' WebSocket. The access key is required in any case.
+
+use std::net::IpAddr;
+
+use hyper::http::uri::Authority;
+
+/// The names under which browsers may reach the server.
+#[derive(Debug, Clone)]
+pub struct AllowedHosts {
+    /// The port on which the server listens.
+    pub port: u16,
+    /// Whether the server listens on more than loopback. It may then be behind a port mapping, so every IP address and
+    /// `localhost` are accepted, with any port.
+    pub is_public: bool,
+    /// Additional host names, such as that of a proxy. They are accepted with any port.
+    pub names: Vec<String>,
+}
+
+impl AllowedHosts {
+    /// Returns whether a request with this `Host` header is accepted.
+    pub(crate) fn has_host(&self, host: &str) -> bool {
+        let Ok(authority) = host.parse::<Authority>() else { return false };
+        let name = authority.host();
+        let is_address = name.trim_start_matches('[').trim_end_matches(']').parse::<IpAddr>().is_ok();
+        let is_loopback = ["localhost", "127.0.0.1", "[::1]"].contains(&name);
+        let has_port = authority.port_u16().unwrap_or(80) == self.port;
+        self.has_name(name) || (is_loopback && has_port) || (self.is_public && (is_loopback || is_address))
+    }
+
+    /// Returns whether a page from `origin` may open a WebSocket in a request for `host`. A proxy may have added TLS, and
+    /// may have replaced the `Host` header with the address that it forwards to.
+    pub(crate) fn has_origin(&self, origin: &str, host: &str) -> bool {
+        let authority = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
+        let is_named = |authority: &str| authority.parse::<Authority>().is_ok_and(|found| self.has_name(found.host()));
+        authority.is_some_and(|authority| authority == host || is_named(authority))
+    }
+
+    fn has_name(&self, name: &str) -> bool {
+        self.names.iter().any(|allowed| allowed.eq_ignore_ascii_case(name))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_names_are_accepted_only_when_listed() {
+        let local = AllowedHosts { port: 7789, is_public: false, names: Vec::new() };
+        let public = AllowedHosts { is_public: true, names: vec!["lab.example.org".into()], ..local.clone() };
+        for (host, on_local, on_public) in [
+            ("localhost:7789", true, true),
+            ("localhost:8000", false, true),
+            ("192.0.2.1:7789", false, true),
+            ("[2001:db8::1]:7789", false, true),
+            ("LAB.example.org", false, true),
+            ("lab.example.org.example.com:7789", false, false),
+            ("127.0.0.1.example.com:7789", false, false),
+            ("", false, false),
+        ] {
+            assert_eq!((local.has_host(host), public.has_host(host)), (on_local, on_public), "{host}");
+        }
+        for (origin, allowed) in [
+            ("http://localhost:7789", true),
+            ("https://lab.example.org", true),
+            ("http://localhost:8000", false),
+            ("http://192.0.2.1", false),
+            ("null", false),
+        ] {
+            assert_eq!(public.has_origin(origin, "localhost:7789"), allowed, "{origin}");
+        }
+    }
+}
