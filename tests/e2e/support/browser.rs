@@ -1,7 +1,9 @@
-//! A WebSocket client, and a headless browser that is controlled through it with the Chrome DevTools Protocol.
+//! A WebSocket client, and a headless browser that is controlled through it: Chromium with the Chrome DevTools
+//! Protocol, or, if `SWARMLAB_BROWSER` is `firefox`, Firefox with WebDriver BiDi.
 
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -60,6 +62,8 @@ impl Socket {
 pub struct Browser {
     process: Child,
     socket: Socket,
+    is_firefox: bool,
+    /// The ID of the DevTools session, or of the BiDi browsing context.
     session: String,
     asked: u64,
     _profile: tempfile::TempDir,
@@ -69,29 +73,30 @@ impl Browser {
     /// Opens a page.
     pub fn open(address: &str) -> Self {
         let profile = tempfile::tempdir().unwrap();
-        let mut command = Command::new("chromium");
-        command.args(["--headless=new", "--remote-debugging-port=0", "--no-first-run", "--disable-gpu"]);
-        command.args(["--disable-background-networking", "--disable-component-update", "--disable-sync"]);
-        command.arg(format!("--user-data-dir={}", profile.path().display())).arg("--window-size=1400,1000");
-        if nix::unistd::geteuid().is_root() {
-            // Chromium refuses to run as root with its sandbox enabled.
-            command.arg("--no-sandbox");
-        }
+        let is_firefox = std::env::var("SWARMLAB_BROWSER").is_ok_and(|name| name == "firefox");
+        let mut command = if is_firefox { firefox(profile.path()) } else { chromium(profile.path()) };
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
-        let mut process = command.spawn().expect("chromium is installed");
+        let mut process = command.spawn().expect("the browser is installed");
         let mut printed = BufReader::new(process.stderr.take().unwrap());
         let mut line = String::new();
         let at = loop {
             line.clear();
-            assert!(printed.read_line(&mut line).unwrap() > 0, "chromium exited");
-            if let Some(at) = line.trim().strip_prefix("DevTools listening on ") {
-                break at.to_owned();
+            assert!(printed.read_line(&mut line).unwrap() > 0, "the browser exited");
+            if let Some((_, at)) = line.trim().split_once(" listening on ws://") {
+                break format!("ws://{at}{}", if is_firefox { "/session" } else { "" });
             }
         };
-        // Drain the pipe, so that Chromium doesn't block on writing to it.
+        // Drain the pipe, so that the browser doesn't block on writing to it.
         std::thread::spawn(move || printed.lines().for_each(drop));
         let socket = Socket::connect(&at, None).unwrap();
-        let mut browser = Self { process, socket, session: String::new(), asked: 0, _profile: profile };
+        let mut browser = Self { process, socket, is_firefox, session: String::new(), asked: 0, _profile: profile };
+        if is_firefox {
+            browser.call("session.new", json!({ "capabilities": {} }));
+            let tab = browser.call("browsingContext.create", json!({ "type": "tab" }));
+            browser.session = tab["context"].as_str().unwrap().to_owned();
+            browser.go(address);
+            return browser;
+        }
         let target = browser.call("Target.createTarget", json!({ "url": address }));
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
         browser.session = browser.call("Target.attachToTarget", attach)["sessionId"].as_str().unwrap().to_owned();
@@ -101,13 +106,26 @@ impl Browser {
 
     /// Navigates to another page.
     pub fn go(&mut self, address: &str) {
-        self.call("Page.navigate", json!({ "url": address }));
+        if self.is_firefox {
+            self.call(
+                "browsingContext.navigate",
+                json!({ "context": self.session, "url": address, "wait": "complete" }),
+            );
+        } else {
+            self.call("Page.navigate", json!({ "url": address }));
+        }
+    }
+
+    /// Performs BiDi actions with the mouse (`pointer`) or the keyboard (`key`).
+    fn perform(&mut self, device: &str, actions: Value) {
+        let source = json!({ "type": device, "id": device, "actions": actions });
+        self.call("input.performActions", json!({ "context": self.session, "actions": [source] }));
     }
 
     fn call(&mut self, method: &str, parameters: Value) -> Value {
         self.asked += 1;
         let mut question = json!({ "id": self.asked, "method": method, "params": parameters });
-        if !self.session.is_empty() {
+        if !self.is_firefox && !self.session.is_empty() {
             question["sessionId"] = self.session.clone().into();
         }
         self.socket.send(Message::text(question.to_string()));
@@ -123,6 +141,17 @@ impl Browser {
 
     /// Evaluates a JavaScript expression in the page.
     pub fn value(&mut self, expression: &str) -> Value {
+        if self.is_firefox {
+            // BiDi has its own encoding of values, so ask for JSON.
+            let source = Value::from(expression);
+            let script =
+                format!("Promise.resolve(window.eval({source})).then((value) => JSON.stringify(value) ?? 'null')");
+            let target = json!({ "context": self.session });
+            let answer =
+                self.call("script.evaluate", json!({ "expression": script, "target": target, "awaitPromise": true }));
+            assert_eq!(answer["type"], "success", "{expression}: {answer:#}");
+            return serde_json::from_str(answer["result"]["value"].as_str().unwrap()).unwrap();
+        }
         let asked = json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
         let mut answer = self.call("Runtime.evaluate", asked);
         assert!(answer["exceptionDetails"].is_null(), "{expression}: {answer:#}");
@@ -177,9 +206,16 @@ impl Browser {
         );
         loop {
             let place = self.value(&place);
-            for kind in ["mousePressed", "mouseReleased"] {
-                let event = json!({ "type": kind, "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
-                self.call("Input.dispatchMouseEvent", event);
+            if self.is_firefox {
+                let button = |kind| json!({ "type": kind, "button": 0 });
+                let to = json!({ "type": "pointerMove", "x": place[0], "y": place[1] });
+                self.perform("pointer", json!([to, button("pointerDown"), button("pointerUp")]));
+            } else {
+                for kind in ["mousePressed", "mouseReleased"] {
+                    let event =
+                        json!({ "type": kind, "x": place[0], "y": place[1], "button": "left", "clickCount": 1 });
+                    self.call("Input.dispatchMouseEvent", event);
+                }
             }
             if self.value("window.hit") == true {
                 return;
@@ -192,6 +228,12 @@ impl Browser {
     /// Types text into the focused element.
     pub fn types(&mut self, text: &str) {
         for key in text.chars() {
+            if self.is_firefox {
+                // WebDriver's code for the Return key.
+                let key = if key == '\n' { '\u{e006}' } else { key };
+                self.perform("key", json!([{ "type": "keyDown", "value": key }, { "type": "keyUp", "value": key }]));
+                continue;
+            }
             let (key, text) =
                 if key == '\n' { ("Enter".to_owned(), "\r".to_owned()) } else { (key.into(), key.into()) };
             let code = if key == "Enter" { 13 } else { 0 };
@@ -202,9 +244,28 @@ impl Browser {
     }
 }
 
+fn chromium(profile: &Path) -> Command {
+    let mut command = Command::new("chromium");
+    command.args(["--headless=new", "--remote-debugging-port=0", "--no-first-run", "--disable-gpu"]);
+    command.args(["--disable-background-networking", "--disable-component-update", "--disable-sync"]);
+    command.arg(format!("--user-data-dir={}", profile.display())).arg("--window-size=1400,1000");
+    if nix::unistd::geteuid().is_root() {
+        // Chromium refuses to run as root with its sandbox enabled.
+        command.arg("--no-sandbox");
+    }
+    command
+}
+
+fn firefox(profile: &Path) -> Command {
+    let mut command = Command::new("firefox");
+    command.args(["--headless", "--no-remote", "--remote-debugging-port=0", "--profile"]).arg(profile);
+    command.env("HOME", profile).env("MOZ_HEADLESS_WIDTH", "1400").env("MOZ_HEADLESS_HEIGHT", "1000");
+    command
+}
+
 impl Drop for Browser {
     fn drop(&mut self) {
-        // Kill the whole process group, because Chromium has child processes.
+        // Kill the whole process group, because a browser has child processes.
         let group = nix::unistd::Pid::from_raw(i32::try_from(self.process.id()).unwrap());
         let _ = nix::sys::signal::killpg(group, nix::sys::signal::Signal::SIGKILL);
         let _ = self.process.wait();
