@@ -1,7 +1,9 @@
-//! Embeds the book, the labs and their fixtures in the binary, so that it works from any directory.
+//! Embeds the book, the labs and their fixtures in the binary, so that it works from any directory. Also records the
+//! commit, and sets the link options.
 
 use std::fmt::Write as _;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::{env, fs, io};
 
 /// The paths to embed. Anything else, such as a built book, is left out.
@@ -11,6 +13,12 @@ const ROOTS: [&str; 4] = ["book/src", "book/theme", "labs", "book.toml"];
 const MARK: [u8; 8] = *b"the book";
 
 fn main() -> io::Result<()> {
+    if env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system != "linux") {
+        println!(
+            "cargo::error=swarmlab needs Linux: on macOS or Windows, use its container image or the online book (see docs/install.md)."
+        );
+        return Ok(());
+    }
     let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
     let mut files = Vec::new();
@@ -23,6 +31,8 @@ fn main() -> io::Result<()> {
         }
     }
     println!("cargo:rerun-if-changed=build.rs");
+    let commit = commit(&here).map(|commit| format!(" ({commit})")).unwrap_or_default();
+    println!("cargo:rustc-env=SWARMLAB_VERSION={}{commit}", env!("CARGO_PKG_VERSION"));
     link_at_fixed_address();
     files.sort();
     // One contiguous blob can be erased from a copy of the binary, so that a lab's nodes can't read the solutions.
@@ -40,6 +50,24 @@ fn main() -> io::Result<()> {
     fs::write(out.join("embedded.rs"), code)
 }
 
+/// Returns the abbreviated commit that is being built, from a packaged crate or a Git checkout.
+fn commit(here: &Path) -> Option<String> {
+    if let Ok(packaged) = fs::read_to_string(here.join(".cargo_vcs_info.json")) {
+        return Some(packaged.split('"').skip_while(|word| *word != "sha1").nth(2)?.get(..8)?.to_owned());
+    }
+    // Sources without Git's files may be inside some other repository.
+    fs::symlink_metadata(here.join(".git")).ok()?;
+    let git = |args: &[&str]| {
+        let output = Command::new("git").args(args).current_dir(here).output().ok()?;
+        output.status.success().then(|| String::from_utf8_lossy(&output.stdout).trim().to_owned())
+    };
+    // Every commit and checkout appends to this log.
+    if let Some(log) = git(&["rev-parse", "--git-path", "logs/HEAD"]).filter(|log| here.join(log).exists()) {
+        println!("cargo:rerun-if-changed={log}");
+    }
+    git(&["rev-parse", "--short=8", "HEAD"])
+}
+
 /// Links the binary at a fixed address instead of as a position-independent executable (PIE).
 ///
 /// The loader relocates a PIE's pointer tables (about 3 MB here) at every start, so processes can't share those pages.
@@ -50,10 +78,12 @@ fn link_at_fixed_address() {
     if target("CARGO_CFG_TARGET_OS") == "linux" && target("CARGO_CFG_TARGET_ENV") == "gnu" {
         println!("cargo:rustc-link-arg-bins=-no-pie");
     }
+    // Static builds run the linker directly, without a C compiler in front of it.
+    let to_linker = if target("RUSTC_LINKER").ends_with("rust-lld") { "" } else { "-Wl," };
     // `.cargo/config.toml` compiles with partial RELRO for cheaper calls. This restores full RELRO at link time.
-    println!("cargo:rustc-link-arg-bins=-Wl,-z,now");
+    println!("cargo:rustc-link-arg-bins={to_linker}-znow");
     // The build ID identifies this build; see `lab_sandbox::build_identity`.
-    println!("cargo:rustc-link-arg-bins=-Wl,--build-id");
+    println!("cargo:rustc-link-arg-bins={to_linker}--build-id=sha1");
 }
 
 fn collect(path: &Path, files: &mut Vec<PathBuf>) -> io::Result<()> {

@@ -1,16 +1,13 @@
-# The whole lab in one container, for hosts that have Docker but don't run Linux. README.md has the two commands.
-FROM rust:1-slim-trixie AS build
-RUN apt-get update && apt-get install --yes --no-install-recommends curl
-WORKDIR /src
-COPY . .
-RUN cargo build --release --bin swarmlab
-
-# Nodes can run the host's programs, so these are available on every node.
-FROM debian:trixie-slim
+# A development container that has swarmlab built from this checkout. Releases have a smaller image; see packaging/image.
+FROM rust:1-slim-trixie
+# Nodes can run these programs too.
 RUN apt-get update \
-    && apt-get install --yes --no-install-recommends bash-completion iproute2 less procps \
+    && apt-get install --yes --no-install-recommends bash-completion curl git iproute2 less nano procps \
     && rm -rf /var/lib/apt/lists/*
-COPY --from=build /src/target/release/swarmlab /usr/local/bin/swarmlab
-# The state directory holds container file systems, so it can't be on Docker's own overlay file system.
-ENV SWARMLAB_STATE_DIR=/run/swarmlab
+RUN --mount=type=bind,target=/src cargo install --locked --profile fast --path /src --target-dir /tmp/build --root /usr/local \
+    && rm -rf /tmp/build
+COPY packaging/image/entrypoint /usr/local/sbin/swarmlab-entrypoint
+ENV XDG_RUNTIME_DIR=/run/swarmlab
+VOLUME /root
+ENTRYPOINT ["swarmlab-entrypoint"]
 CMD ["swarmlab", "learn", "chapter-1"]

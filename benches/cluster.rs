@@ -68,7 +68,7 @@ fn stack(cluster: &Cluster, services: usize) -> BenchResult<Duration> {
 fn console(cluster: &Cluster) -> BenchResult<f64> {
     const WARM_UP: Duration = Duration::from_secs(10);
     const MEASUREMENT: Duration = Duration::from_secs(20);
-    let mut console = Command::new(SWARMLAB)
+    let mut console = Command::new(&*SWARMLAB)
         .args(["console", &cluster.name, "--port", "0"])
         .env_remove("DOCKER_HOST")
         .stdout(Stdio::piped())
@@ -118,7 +118,22 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
             idle_console.values.push(console(&cluster)?);
         }
     }
-    Ok(vec![boot, ten, fifty, rolling, application, idle_console, node, shim])
+    let mut figures = vec![boot, ten, fifty, rolling, application, idle_console, node, shim];
+    if engine == "embedded" {
+        let fifty_nodes = (0..RUNS).map(|_| Ok(Cluster::with_nodes(engine, false, 3, 47)?.1.as_secs_f64()));
+        let fifty_nodes = fifty_nodes.collect::<BenchResult<_>>()?;
+        figures.push(Figure::new("fifty nodes booted and joined", "s", fifty_nodes).goal(Goal::AtMost(3.0)));
+        let lists = (0..21).map(|_| Ok(list()?.as_secs_f64() * 1000.0)).collect::<BenchResult<_>>()?;
+        figures.push(Figure::new("swarmlab list", "ms", lists).goal(Goal::AtMost(20.0)));
+    }
+    Ok(figures)
+}
+
+/// Returns the time to list the built-in book's chapters.
+fn list() -> BenchResult<Duration> {
+    let began = Instant::now();
+    let status = Command::new(&*SWARMLAB).arg("list").current_dir("/").stdout(Stdio::null()).status()?;
+    status.success().then(|| began.elapsed()).ok_or_else(|| format!("swarmlab list: {status}").into())
 }
 
 fn main() -> BenchResult<()> {

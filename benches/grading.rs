@@ -29,7 +29,7 @@ const TOKEN: &str = "SWMTKN-1-3k2j5h7g9f1d4s6a8q0w2e4r6t8y1u3i5o7p9l2k4j6h8g0f1d
 const ID: &str = "x6m2rkqz1c7dnvg0t8wlbe4fy";
 
 fn swarmlab(folder: &Path, args: &[&str]) -> BenchResult<()> {
-    let done = Command::new(SWARMLAB)
+    let done = Command::new(&*SWARMLAB)
         .args(args)
         .current_dir(folder)
         .env("SWARMLAB_STATE_DIR", folder.join("state"))

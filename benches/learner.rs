@@ -17,7 +17,7 @@ use common::{BenchResult, SWARMLAB};
 
 /// Runs `swarmlab ARGS` with this home directory and returns the elapsed seconds.
 fn swarmlab(home: &Path, args: &[&str]) -> BenchResult<f64> {
-    let mut command = Command::new(SWARMLAB);
+    let mut command = Command::new(&*SWARMLAB);
     command.args(args).current_dir(home).stdin(Stdio::null()).env("HOME", home).env("XDG_RUNTIME_DIR", home);
     let began = Instant::now();
     let output = command.env_remove("XDG_STATE_HOME").env_remove("XDG_CACHE_HOME").output()?;

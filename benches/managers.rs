@@ -44,7 +44,7 @@ fn writes(socket: &str, clients: usize) -> BenchResult<(Vec<f64>, f64)> {
 
 /// Returns the time from cutting the leader's power to the next acknowledged write.
 fn failover_time(cluster: &Cluster) -> BenchResult<Duration> {
-    let cut = Command::new(SWARMLAB).args(["fault", "kill", "manager1", "--cluster", &cluster.name]).output()?;
+    let cut = Command::new(&*SWARMLAB).args(["fault", "kill", "manager1", "--cluster", &cluster.name]).output()?;
     if !cut.status.success() {
         return Err(String::from_utf8_lossy(&cut.stderr).into_owned().into());
     }

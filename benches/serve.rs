@@ -89,7 +89,7 @@ fn main() -> BenchResult<()> {
     // Use a temporary home directory, so that the benchmark doesn't affect the developer's own progress or running lab.
     let home = tempfile::tempdir()?;
     let swarmlab = |args: &[&str]| {
-        let mut command = Command::new(SWARMLAB);
+        let mut command = Command::new(&*SWARMLAB);
         command.args(args).current_dir(&home).env("XDG_STATE_HOME", home.path());
         command.env("SWARMLAB_STATE_DIR", home.path().join("labs")).stdout(Stdio::piped());
         command

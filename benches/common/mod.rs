@@ -10,10 +10,12 @@ use std::io::{Read, Write};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
-/// The path of the `swarmlab` binary under test.
-pub const SWARMLAB: &str = env!("CARGO_BIN_EXE_swarmlab");
+/// The path of the binary under test: `SWARMLAB_BIN` if set, as for measuring a release, or else the one that Cargo built.
+pub static SWARMLAB: LazyLock<String> =
+    LazyLock::new(|| std::env::var("SWARMLAB_BIN").unwrap_or_else(|_| env!("CARGO_BIN_EXE_swarmlab").into()));
 /// The timeout for any cluster operation.
 pub const TIMEOUT: Duration = Duration::from_secs(180);
 /// The number of attempts to boot a cluster.
@@ -64,7 +66,7 @@ impl Cluster {
         extra_args: &[&str],
     ) -> BenchResult<(Self, Duration)> {
         let name = format!("bench-{engine}");
-        let mut command = Command::new(SWARMLAB);
+        let mut command = Command::new(&*SWARMLAB);
         command.args(["cluster", "up", &name, "--engine", engine]);
         command.args(["--managers", &managers.to_string(), "--workers", &workers.to_string()]);
         command.args(extra_args);
@@ -75,7 +77,7 @@ impl Cluster {
         let mut tries = BOOT_ATTEMPTS;
         let took = loop {
             // Remove any cluster that a killed run left behind, or that is still shutting down on a busy machine.
-            let _ = Command::new(SWARMLAB).args(["cluster", "down", &name]).output();
+            let _ = Command::new(&*SWARMLAB).args(["cluster", "down", &name]).output();
             let began = Instant::now();
             let up = command.output()?;
             tries -= 1;
@@ -171,7 +173,7 @@ impl Cluster {
 
 impl Drop for Cluster {
     fn drop(&mut self) {
-        let _ = Command::new(SWARMLAB).args(["cluster", "down", &self.name]).output();
+        let _ = Command::new(&*SWARMLAB).args(["cluster", "down", &self.name]).output();
     }
 }
 
@@ -188,7 +190,7 @@ pub fn write_to(stream: &mut UnixStream, name: &str) -> BenchResult<bool> {
 
 /// Returns the path of a node's Docker API socket.
 pub fn socket(cluster: &str, node: &str) -> BenchResult<String> {
-    let env = Command::new(SWARMLAB).args(["cluster", "env", cluster, node]).output()?;
+    let env = Command::new(&*SWARMLAB).args(["cluster", "env", cluster, node]).output()?;
     let text = String::from_utf8(env.stdout)?;
     let socket = text.split("unix://").nth(1).ok_or("`cluster env` printed no socket")?;
     let socket = socket.split(['"', '\'', '\n']).next().unwrap_or_default();
@@ -197,7 +199,7 @@ pub fn socket(cluster: &str, node: &str) -> BenchResult<String> {
 
 fn docker(socket: &str, args: &[&str]) -> BenchResult<()> {
     let host = format!("unix://{socket}");
-    let output = Command::new(SWARMLAB).args(["docker", "-H", &host]).args(args).output()?;
+    let output = Command::new(&*SWARMLAB).args(["docker", "-H", &host]).args(args).output()?;
     if output.status.success() { Ok(()) } else { Err(String::from_utf8_lossy(&output.stderr).into_owned().into()) }
 }
 

@@ -25,21 +25,21 @@ jobs:
     steps:
       # The cache key includes the compression method, so zstd must be installed before the cache is restored.
       - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates curl git zstd
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
       - run: |
           curl -fsSL https://sh.rustup.rs | sh -s -- -y --profile minimal
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/cache@v4
+      - uses: actions/cache@v5
         with:
           path: ~/.cache/swarmlab-machine
           key: machine-${{ hashFiles('Cargo.lock', 'book/online/*') }}
           restore-keys: machine-
       - run: |
           machine=$(book/online/make)
-          cargo run --release -- book build --dest site --online "$machine"
-      - uses: actions/upload-pages-artifact@v3
+          cargo run -- book build --dest site --online "$machine"
+      - uses: actions/upload-pages-artifact@v5
         with:
           path: site
       - id: publish
-        uses: actions/deploy-pages@v4
+        uses: actions/deploy-pages@v5

@@ -6,7 +6,7 @@
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{Parser, Subcommand};
+use clap::{CommandFactory, Parser, Subcommand};
 
 use lab_learner::daemon;
 
@@ -25,6 +25,7 @@ pub mod hand;
 pub mod hint;
 pub mod learn;
 pub mod list;
+mod manual;
 pub mod net;
 pub mod node;
 mod ports;
@@ -47,7 +48,7 @@ pub mod verify;
 
 /// Learn container orchestration by running it.
 #[derive(Debug, Parser)]
-#[command(name = "swarmlab", version, disable_help_subcommand = true)]
+#[command(name = "swarmlab", version = env!("SWARMLAB_VERSION"), disable_help_subcommand = true)]
 #[command(after_help = "New here? Run `swarmlab learn chapter-1` to open the first chapter.")]
 struct Cli {
     #[command(subcommand)]
@@ -110,6 +111,11 @@ enum Command {
     Export(export::Args),
     /// Check whether this machine can run labs, and suggest fixes
     Doctor(doctor::Args),
+    /// Print a shell completion script
+    Completion(manual::CompletionArgs),
+    /// Write the man pages
+    #[command(hide = true)]
+    ManPages(manual::ManArgs),
 }
 
 /// Parses the command line and runs the command.
@@ -147,5 +153,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Command::Grade(args) => grade::run(args),
         Command::Export(args) => export::run(args),
         Command::Doctor(args) => doctor::run(args),
+        Command::Completion(args) => manual::completion(&args, Cli::command()),
+        Command::ManPages(args) => manual::man_pages(&args, Cli::command()),
     }
 }
