@@ -7,7 +7,9 @@ RUN apt-get update \
 RUN --mount=type=bind,target=/src cargo install --locked --profile fast --path /src --target-dir /tmp/build --root /usr/local \
     && rm -rf /tmp/build
 COPY packaging/image/entrypoint /usr/local/sbin/swarmlab-entrypoint
-ENV XDG_RUNTIME_DIR=/run/swarmlab
-VOLUME /root
+# Editors keep their own sockets in XDG_RUNTIME_DIR, so the labs get a directory on the volume instead.
+RUN mkdir -p /root/.local/state
+ENV SWARMLAB_STATE_DIR=/root/.local/state/labs
+VOLUME /root/.local/state
 ENTRYPOINT ["swarmlab-entrypoint"]
 CMD ["swarmlab", "learn", "chapter-1"]

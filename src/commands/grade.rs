@@ -129,6 +129,9 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
              space; run this command with sudo, or add --trusted if you trust the students",
         ));
     }
+    if let Some(finding) = lab_cluster::machine::grading_layers() {
+        eprintln!("Warning: {}. To avoid that, {}.", finding.what, finding.remedy);
+    }
     let out = args.out.clone().unwrap_or_else(|| assignment_dir.join("grades"));
     let is_single = folder::is_single_submission(&args.folder, args.format.is_single() && args.student.is_none());
     if args.format.is_single() && !is_single && args.student.is_none() {

@@ -9,8 +9,10 @@ use lab_runner::error::CliError;
 
 /// Arguments of `swarmlab completion`.
 #[derive(Debug, clap::Args)]
-#[command(after_help = "The .deb package and the install script set this up. Otherwise, for Bash:
-  swarmlab completion bash > ~/.local/share/bash-completion/completions/swarmlab")]
+#[command(
+    after_help = "The .deb package installs completions for Bash, fish and Zsh. Otherwise, add a line like this to ~/.bashrc:
+  source <(swarmlab completion bash)"
+)]
 pub struct CompletionArgs {
     /// Shell to write the script for
     shell: clap_complete::Shell,

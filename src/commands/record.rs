@@ -28,7 +28,8 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let (source, lab) = content.lab(&args.chapter)?;
     let engine = engine::by_name(&args.engine)?;
     lab_cluster::interrupt::watch();
-    let options = Options { fixtures: content.fixtures(&lab.id, folder)?, ..Options::default() };
+    let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
+    let options = Options { fixtures: content.fixtures(&lab.id, scratch.path())?, ..Options::default() };
     let mut live = Live::new(Format::Pretty);
     let report = run_chapter(&lab, &*engine, &options, &mut |event| live.event(&event));
     live.summary(&report);

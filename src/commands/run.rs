@@ -75,7 +75,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         let report = run_chapter(lab, &*engine, &options, &mut |event| {
             // If an earlier cluster did boot, the machine works, and the next chapter is worth trying.
             if chapters.is_empty()
-                && matches!(event, Event::BootFailed(error) if !matches!(error, EngineError::Spec(_)))
+                && matches!(event, Event::BootFailed(error) if !matches!(error, EngineError::Spec(_) | EngineError::Api { .. }))
             {
                 unbootable = Some(lab.id.as_str());
             }
@@ -86,6 +86,11 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             open_kept_lab(&content, lab, &args.engine)?;
         }
         chapters.push(report);
+    }
+    if unbootable.is_some() && labs.len() > 1 {
+        eprintln!(
+            "The other chapters weren't run, because this machine couldn't boot a cluster. Run `swarmlab doctor`."
+        );
     }
     let reports = Reports::new(engine.name(), chapters);
     let status = if reports.chapters.is_empty() { Status::Skip } else { reports.status };

@@ -127,6 +127,10 @@ fn a_private_lab_from_windows_runs_under_any_umask() {
             run(command, 0)
         };
         assert!(private("run 7 --format plain").contains("2 of 2 steps passed"));
+        if learner.user.uid().is_none() {
+            private("record 7");
+            assert!(script.exists(), "converting the fixtures must leave the author's files alone");
+        }
         private("start 7");
         let output = private("shell worker1 -- sh /lab/hello.sh there");
         private("stop --discard");

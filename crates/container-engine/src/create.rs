@@ -119,11 +119,11 @@ impl Engine {
     /// Returns warnings for the limits that this node can't enforce.
     pub fn discarded_limits(&self, memory: bool, processors: bool, processes: bool) -> Vec<String> {
         let mut warnings = Vec::new();
+        if memory && !self.inner.runtime.enforces_memory_limits() {
+            warnings.push("Your kernel does not support memory limit capabilities or the cgroup is not mounted. Limitation discarded.".into());
+        }
         if self.inner.runtime.enforces_limits() {
             return warnings;
-        }
-        if memory {
-            warnings.push("Your kernel does not support memory limit capabilities or the cgroup is not mounted. Limitation discarded.".into());
         }
         if processors {
             warnings.push(

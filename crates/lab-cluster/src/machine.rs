@@ -87,6 +87,7 @@ pub fn check() -> Vec<Finding> {
     findings.push(disk());
     findings.extend(lab_disks());
     findings.extend(image_layers());
+    findings.extend(grading_layers());
     findings.extend(programs());
     findings.push(machine_speed());
     if !state::privileged() {
@@ -301,7 +302,19 @@ fn image_layers() -> Option<Finding> {
     })
 }
 
-/// Checks that there is a place for the nodes' copy of swarmlab, and for the programs in their images.
+/// Like [`image_layers`], for clusters that run untrusted commands. Their disks are always on a tmpfs, to limit their size.
+pub fn grading_layers() -> Option<Finding> {
+    let shared_memory = std::path::Path::new("/dev/shm");
+    (state::privileged() && shared_memory.is_dir() && !disks::has_user_attributes(shared_memory)).then(|| {
+        Finding::note(
+            "grading-layers",
+            "on this kernel, an answer fails in grading if it deletes a directory of an image and creates it again",
+            "grade with Linux 6.6 or newer, or without sudo and with --trusted",
+        )
+    })
+}
+
+/// Checks that the programs in a temporary cluster's images can run.
 fn programs() -> Option<Finding> {
     let dir = state::base_dir().ok().filter(|dir| !lab_sandbox::allows_programs(dir))?;
     Some(Finding::note(

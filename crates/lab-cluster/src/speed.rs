@@ -10,7 +10,7 @@ pub const MAX_STRETCH: u32 = 10;
 const OVERRIDE: &str = "SWARMLAB_SLOWDOWN";
 /// How long the unit of work takes on the slowest machine for which the labs' timeouts are written. That is about four
 /// times as long as on the machine of `docs/performance.md`.
-const REFERENCE: Duration = Duration::from_micros(25);
+const REFERENCE: Duration = Duration::from_micros(16);
 /// How long a measurement takes. It spans several time slices, so that it includes waiting for a CPU.
 const WINDOW: Duration = Duration::from_millis(30);
 /// How long a measurement is reused.
@@ -19,9 +19,6 @@ const VALID_FOR: Duration = Duration::from_secs(10);
 /// Returns how many times slower this machine is than the labs' timeouts assume. The result is at least 1.
 pub fn slowdown() -> u32 {
     static LATEST: Mutex<Option<(Instant, u32)>> = Mutex::new(None);
-    if let Some(factor) = std::env::var(OVERRIDE).ok().and_then(|text| text.parse::<u32>().ok()) {
-        return factor.max(1);
-    }
     let mut latest = LATEST.lock().unwrap_or_else(PoisonError::into_inner);
     let current = latest.filter(|(at, _)| at.elapsed() < VALID_FOR).unwrap_or_else(|| (Instant::now(), measure()));
     latest.insert(current).1
@@ -32,11 +29,27 @@ pub fn stretch() -> u32 {
     slowdown().min(MAX_STRETCH)
 }
 
+/// Like [`slowdown`], but ignores earlier measurements and brief load. It takes about two seconds on a machine that is
+/// too slow.
+pub fn lasting_slowdown() -> u32 {
+    let mut least = measure();
+    for _ in 0..4 {
+        if least > MAX_STRETCH {
+            std::thread::sleep(Duration::from_millis(500));
+            least = least.min(measure());
+        }
+    }
+    least
+}
+
 fn measure() -> u32 {
+    if let Some(factor) = std::env::var(OVERRIDE).ok().and_then(|text| text.parse::<u32>().ok()) {
+        return factor.max(1);
+    }
     let (began, mut units) = (Instant::now(), 0);
     while units == 0 || began.elapsed() < WINDOW {
         // Like most of a lab's work, this happens in the kernel, so it doesn't depend on how swarmlab was compiled.
-        let _ = std::fs::read("/proc/uptime");
+        drop(std::io::pipe());
         units += 1;
     }
     let factor = (began.elapsed() / units).div_duration_f64(REFERENCE);

@@ -111,7 +111,7 @@ fn limits(is_limited: bool) -> Finding {
     };
     Finding::note(
         "cgroups",
-        format!("cgroups are missing, read-only or without the memory controller, so {effect}"),
+        "cgroups are missing, read-only or without the memory controller, so memory limits aren't enforced",
         remedy,
     )
 }

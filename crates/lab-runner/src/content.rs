@@ -269,7 +269,8 @@ impl Content {
     }
 
     /// Returns the directory with a lab's fixtures (the files that nodes see in `/lab`), or `None` if the lab has none.
-    /// The fixtures may be copied to `dest`, so don't delete `dest` while they are in use.
+    /// The fixtures may be copied to `dest`, which must be a directory for this purpose alone. Don't delete it while they
+    /// are in use.
     pub fn fixtures(&self, id: &str, dest: &Path) -> Result<Option<PathBuf>, ContentError> {
         let dir = match self {
             Self::Folder(folder) => folder.join("labs").join(id).join("fixtures"),

@@ -1,8 +1,8 @@
 //! Makes a lab's fixtures usable on its nodes, wherever they were written.
 //!
 //! Under `sudo`, a node's root user isn't the files' owner, so the files must be readable by everyone, whatever the umask
-//! was. Scripts must have Unix line endings, because `sh` takes a carriage return for part of a word. Other files keep
-//! their bytes.
+//! was. Scripts must have Unix line endings, because `sh` takes a carriage return for part of a word. Other files aren't
+//! converted.
 
 use std::borrow::Cow;
 use std::fs::{self, Permissions};
@@ -13,17 +13,25 @@ use std::path::{Path, PathBuf};
 /// The size above which a file isn't treated as a script.
 const MAX_SCRIPT_BYTES: u64 = 1 << 20;
 
-/// Returns `dir` if nodes can use it as it is, so that an author's edits show in a running lab. Otherwise makes a usable
-/// copy in `dest` and returns that.
-pub fn prepare(dir: &Path, dest: &Path) -> io::Result<PathBuf> {
+/// The subdirectory that holds a converted copy. Nothing outside it is ever deleted.
+const COPY: &str = ".converted";
+
+/// Returns `dir` if nodes can use it as it is, so that an author's edits show in a running lab. Otherwise returns a
+/// usable copy below `scratch`, which becomes private, because the copy is readable by everyone who can reach it.
+pub fn prepare(dir: &Path, scratch: &Path) -> io::Result<PathBuf> {
     if is_usable(dir)? {
         return Ok(dir.to_owned());
     }
-    // An earlier copy may have files that the author has since deleted.
-    if dest.exists() {
-        fs::remove_dir_all(dest)?;
+    fs::create_dir_all(scratch)?;
+    fs::set_permissions(scratch, Permissions::from_mode(0o700))?;
+    let dest = scratch.join(COPY);
+    create_dir(&dest)?;
+    // Empty an earlier copy but keep its directory, which a running lab may have mounted.
+    for entry in fs::read_dir(&dest)? {
+        let entry = entry?;
+        if entry.file_type()?.is_dir() { fs::remove_dir_all(entry.path()) } else { fs::remove_file(entry.path()) }?;
     }
-    copy(dir, dest).map(|()| dest.to_owned())
+    copy(dir, &dest).map(|()| dest)
 }
 
 /// Writes files under `dest`. Each is given as its relative path, its content, and whether it is executable.
@@ -107,21 +115,23 @@ mod tests {
     #[test]
     fn fixtures_are_copied_only_if_nodes_could_not_use_them() {
         let top = tempfile::tempdir().unwrap();
-        let (dir, dest) = (top.path().join("fixtures"), top.path().join("copy"));
+        // The scratch directory has other contents, which must survive.
+        let (scratch, dir, dest) = (top.path(), top.path().join("fixtures"), top.path().join(COPY));
         let files = [("a/run", &b"#!/bin/sh\ntrue\n"[..], true), ("data.csv", b"a,b\r\n", false)];
         write(files.iter().map(|(path, content, executable)| (Path::new(path), *content, *executable)), &dir).unwrap();
-        assert_eq!(prepare(&dir, &dest).unwrap(), dir);
+        assert_eq!(prepare(&dir, scratch).unwrap(), dir);
 
         fs::write(dir.join("a/run"), "\u{feff}#!/bin/sh\r\ntrue\r\n").unwrap();
-        assert_eq!(prepare(&dir, &dest).unwrap(), dest);
+        assert_eq!(prepare(&dir, scratch).unwrap(), dest);
         assert_eq!(fs::read(dest.join("a/run")).unwrap(), files[0].1);
         assert_eq!(fs::read(dest.join("data.csv")).unwrap(), files[1].1);
         assert_eq!(fs::metadata(dest.join("a/run")).unwrap().permissions().mode() & 0o777, 0o755);
 
         fs::remove_dir_all(dir.join("a")).unwrap();
         fs::set_permissions(dir.join("data.csv"), Permissions::from_mode(0o600)).unwrap();
-        assert_eq!(prepare(&dir, &dest).unwrap(), dest);
+        assert_eq!(prepare(&dir, scratch).unwrap(), dest);
         assert_eq!(fs::metadata(dest.join("data.csv")).unwrap().permissions().mode() & 0o777, 0o644);
         assert!(!dest.join("a").exists());
+        assert_eq!(fs::metadata(scratch).unwrap().permissions().mode() & 0o777, 0o700);
     }
 }

@@ -203,7 +203,7 @@ impl Sandbox {
         }
         let (dir, lock) = state::create(&base, spec)?;
         snapshot.map_or(Ok(()), |snapshot| disks::fill(&dir, spec, snapshot))?;
-        let program = program::put(&dir);
+        let program = program::put(&dir)?;
         let (ours, theirs) = protocol::pair()?;
         let log = std::fs::File::create(dir.join("sandbox.log")).map_err(io_error("create sandbox.log"))?;
         let mut command = std::process::Command::new(program);

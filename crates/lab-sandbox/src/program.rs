@@ -14,7 +14,7 @@ use std::sync::{LazyLock, Mutex, PoisonError};
 
 use nix::sys::statvfs::{FsFlags, statvfs};
 
-use crate::embedded;
+use crate::{SandboxError, embedded};
 
 /// The binary's file name in a sandbox's state directory.
 pub const PROGRAM: &str = "program";
@@ -22,35 +22,40 @@ pub const PROGRAM: &str = "program";
 const COPY: &str = "node-";
 
 /// Installs the binary in the state directory and returns the path to execute. Falls back to the running binary if no
-/// copy can be made.
-pub fn put(dir: &Path) -> PathBuf {
+/// copy can be written.
+///
+/// # Errors
+/// Fails if neither the cache nor the state directory allows programs.
+pub fn put(dir: &Path) -> Result<PathBuf, SandboxError> {
     if embedded::is_empty() {
         // The running binary has no embedded book, so it needs no copy. This happens with the `docker` engine, where
         // the erased copy boots a sandbox inside each node's container.
-        return PathBuf::from("/proc/self/exe");
+        return Ok(PathBuf::from("/proc/self/exe"));
     }
     let here = dir.join(PROGRAM);
-    match install(cache().filter(|cache| allows_programs(cache)).as_deref(), dir, &here) {
+    let cache = cache().filter(|cache| allows_programs(cache));
+    if cache.is_none() && !allows_programs(dir) {
+        return Err(SandboxError::Refused(format!(
+            "{} is mounted `noexec`, and the cache directory can't hold programs either: set SWARMLAB_STATE_DIR to a \
+             directory you own that allows programs",
+            dir.parent().unwrap_or(dir).display()
+        )));
+    }
+    Ok(match install(cache.as_deref(), dir, &here) {
         Ok(()) => here,
         Err(error) => {
             tracing::warn!(%error, "couldn't remove the exercise solutions from the nodes' copy of swarmlab, so they can be read on the nodes");
             let _ = fs::remove_file(&here);
             PathBuf::from("/proc/self/exe")
         }
-    }
+    })
 }
 
 fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
     /// When several sandboxes boot concurrently, as during grading, this lock ensures that only one thread copies the
     /// binary while the others wait.
     static COPYING: Mutex<()> = Mutex::new(());
-    let copy_here = || match allows_programs(dir) {
-        true => copy_to(here),
-        false => {
-            Err(io::Error::other("both the cache directory and the state directory are unwritable or mounted `noexec`"))
-        }
-    };
-    let Some(cache) = cache else { return copy_here() };
+    let Some(cache) = cache else { return copy_to(here) };
     let id = build_id()?;
     let copy = cache.join(format!("{COPY}{id}"));
     let copying = COPYING.lock().unwrap_or_else(PoisonError::into_inner);
@@ -59,7 +64,7 @@ fn install(cache: Option<&Path>, dir: &Path, here: &Path) -> io::Result<()> {
         let result = copy_to(&next).and_then(|()| fs::rename(&next, &copy));
         if result.is_err() {
             let _ = fs::remove_file(&next);
-            return copy_here();
+            return copy_to(here);
         }
         remove_other_builds(cache, &copy);
     }

@@ -221,6 +221,11 @@ impl<K: ContainerMetadata> Runtime<K> {
         self.inner.setup.cgroup_parent.is_some()
     }
 
+    /// Returns whether memory limits are enforced. A kernel may enforce other limits without these.
+    pub fn enforces_memory_limits(&self) -> bool {
+        self.inner.setup.cgroup_parent.as_deref().is_some_and(crate::shim::cgroup::can_limit_memory)
+    }
+
     /// Returns all containers, oldest first.
     pub fn list(&self) -> Vec<Inspect> {
         let mut all: Vec<Inspect> = lock(&self.inner.entries).values().map(|e| inspect(e)).collect();

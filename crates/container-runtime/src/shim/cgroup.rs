@@ -70,11 +70,19 @@ pub(crate) fn create(path: &str) -> Result<()> {
     Ok(())
 }
 
-/// Creates the cgroup `parent`, and returns whether limits can be enforced in it. They can't if the cgroup file system is
-/// missing or read-only, or if the memory controller isn't available there.
+/// Creates the cgroup `parent`, and returns whether any limit can be enforced in it. None can if the cgroup file system
+/// is missing or read-only, or if no controller is delegated.
 pub(crate) fn can_enforce(parent: &str) -> bool {
-    let has_limit = |dir: &PathBuf| ["memory.limit_in_bytes", "memory.max"].iter().any(|file| dir.join(file).exists());
-    create(parent).is_ok() && directories(parent).iter().any(has_limit)
+    create(parent).is_ok() && (can_limit_memory(parent) || has_any(parent, ["pids.max", "cpu.max", "cpu.cfs_quota_us"]))
+}
+
+/// Returns whether a cgroup has the memory controller, which some kernels turn off by default.
+pub(crate) fn can_limit_memory(path: &str) -> bool {
+    has_any(path, ["memory.limit_in_bytes", "memory.max"])
+}
+
+fn has_any<const N: usize>(path: &str, files: [&str; N]) -> bool {
+    directories(path).iter().any(|dir| files.iter().any(|file| dir.join(file).exists()))
 }
 
 /// Opens a cgroup's files for a later call to [`join`]. They are opened early because the process might not be able to
@@ -110,10 +118,12 @@ pub(crate) fn limit(path: &str, resources: &Resources) -> Result<()> {
     };
     let both = |value: i64| [value.to_string(), value.to_string()];
     let positive = |value: Option<i64>| value.filter(|value| *value > 0);
-    if let Some([one, two]) = positive(resources.memory).map(both) {
+    // Like Docker, discard memory limits that can't be enforced. The container's creator got a warning.
+    let memory = |value: Option<i64>| positive(value).filter(|_| can_limit_memory(path));
+    if let Some([one, two]) = memory(resources.memory).map(both) {
         set("memory", [("memory.limit_in_bytes", one), ("memory.max", two)])?;
     }
-    if let Some([one, two]) = positive(resources.memory_reservation).map(both) {
+    if let Some([one, two]) = memory(resources.memory_reservation).map(both) {
         set("memory", [("memory.soft_limit_in_bytes", one), ("memory.low", two)])?;
     }
     if let Some(nano) = positive(resources.nano_cpus) {

@@ -101,7 +101,7 @@ pub(crate) async fn info(call: &Call) -> Result {
             "Volume": ["local"], "Network": ["bridge", "host", "null", "overlay"], "Authorization": null,
             "Log": ["json-file", "local"],
         },
-        "MemoryLimit": limits, "SwapLimit": false, "CpuCfsPeriod": limits, "CpuCfsQuota": limits,
+        "MemoryLimit": engine.runtime().enforces_memory_limits(), "SwapLimit": false, "CpuCfsPeriod": limits, "CpuCfsQuota": limits,
         "CPUShares": limits, "CPUSet": limits, "PidsLimit": limits,
         "IPv4Forwarding": true, "Debug": false,
         "NFd": 0, "OomKillDisable": false, "NGoroutines": 0,

@@ -22,7 +22,7 @@ const OVERLOADED: Duration = Duration::from_secs(1);
 
 /// Returns an explanation if this machine is slower than stretched waits can make up for.
 pub fn too_slow() -> Option<String> {
-    let slowdown = speed::slowdown();
+    let slowdown = speed::lasting_slowdown();
     (slowdown > speed::MAX_STRETCH).then(|| {
         format!(
             "this machine is currently {slowdown} times slower than labs need. Close other programs, or use a faster machine"
@@ -80,22 +80,27 @@ impl Executor<'_> {
             std::thread::sleep(judge.interval() * if self.grades { 2 } else { 1 });
         };
         let mut results = judge.results();
-        // A failure proves nothing while the swarm is still working on the step. The grader decides that for itself,
-        // because there the student's commands may be what slows the machine down.
+        self.excuse_slow_machine(step, &mut results);
+        let checks = self.reports(&step.checks, results);
+        checks.iter().for_each(|check| listen(Event::CheckDone(check)));
+        Judged { checks, in_progress, slow }
+    }
+
+    /// Turns failures into errors if the machine is too slow and the swarm is still working on the step, because they
+    /// then prove nothing. The grader decides that for itself: there, the student's commands may be the cause.
+    pub(super) fn excuse_slow_machine(&self, step: &Step, results: &mut [CheckResult]) {
         let failed = |result: &CheckResult| result.status == Status::Fail;
         if !self.grades
             && results.iter().any(failed)
-            && let Some(note) = too_slow()
+            && speed::slowdown() > speed::MAX_STRETCH
             && let Some(activity) = convergence::in_progress(self.cluster, step)
+            && let Some(note) = too_slow()
         {
             for result in results.iter_mut().filter(|result| failed(result)) {
                 result.status = Status::Error;
                 result.seen = format!("{}, and {activity}; {note}", result.seen);
             }
         }
-        let checks = self.reports(&step.checks, results);
-        checks.iter().for_each(|check| listen(Event::CheckDone(check)));
-        Judged { checks, in_progress, slow }
     }
 
     /// Waits for an exercise's starting state, and returns the first condition that is still unmet.

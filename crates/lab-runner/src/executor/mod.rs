@@ -196,7 +196,7 @@ impl<'a> Executor<'a> {
                     listen,
                 );
             }
-            let mut exit = lab::judge_exit(command, done.exit, timed_out, step.timeout);
+            let mut exit = lab::judge_exit(command, done.exit, timed_out, step.timeout * speed::stretch());
             if let Some(note) = timed_out.then(too_slow).flatten() {
                 exit = CheckResult { status: Status::Error, seen: format!("{}; {note}", exit.seen), ..exit };
             }
@@ -215,7 +215,8 @@ impl<'a> Executor<'a> {
                     listen,
                 );
             }
-            if let Some(result) = compared.filter(|_| exit_ok) {
+            if let Some(mut result) = compared.filter(|_| exit_ok) {
+                self.excuse_slow_machine(step, std::slice::from_mut(&mut result));
                 let id = format!("{}/recording-{number}", step.id);
                 let words = "The output matches the chapter.";
                 self.add_check(CheckReport::implied(&id, "recording", words, result), report, listen);

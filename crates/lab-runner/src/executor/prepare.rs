@@ -136,7 +136,7 @@ impl Executor<'_> {
         let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
         // Wait for promotions and demotions to finish. A person works slowly enough that they would be finished before
         // the exercise starts.
-        let deadline = Instant::now() + STARTING_STATE_TIMEOUT;
+        let deadline = Instant::now() + STARTING_STATE_TIMEOUT * lab_cluster::speed::stretch();
         while missing.is_none() && step.kind == StepKind::Exercise {
             let Some(activity) = convergence::node_activity(self.cluster) else { break };
             missing = (Instant::now() > deadline).then_some(activity);

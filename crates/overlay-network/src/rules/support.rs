@@ -43,18 +43,24 @@ impl NetNamespace {
     /// so no packet meets it.
     pub(super) fn detect_missing(&self) -> Missing {
         let known = Missing::known();
+        // Returns `None` if the probe fails for an unrelated reason.
         let is_unknown = |rule: Rule| {
             let chains = vec![Chain::base("probe", true, Hook::Prerouting, DSTNAT, vec![rule])];
             let table = Table { name: "swarmlab-probe".into(), sets: Vec::new(), chains };
-            let (Ok(mut requests), Ok(socket)) = (lower::create(&table, "", Balancer::Numgen), self.filter()) else {
-                return false;
-            };
+            let mut requests = lower::create(&table, "", Balancer::Numgen).ok()?;
             requests.push(filter::delete_table(&table.name));
-            socket.change_filter(&requests).is_err_and(|error| error.is_not_found())
+            match self.filter().ok()?.change_filter(&requests) {
+                Ok(()) => Some(false),
+                Err(error) => error.is_not_found().then_some(true),
+            }
         };
-        *DETECTED.get_or_init(|| Missing {
-            fib: known.fib || is_unknown(Rule::new([Match::LocalDestination], Action::Accept)),
-            numgen: known.numgen || is_unknown(Rule::new([], Action::Balance(vec![Ipv4Addr::LOCALHOST.into()], None))),
-        })
+        let probe = || {
+            let balance = Action::Balance(vec![Ipv4Addr::LOCALHOST.into()], None);
+            Some(Missing {
+                fib: known.fib || is_unknown(Rule::new([Match::LocalDestination], Action::Accept))?,
+                numgen: known.numgen || is_unknown(Rule::new([], balance))?,
+            })
+        };
+        DETECTED.get().copied().or_else(probe).map_or(known, |found| *DETECTED.get_or_init(|| found))
     }
 }
