@@ -210,6 +210,15 @@ pub fn add_periodic_rule(
     append_rule(table, chain, conditions.chain([statistic]).chain(action))
 }
 
+/// Loads the kernel module that [`add_periodic_rule`] needs, by asking for the match's revision, as iptables does. Adding
+/// the rule doesn't load it, because the kernel has no module alias for the matches of an `inet` table.
+pub fn load_statistic_match() -> Request {
+    /// `NFNL_SUBSYS_NFT_COMPAT`, whose message 0 is `NFNL_MSG_COMPAT_GET`.
+    const COMPAT: u16 = 11;
+    let question = Attributes::new().text(1, "statistic").network_number(2, 0).network_number(3, 0);
+    Request::new(COMPAT << 8, 0, head(libc::NFPROTO_IPV4 as u8), question)
+}
+
 /// The name of the expression that runs a match of iptables.
 pub const IPTABLES_MATCH: &str = "match";
 

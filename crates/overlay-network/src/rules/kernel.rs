@@ -88,8 +88,17 @@ impl NetNamespace {
 
     /// Creates a table, which must not exist yet.
     pub(crate) fn create_table(&self, table: &Table, balancer: Balancer) -> Result<(), NetError> {
+        self.load_modules(balancer)?;
         let requests = lower::create(table, "", balancer)?;
         self.filter()?.change_filter(&requests).map_err(netlink(format!("create nftables table {}", table.name)))
+    }
+
+    fn load_modules(&self, balancer: Balancer) -> Result<(), NetError> {
+        if balancer == Balancer::Statistic {
+            // If the module is missing, only a table that needs it should fail.
+            let _ = self.filter()?.execute(&filter::load_statistic_match());
+        }
+        Ok(())
     }
 
     fn set_sysctls(&self, settings: &[(String, String)]) -> Result<(), NetError> {
@@ -134,6 +143,7 @@ impl NetNamespace {
         table: Option<&Table>,
         note: &str,
     ) -> Result<Option<String>, NetError> {
+        self.load_modules(missing.balancer())?;
         let mut adapted = None;
         if let Some(table) = table.filter(|_| missing.fib) {
             let addresses = self.list(&route::list_addresses(), route::Address::read, "list addresses")?;
