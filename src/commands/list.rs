@@ -6,6 +6,7 @@ use crate::commands::args::LabsDir;
 use lab_learner::progress_file::{ProgressFile, StepState};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
+use lab_runner::outline::outline;
 
 /// Arguments of `swarmlab list`.
 #[derive(Debug, clap::Args)]
@@ -29,11 +30,11 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), CliError> {
-    let labs = Content::find(args.labs.path())?.all()?;
+    let labs = outline(&Content::find(args.labs.path())?)?;
     // Progress can't be loaded without a home directory, but the chapters can still be listed.
     let progress_file = ProgressFile::load().ok();
     let mut rows = Vec::new();
-    for (_, lab) in &labs {
+    for lab in &labs {
         let state = |id: &str| progress_file.as_ref().map_or(StepState::Open, |s| s.step(&lab.id, id).state);
         let done = lab.steps.iter().filter(|s| state(&s.id) == StepState::Done);
         rows.push((lab, done.clone().count(), done.map(|step| step.points).sum::<u32>()));
@@ -43,10 +44,9 @@ fn execute(args: &Args) -> Result<(), CliError> {
             let chapters: Vec<serde_json::Value> = rows
                 .iter()
                 .map(|(lab, done, earned)| {
-                    let steps: Vec<_> = lab.steps.iter().map(|s| serde_json::json!({"id": s.id, "title": s.title, "kind": s.kind.name(), "points": s.points})).collect();
                     serde_json::json!({
                         "id": lab.id, "slug": lab.slug, "title": lab.title, "points": lab.points(), "done": done, "earned": earned,
-                        "managers": lab.cluster.managers, "workers": lab.cluster.workers, "steps": steps,
+                        "managers": lab.managers, "workers": lab.workers, "steps": lab.steps,
                     })
                 })
                 .collect();

@@ -49,6 +49,28 @@ fn list_uses_the_embedded_book_from_any_directory() {
 }
 
 #[test]
+fn list_is_the_same_with_a_valid_damaged_or_foreign_cache() {
+    let home = tempfile::tempdir().unwrap();
+    let list = || {
+        let mut command = swarmlab(home.path());
+        command
+            .env_remove("XDG_CACHE_HOME")
+            .args(["list", "--format", "json"])
+            .assert()
+            .success()
+            .get_output()
+            .stdout
+            .clone()
+    };
+    let (uncached, cache) = (list(), home.path().join(".cache/swarmlab/outline.json"));
+    assert!(cache.exists() && list() == uncached);
+    for content in ["[\"cut off", "[\"another build\", []]"] {
+        fs::write(&cache, content).unwrap();
+        assert!(list() == uncached, "{content}");
+    }
+}
+
+#[test]
 fn labs_option_and_enclosing_checkout_take_precedence() {
     let labs = labs();
     let home = tempfile::tempdir().unwrap();

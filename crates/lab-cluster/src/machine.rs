@@ -257,8 +257,9 @@ fn namespaces(id: &'static str, seen: &str) -> Finding {
 
 fn disk() -> Finding {
     let remedy = "free some space, or set SWARMLAB_STATE_DIR to a directory you own on a larger disk";
-    let base = match state::base_dir() {
-        Ok(base) => base,
+    // Measure where labs keep their disks. The runtime directory is a small tmpfs, and holds little more than sockets.
+    let base = match disks::DiskStore::open() {
+        Ok(store) => store.path().ancestors().find(|dir| dir.exists()).unwrap_or(store.path()).to_owned(),
         Err(error) => return Finding::missing("disk", error.to_string(), remedy),
     };
     let Ok(stat) = nix::sys::statvfs::statvfs(&base) else {

@@ -13,6 +13,7 @@ pub mod executor;
 mod fixtures;
 pub mod folder;
 pub mod listener;
+pub mod outline;
 pub mod preprocessor;
 pub mod recordings;
 pub mod replay;

@@ -1,0 +1,85 @@
+//! The table of contents that `swarmlab list` shows.
+//!
+//! Parsing every lab takes most of that command's time. The built-in book is the same for a whole build, so its outline is
+//! cached.
+
+use std::fs;
+
+use lab::Lab;
+use serde::{Deserialize, Serialize};
+
+use crate::content::{Content, ContentError};
+
+/// The cache's file name. The file is disposable: it is rewritten if it is damaged or belongs to another build.
+const CACHE: &str = "outline.json";
+
+/// A chapter without its text, commands and checks.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct ChapterOutline {
+    /// The lab's id, such as `chapter-3`.
+    pub id: String,
+    /// The short name that can be used instead of the id.
+    pub slug: String,
+    /// The title.
+    pub title: String,
+    /// The number of managers in its cluster.
+    pub managers: u32,
+    /// The number of workers in its cluster.
+    pub workers: u32,
+    /// The steps, in order.
+    pub steps: Vec<StepOutline>,
+}
+
+/// A step without its commands and checks.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct StepOutline {
+    /// The id, which is unique within the chapter.
+    pub id: String,
+    /// The title.
+    pub title: String,
+    /// `demo` or `exercise`.
+    pub kind: String,
+    /// The points for passing it.
+    pub points: u32,
+}
+
+impl ChapterOutline {
+    fn of(lab: Lab) -> Self {
+        let step = |step: lab::Step| StepOutline {
+            kind: step.kind.name().to_owned(),
+            points: step.points,
+            id: step.id,
+            title: step.title,
+        };
+        Self {
+            managers: lab.cluster.managers.into(),
+            workers: lab.cluster.workers.into(),
+            steps: lab.steps.into_iter().map(step).collect(),
+            id: lab.id,
+            slug: lab.slug,
+            title: lab.title,
+        }
+    }
+
+    /// Returns the points of all steps.
+    pub fn points(&self) -> u32 {
+        self.steps.iter().map(|step| step.points).sum()
+    }
+}
+
+/// Returns the outline of every chapter.
+pub fn outline(content: &Content) -> Result<Vec<ChapterOutline>, ContentError> {
+    let parse = || Ok(content.all()?.into_iter().map(|(_, lab)| ChapterOutline::of(lab)).collect());
+    let Some(cache) = matches!(content, Content::Embedded).then(lab_sandbox::cache_dir).flatten() else {
+        return parse();
+    };
+    let (path, build) = (cache.join(CACHE), lab_sandbox::build_identity());
+    let cached = fs::read(&path).ok().and_then(|json| serde_json::from_slice::<(String, _)>(&json).ok());
+    if let Some((_, chapters)) = cached.filter(|(cached_build, _)| cached_build == build) {
+        return Ok(chapters);
+    }
+    let chapters = parse()?;
+    // A cache that can't be written only costs time.
+    let _ = serde_json::to_vec(&(build, &chapters)).map(|json| fs::write(path, json));
+    Ok(chapters)
+}
