@@ -1,6 +1,6 @@
 //! Tries what every lab does: boots two nodes, starts a container with a memory limit, and reaches a published port.
 //!
-//! The checks in [`machine`](crate::machine) explain why something fails, but only a trial shows that labs run.
+//! The checks in [`machine`] explain why something fails, but only a trial shows that labs run.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
