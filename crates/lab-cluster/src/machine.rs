@@ -303,7 +303,8 @@ fn image_layers() -> Option<Finding> {
     })
 }
 
-/// Like [`image_layers`], for clusters that run untrusted commands. Their disks are always on a tmpfs, to limit their size.
+/// Checks that overlayfs can mark a directory as replaced in a cluster that runs untrusted commands. Its disks are always
+/// on a tmpfs, to limit their size.
 pub fn grading_layers() -> Option<Finding> {
     let shared_memory = std::path::Path::new("/dev/shm");
     (state::privileged() && shared_memory.is_dir() && !disks::has_user_attributes(shared_memory)).then(|| {
