@@ -18,7 +18,6 @@ use std::time::Duration;
 
 use nix::errno::Errno;
 use nix::sys::statfs::statfs;
-use nix::sys::statvfs::{FsFlags, statvfs};
 use nix::unistd::AccessFlags;
 
 use crate::state::{self, KEPT};
@@ -219,7 +218,7 @@ fn persistent_dir() -> Result<PathBuf, PersistentDirError> {
     // The magic number's integer type differs between platforms, so compare only its low 32 bits.
     #[allow(clippy::unnecessary_cast, clippy::cast_possible_truncation, clippy::cast_sign_loss)]
     let capable = statfs(existing).is_ok_and(|found| OVERLAY_CAPABLE.contains(&(found.filesystem_type().0 as u32)));
-    if !capable || statvfs(existing).is_ok_and(|found| found.flags().contains(FsFlags::ST_NOEXEC)) {
+    if !capable || !crate::program::allows_programs(existing) {
         return Err(PersistentDirError::UnsupportedFileSystem(existing.to_owned()));
     }
     Ok(dir)

@@ -14,7 +14,7 @@ use nix::mount::{MsFlags, mount};
 use nix::sched::{CloneFlags, unshare};
 use nix::sys::wait::waitpid;
 
-use crate::{SandboxError, io_error, process, state};
+use crate::{SandboxError, io_error, mounts, process, state};
 
 /// A kernel feature's name and, if it is unavailable, the reason.
 pub type Ability = (String, Result<(), Refusal>);
@@ -133,14 +133,11 @@ fn overlay(dir: &Path) -> Result<(), std::io::Error> {
 fn mount_fresh(dir: &Path, kind: &str) -> Result<(), std::io::Error> {
     let mount_point = dir.join(kind);
     fs::create_dir(&mount_point)?;
-    let mounted = if kind == "devpts" {
-        let (flags, options) = (MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC, "newinstance,ptmxmode=0666");
-        mount(Some(kind), &mount_point, Some(kind), flags, Some(options))
-    } else {
-        let atime = container_runtime::atime_flags(if kind == "proc" { c"/proc" } else { c"/sys" });
-        mount(Some(kind), &mount_point, Some(kind), MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC | atime, None::<&str>)
-    };
-    Ok(mounted?)
+    if kind != "devpts" {
+        return Ok(mounts::try_mount_kernel(&mount_point, kind)?);
+    }
+    let (flags, options) = (MsFlags::MS_NOSUID | MsFlags::MS_NOEXEC, "newinstance,ptmxmode=0666");
+    Ok(mount(Some(kind), &mount_point, Some(kind), flags, Some(options))?)
 }
 
 /// Runs a test in a child process. Only children enter the new PID namespace, and the namespace is destroyed when the
