@@ -313,8 +313,7 @@ fn embedded_files(prefix: &str) -> impl Iterator<Item = (&'static Path, &'static
 
 /// Extracts the embedded files under `prefix`, and returns whether there are any.
 fn extract(prefix: &str, dest: &Path) -> Result<bool, ContentError> {
-    let files = embedded_files(prefix).map(|(path, content)| (path, content, false));
-    fixtures::write(files, dest).map_err(|why| ContentError::Io { path: dest.to_owned(), why })?;
+    fixtures::write(embedded_files(prefix), dest).map_err(|why| ContentError::Io { path: dest.to_owned(), why })?;
     Ok(embedded_files(prefix).next().is_some())
 }
 

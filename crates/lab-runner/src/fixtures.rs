@@ -34,15 +34,15 @@ pub fn prepare(dir: &Path, scratch: &Path) -> io::Result<PathBuf> {
     copy(dir, &dest).map(|()| dest)
 }
 
-/// Writes files under `dest`. Each is given as its relative path, its content, and whether it is executable.
-pub fn write<'f>(files: impl Iterator<Item = (&'f Path, &'f [u8], bool)>, dest: &Path) -> io::Result<()> {
-    for (path, content, executable) in files {
+/// Writes files under `dest`. Each is given as its relative path and its content.
+pub fn write<'f>(files: impl Iterator<Item = (&'f Path, &'f [u8])>, dest: &Path) -> io::Result<()> {
+    for (path, content) in files {
         for dir in path.ancestors().skip(1) {
             create_dir(&dest.join(dir))?;
         }
         let to = dest.join(path);
         fs::write(&to, for_nodes(path, content))?;
-        fs::set_permissions(to, mode(executable))?;
+        fs::set_permissions(to, mode(false))?;
     }
     Ok(())
 }
@@ -117,8 +117,9 @@ mod tests {
         let top = tempfile::tempdir().unwrap();
         // The scratch directory has other contents, which must survive.
         let (scratch, dir, dest) = (top.path(), top.path().join("fixtures"), top.path().join(COPY));
-        let files = [("a/run", &b"#!/bin/sh\ntrue\n"[..], true), ("data.csv", b"a,b\r\n", false)];
-        write(files.iter().map(|(path, content, executable)| (Path::new(path), *content, *executable)), &dir).unwrap();
+        let files = [("a/run", &b"#!/bin/sh\ntrue\n"[..]), ("data.csv", b"a,b\r\n")];
+        write(files.iter().map(|(path, content)| (Path::new(path), *content)), &dir).unwrap();
+        fs::set_permissions(dir.join("a/run"), mode(true)).unwrap();
         assert_eq!(prepare(&dir, scratch).unwrap(), dir);
 
         fs::write(dir.join("a/run"), "\u{feff}#!/bin/sh\r\ntrue\r\n").unwrap();

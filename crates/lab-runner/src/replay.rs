@@ -2,9 +2,8 @@
 //! the grading machine's fault.
 //!
 //! Only a failure to reach the exercise's starting state, or a machine that is too slow even without the student's
-//! cluster, counts as an infrastructure error. If the student's commands
-//! break the cluster on every attempt, the answer fails. Treating that as an infrastructure error would let students
-//! avoid a failing grade by breaking the cluster.
+//! cluster, counts as an infrastructure error. If the student's commands break the cluster on every attempt, the answer
+//! fails. Treating that as an infrastructure error would let students avoid a failing grade by breaking the cluster.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -303,7 +302,7 @@ impl<'a> Replayer<'a> {
         let folder = self.scratch.path().join(&key);
         let dir = match custom {
             Some(files) => {
-                fixtures::write(files.iter().map(|(path, content)| (Path::new(path), content, false)), &folder)?;
+                fixtures::write(files.iter().map(|(path, content)| (Path::new(path), content)), &folder)?;
                 (!files.is_empty()).then_some(folder)
             }
             None => self.content.fixtures(lab, &folder).map_err(|error| io::Error::other(error.to_string()))?,
