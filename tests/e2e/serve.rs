@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::{Map, Value, json};
 
-use crate::support::{Browser, Learner, Message, Socket};
+use crate::support::{Browser, Learner, Message, Socket, eventually};
 
 const CHAPTER: &str = "# A lab
 
@@ -295,6 +295,77 @@ fn a_chapter_is_worked_through_by_clicks_alone() {
     browser.click(".live-terminal:not([hidden])");
     browser.types("echo $((6 * 7))\n");
     browser.until("document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent.includes('42')");
+    book.close();
+    let done = learner.command(&["stop", "--discard"]).env("HOME", &home).status().unwrap();
+    assert!(done.success());
+}
+
+/// nginx as an HTTPS proxy on loopback, which is stopped on drop.
+struct Proxy {
+    process: Child,
+    port: u16,
+    _dir: tempfile::TempDir,
+}
+
+impl Proxy {
+    /// The time after which the proxy closes an idle connection, in seconds.
+    const IDLE_TIMEOUT: u64 = 30;
+
+    fn start(upstream: &str) -> Self {
+        let dir = tempfile::tempdir().unwrap();
+        let identity = rcgen::generate_simple_self_signed(["lab.localhost".to_owned()]).unwrap();
+        std::fs::write(dir.path().join("identity.pem"), identity.cert.pem() + &identity.signing_key.serialize_pem())
+            .unwrap();
+        let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
+        let config = format!(
+            "daemon off; master_process off; pid pid; events {{}}
+            http {{
+                access_log off;
+                server {{
+                    listen 127.0.0.1:{port} ssl; ssl_certificate identity.pem; ssl_certificate_key identity.pem;
+                    location / {{
+                        proxy_pass http://{upstream}; proxy_http_version 1.1; proxy_read_timeout {}s;
+                        proxy_set_header Host $host;
+                        proxy_set_header Upgrade $http_upgrade; proxy_set_header Connection $http_connection;
+                    }}
+                }}
+            }}",
+            Self::IDLE_TIMEOUT
+        );
+        std::fs::write(dir.path().join("nginx.conf"), config).unwrap();
+        let process = Command::new("nginx").args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir.path()).spawn();
+        let proxy = Self { process: process.expect("nginx is installed"), port, _dir: dir };
+        eventually("nginx listens", || {
+            TcpStream::connect(("127.0.0.1", port)).map(drop).map_err(|error| error.to_string())
+        });
+        proxy
+    }
+}
+
+impl Drop for Proxy {
+    fn drop(&mut self) {
+        let _ = self.process.kill();
+        let _ = self.process.wait();
+    }
+}
+
+#[test]
+#[ignore = "needs chromium and nginx"]
+fn the_book_works_behind_an_https_proxy_and_stays_connected_while_the_learner_reads() {
+    let learner = Learner::all(CHAPTER, LAB).next().unwrap();
+    let home = learner.user.folder("reader");
+    let mut command = learner.command(&["serve", "--port", "0", "--allow-host", "lab.localhost"]);
+    command.current_dir(&home).env("HOME", &home);
+    let book = Book::of(command);
+    let proxy = Proxy::start(book.host());
+    let address =
+        book.address.replace(&format!("http://{}", book.host()), &format!("https://lab.localhost:{}", proxy.port));
+    let mut browser = Browser::open(&format!("{address}chapter-2.html"));
+    browser.until("document.querySelector('.live-lab')?.textContent === 'no lab is running'");
+    browser.value("window.reconnected = false; window.WebSocket = class extends WebSocket { constructor(url) { super(url); window.reconnected = true; } }; null");
+    std::thread::sleep(std::time::Duration::from_secs(Proxy::IDLE_TIMEOUT + 5));
+    browser.work_through(2);
+    assert_eq!(browser.value("window.reconnected"), false);
     book.close();
     let done = learner.command(&["stop", "--discard"]).env("HOME", &home).status().unwrap();
     assert!(done.success());

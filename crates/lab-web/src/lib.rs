@@ -60,7 +60,7 @@ pub async fn serve_line(line: &Path, source: Source) -> std::io::Result<()> {
     let line = serial::open(line)?;
     let app = open(source);
     serial::await_page(&line).await?;
-    server::serve_page(line, &app).await;
+    server::serve_page(line, &app, None).await;
     Ok(())
 }
 

@@ -39,6 +39,8 @@ const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
 const MAX_MESSAGE_BYTES: usize = 1 << 20;
 /// The interval within which updates are batched.
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);
+/// The interval between pings. Proxies close a connection that stays idle, often after a minute.
+const PING_INTERVAL: Duration = Duration::from_secs(20);
 
 /// The state shared by all connections.
 pub struct Served {
@@ -139,7 +141,7 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
     let app = served.app.clone();
     tokio::spawn(async move {
         let Ok(upgraded) = upgrade.await else { return };
-        serve_page(TokioIo::new(upgraded), &app).await;
+        serve_page(TokioIo::new(upgraded), &app, Some(PING_INTERVAL)).await;
     });
     let mut response = text(StatusCode::SWITCHING_PROTOCOLS, "");
     let headers = response.headers_mut();
@@ -151,15 +153,16 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
     response
 }
 
-/// Serves a browser page over a WebSocket connection until the page disconnects.
-pub async fn serve_page(connection: impl Connection, app: &Arc<AppState>) {
+/// Serves a browser page over a WebSocket connection until the page disconnects. With `ping_after`, it sends a
+/// ping whenever there has been no update for that long.
+pub async fn serve_page(connection: impl Connection, app: &Arc<AppState>, ping_after: Option<Duration>) {
     let config =
         WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
     app.set_page_connected(true);
     // Ignore the error, because browsers often disconnect without a WebSocket close frame. Requests that the page has
     // already sent still run to completion.
-    let _ = message_loop(socket, app).await;
+    let _ = message_loop(socket, app, ping_after).await;
     app.set_page_connected(false);
 }
 
@@ -170,7 +173,11 @@ impl<C: AsyncRead + AsyncWrite + Unpin> Connection for C {}
 type SocketError = tokio_tungstenite::tungstenite::Error;
 
 /// Sends updates to a browser page and handles its requests until it disconnects.
-async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<AppState>) -> Result<(), SocketError> {
+async fn message_loop(
+    mut socket: WebSocketStream<impl Connection>,
+    app: &Arc<AppState>,
+    ping_after: Option<Duration>,
+) -> Result<(), SocketError> {
     let mut changes = app.changes();
     changes.mark_changed();
     let (mut revision, mut sent) = (0, Sent::new());
@@ -203,6 +210,10 @@ async fn message_loop(mut socket: WebSocketStream<impl Connection>, app: &Arc<Ap
                 changes.mark_unchanged();
                 send_updates(&mut socket, app, &mut revision, &mut sent).await?;
                 next = Instant::now() + BATCH_INTERVAL;
+            }
+            () = tokio::time::sleep_until(next + ping_after.unwrap_or_default()), if ping_after.is_some() => {
+                socket.send(Message::Ping(Bytes::new())).await?;
+                next = Instant::now();
             }
         }
     }

@@ -47,9 +47,11 @@ impl Socket {
         self.runtime.block_on(self.stream.send(message)).unwrap();
     }
 
-    /// Waits for the next message.
+    /// Waits for the next message other than a ping.
     pub fn next(&mut self) -> Message {
-        let next = async { tokio::time::timeout(TIMEOUT, self.stream.next()).await };
+        let mut messages =
+            (&mut self.stream).filter(|message| std::future::ready(!matches!(message, Ok(Message::Ping(_)))));
+        let next = async { tokio::time::timeout(TIMEOUT, messages.next()).await };
         self.runtime
             .block_on(next)
             .expect("no message within a minute")
@@ -91,7 +93,7 @@ impl Browser {
         let socket = Socket::connect(&at, None).unwrap();
         let mut browser = Self { process, socket, is_firefox, session: String::new(), asked: 0, _profile: profile };
         if is_firefox {
-            browser.call("session.new", json!({ "capabilities": {} }));
+            browser.call("session.new", json!({ "capabilities": { "alwaysMatch": { "acceptInsecureCerts": true } } }));
             let tab = browser.call("browsingContext.create", json!({ "type": "tab" }));
             browser.session = tab["context"].as_str().unwrap().to_owned();
             browser.go(address);
@@ -248,6 +250,8 @@ fn chromium(profile: &Path) -> Command {
     let mut command = Command::new("chromium");
     command.args(["--headless=new", "--remote-debugging-port=0", "--no-first-run", "--disable-gpu"]);
     command.args(["--disable-background-networking", "--disable-component-update", "--disable-sync"]);
+    // The tests' HTTPS proxy has a self-signed certificate.
+    command.arg("--ignore-certificate-errors");
     command.arg(format!("--user-data-dir={}", profile.display())).arg("--window-size=1400,1000");
     if nix::unistd::geteuid().is_root() {
         // Chromium refuses to run as root with its sandbox enabled.
