@@ -1,19 +1,20 @@
-//! Sends one HTTP request on a new connection, with a timeout on every step. Authentication and redirects are handled
-//! in `repository`.
+//! Sends one HTTP request on a new connection, directly or through a proxy, with a timeout on every step.
+//! Authentication and redirects are handled in `repository`.
 
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use bytes::Bytes;
 use futures_util::{Stream, StreamExt, stream};
-use http::header::{CONTENT_LENGTH, HOST, USER_AGENT};
-use http::{HeaderMap, HeaderValue, Method, Response, Uri};
+use http::header::{CONTENT_LENGTH, HOST, PROXY_AUTHORIZATION, USER_AGENT};
+use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
-use rustls::ClientConfig;
+use hyper_util::client::proxy::matcher::Intercept;
+use hyper_util::rt::TokioIo;
 use rustls::pki_types::ServerName;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
 use tokio::net::TcpStream;
@@ -21,6 +22,8 @@ use tokio::time::timeout;
 use tokio_rustls::TlsConnector;
 
 use crate::error::{Error, Result};
+use crate::retry::Retries;
+use crate::server::Server;
 
 /// The timeout for each of DNS lookup, TCP connect and TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -69,24 +72,99 @@ impl Request {
     }
 }
 
-/// Sends a request. `tls` is required for HTTPS.
-pub(crate) async fn exchange(request: &Request, tls: Option<&Arc<ClientConfig>>) -> Result<Response<Incoming>> {
-    let secure = request.uri.scheme_str() == Some("https");
-    let host = request.uri.host().unwrap_or_default().trim_matches(['[', ']']).to_owned();
-    let port = request.uri.port_u16().unwrap_or(if secure { 443 } else { 80 });
-    let socket = connect(request, &host, port).await?;
-    match tls {
-        Some(config) if secure => {
-            let name = ServerName::try_from(host).map_err(|error| request.failed(error))?;
-            let connecting = TlsConnector::from(config.clone()).connect(name, socket);
-            let socket =
-                timeout(CONNECT_TIMEOUT, connecting).await.map_err(|_| request.failed("TLS handshake timeout"))?;
-            let socket = socket.map_err(|error| request.failed(describe_tls_error(&error)))?;
-            send_over(request, socket).await
-        }
-        _ if secure => Err(request.failed("the URL requires HTTPS, but there are no trusted CA certificates")),
-        _ => send_over(request, socket).await,
+trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
+
+/// Sends a request with the server's TLS and proxy settings, and repeats it while the response says to try again.
+pub(crate) async fn exchange(request: &Request, server: &Server) -> Result<Response<Incoming>> {
+    let mut retries = Retries::default();
+    loop {
+        let response = exchange_once(request, server).await?;
+        let Some(delay) = retries.after(response.status(), response.headers(), SystemTime::now()) else {
+            return Ok(response);
+        };
+        drop(response);
+        tokio::time::sleep(delay).await;
     }
+}
+
+async fn exchange_once(request: &Request, server: &Server) -> Result<Response<Incoming>> {
+    let Some(proxy) = server.proxies.for_request(&request.uri) else {
+        let socket = Box::new(connect(request, &request.uri).await?);
+        return send_over(request, secure(request, &request.uri, socket, server).await?, None).await;
+    };
+    let socket = connect_to_proxy(request, &proxy, server).await.map_err(|error| match error {
+        Error::Failed { why, .. } => request.failed(format_args!("proxyconnect tcp: {why}")),
+        other => other,
+    })?;
+    if is_https(&request.uri) {
+        let socket = tunnel(request, &proxy, socket).await?;
+        return send_over(request, secure(request, &request.uri, socket, server).await?, None).await;
+    }
+    let response = send_over(request, socket, Some(&proxy)).await?;
+    match response.status() {
+        StatusCode::PROXY_AUTHENTICATION_REQUIRED => Err(refused_by_proxy(request, &proxy, response.status())),
+        _ => Ok(response),
+    }
+}
+
+fn is_https(uri: &Uri) -> bool {
+    uri.scheme_str() == Some("https")
+}
+
+/// Returns the host, without an IPv6 address's brackets.
+fn host(uri: &Uri) -> &str {
+    uri.host().unwrap_or_default().trim_matches(['[', ']'])
+}
+
+fn port(uri: &Uri) -> u16 {
+    uri.port_u16().unwrap_or(if is_https(uri) { 443 } else { 80 })
+}
+
+/// Starts TLS on a connection to `peer`, if its scheme is `https`.
+async fn secure(request: &Request, peer: &Uri, socket: Box<dyn Socket>, server: &Server) -> Result<Box<dyn Socket>> {
+    if !is_https(peer) {
+        return Ok(socket);
+    }
+    let untrusted = || request.failed("the URL requires HTTPS, but there are no trusted CA certificates");
+    let config = server.tls.clone().ok_or_else(untrusted)?;
+    let name = ServerName::try_from(host(peer).to_owned()).map_err(|error| request.failed(error))?;
+    let socket = timeout(CONNECT_TIMEOUT, TlsConnector::from(config).connect(name, socket)).await;
+    let socket = socket.map_err(|_| request.failed("TLS handshake timeout"))?;
+    Ok(Box::new(socket.map_err(|error| request.failed(describe_tls_error(&error)))?))
+}
+
+async fn connect_to_proxy(request: &Request, proxy: &Intercept, server: &Server) -> Result<Box<dyn Socket>> {
+    if let Some(scheme) = proxy.uri().scheme_str().filter(|scheme| !["http", "https"].contains(scheme)) {
+        return Err(request.failed(format_args!("{scheme} proxies are not supported; use an HTTP proxy")));
+    }
+    secure(request, proxy.uri(), Box::new(connect(request, proxy.uri()).await?), server).await
+}
+
+/// Asks the proxy for a tunnel to the request's host. The proxy resolves the name.
+async fn tunnel(request: &Request, proxy: &Intercept, socket: Box<dyn Socket>) -> Result<Box<dyn Socket>> {
+    let target = format!("{}:{}", request.uri.host().unwrap_or_default(), port(&request.uri));
+    let connect = http::Request::connect(&target).header(HOST, &target).body(String::new());
+    let mut connect = connect.map_err(|error| request.failed(error))?;
+    connect.headers_mut().extend(proxy.basic_auth().map(|login| (PROXY_AUTHORIZATION, login.clone())));
+    let broken = |error| request.failed(format_args!("proxyconnect tcp: {error}"));
+    let response = timeout(READ_TIMEOUT, http_connection::send(socket, connect)).await;
+    let response = response.map_err(|_| request.failed("timeout awaiting the proxy's response"))?.map_err(broken)?;
+    if !response.status().is_success() {
+        return Err(refused_by_proxy(request, proxy, response.status()));
+    }
+    Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await.map_err(broken)?)))
+}
+
+fn refused_by_proxy(request: &Request, proxy: &Intercept, status: StatusCode) -> Error {
+    let advice = match status {
+        StatusCode::PROXY_AUTHENTICATION_REQUIRED | StatusCode::UNAUTHORIZED => {
+            "check the user and password in the proxy's URL (http://USER:PASSWORD@HOST:PORT)"
+        }
+        _ => "if this host doesn't need the proxy, add it to NO_PROXY",
+    };
+    let name = format!("{}:{}", proxy.uri().host().unwrap_or_default(), port(proxy.uri()));
+    request.failed(format_args!("the proxy {name} responded with {status}; {advice}"))
 }
 
 /// Describes a TLS error. The most common cause, connecting to a private registry that only serves HTTP, gets its own
@@ -99,7 +177,8 @@ fn describe_tls_error(error: &io::Error) -> String {
     }
 }
 
-async fn connect(request: &Request, host: &str, port: u16) -> Result<TcpStream> {
+async fn connect(request: &Request, peer: &Uri) -> Result<TcpStream> {
+    let (host, port) = (host(peer), port(peer));
     let found = timeout(CONNECT_TIMEOUT, tokio::net::lookup_host((host, port))).await;
     let no_such_host = || request.failed(format_args!("dial tcp: lookup {host}: no such host"));
     let addresses: Vec<_> = found.map_err(|_| no_such_host())?.map_err(|_| no_such_host())?.collect();
@@ -122,16 +201,21 @@ async fn connect(request: &Request, host: &str, port: u16) -> Result<TcpStream> 
     Err(last)
 }
 
-async fn send_over<S>(request: &Request, socket: S) -> Result<Response<Incoming>>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+/// Sends the request on an open connection, either to its host or to `proxy`.
+async fn send_over(
+    request: &Request,
+    socket: Box<dyn Socket>,
+    proxy: Option<&Intercept>,
+) -> Result<Response<Incoming>> {
     let broken = |error: hyper::Error| {
         use std::error::Error;
         let cause = error.source().map_or(String::new(), |cause| format!(": {cause}"));
         request.failed(format_args!("{error}{cause}"))
     };
-    let target = request.uri.path_and_query().map_or("/", |target| target.as_str());
+    let target = match proxy {
+        Some(_) => request.uri.to_string(),
+        None => request.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned(),
+    };
     let mut sent = http::Request::builder().method(&request.method).uri(target);
     sent = sent.header(HOST, request.uri.authority().map_or("", |authority| authority.as_str()));
     sent = sent.header(USER_AGENT, concat!("swarmlab/", env!("CARGO_PKG_VERSION")));
@@ -155,6 +239,7 @@ where
     }
     let mut sent = sent.body(body).map_err(|error| request.failed(error))?;
     sent.headers_mut().extend(request.headers.clone());
+    sent.headers_mut().extend(proxy.and_then(Intercept::basic_auth).map(|login| (PROXY_AUTHORIZATION, login.clone())));
     let response_timeout = READ_TIMEOUT + Duration::from_secs(length / MIN_UPLOAD_RATE);
     let response = timeout(response_timeout, http_connection::send(socket, sent)).await;
     response.map_err(|_| request.failed("timeout awaiting response headers"))?.map_err(broken)

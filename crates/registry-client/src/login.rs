@@ -8,11 +8,13 @@ use serde::Deserialize;
 
 /// The maximum length of an authentication challenge, in bytes.
 const MAX_CHALLENGE_LEN: usize = 8 << 10;
+/// The username that marks the password as an identity token. Docker's credential helpers use the same convention.
+const IDENTITY_TOKEN_USER: &str = "<token>";
 
 /// A username and password. The `Debug` output omits the password.
 #[derive(Clone, Default, PartialEq, Eq)]
 pub struct Login {
-    /// The username.
+    /// The username, or `<token>` if the password is an identity token (an OAuth 2 refresh token).
     pub user: String,
     /// The password or access token.
     pub password: String,
@@ -31,6 +33,7 @@ struct Header {
     username: String,
     password: String,
     auth: String,
+    identitytoken: String,
 }
 
 impl Login {
@@ -44,12 +47,19 @@ impl Login {
         let plain: String = value.trim_end_matches('=').replace('-', "+").replace('_', "/");
         let decode = |text: &str| base64::engine::general_purpose::STANDARD_NO_PAD.decode(text).ok();
         let header: Header = serde_json::from_slice(&decode(&plain)?).ok()?;
+        if !header.identitytoken.is_empty() {
+            return Some(Self { user: IDENTITY_TOKEN_USER.to_owned(), password: header.identitytoken });
+        }
         if !header.username.is_empty() {
             return Some(Self { user: header.username, password: header.password });
         }
         let pair = String::from_utf8(decode(header.auth.trim_end_matches('='))?).ok()?;
         let (user, password) = pair.split_once(':')?;
         Some(Self { user: user.to_owned(), password: password.to_owned() })
+    }
+
+    pub(crate) fn identity_token(&self) -> Option<&str> {
+        (self.user == IDENTITY_TOKEN_USER).then_some(&self.password)
     }
 
     /// Returns the `Authorization` header value for Basic authentication.
@@ -90,6 +100,12 @@ impl Challenge {
         }
         basic
     }
+}
+
+/// Returns whether a `WWW-Authenticate` header says that the token is valid but doesn't grant access.
+pub(crate) fn lacks_scope(challenge: &str) -> bool {
+    let parameters = challenge.trim().split_once(' ').map_or("", |(_, parameters)| parameters);
+    parameter(parameters, "error").is_some_and(|error| error == "insufficient_scope")
 }
 
 /// Returns one parameter from a list such as `a="b",c=d`. Quoted values may contain commas.

@@ -2,17 +2,20 @@
 
 use std::path::Path;
 use std::sync::{Mutex, PoisonError};
+use std::time::SystemTime;
 
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, LINK, LOCATION, WWW_AUTHENTICATE};
 use http::{HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use serde::Deserialize;
 use sha2::{Digest, Sha256};
+use url::Url;
 
 use crate::connection::{Body, ProgressFn, Request, exchange, read_body};
 use crate::error::{Error, Result};
-use crate::login::{Challenge, Login};
+use crate::login::{Challenge, Login, lacks_scope};
 use crate::manifest::{ACCEPTED, Descriptor, Manifest};
+use crate::retry::retry_after;
 use crate::server::{Server, is_loopback};
 
 /// The maximum manifest size in bytes, which matches the limit that registries use.
@@ -42,7 +45,7 @@ impl Repository {
     /// Checks that the registry responds. A response that asks for authentication counts as success.
     pub async fn reach(&self) -> Result<()> {
         let request = self.request(Method::GET, "/v2/")?;
-        exchange(&request, self.server.tls.as_ref()).await.map(drop)
+        exchange(&request, &self.server).await.map(drop)
     }
 
     /// Checks that the registry accepts the credentials.
@@ -50,14 +53,14 @@ impl Repository {
     /// # Errors
     /// A rejection has the same message as in `docker login`.
     pub async fn try_login(&self) -> Result<()> {
-        let request = self.request(Method::GET, "/v2/")?;
+        let mut request = self.request(Method::GET, "/v2/")?;
         let address = request.uri.to_string();
         let refused = |status: StatusCode| Error::Refused {
             status: status.as_u16(),
             code: String::new(),
             message: format!("login attempt to {address} failed with status: {status}"),
         };
-        match self.send(request).await {
+        match self.send(&mut request).await {
             Ok(response) if response.status().is_success() => Ok(()),
             Ok(response) => Err(refused(response.status())),
             Err(error) if error.is_unauthorized() => Err(refused(StatusCode::UNAUTHORIZED)),
@@ -124,7 +127,7 @@ impl Repository {
         }
         // The registry declined the mount and started an upload session instead, so cancel that session.
         if let Ok(upload) = location(&request, &response) {
-            let _ = self.send(Request::new(Method::DELETE, upload)).await;
+            let _ = self.send(&mut Request::new(Method::DELETE, upload)).await;
         }
         Ok(false)
     }
@@ -176,7 +179,7 @@ impl Repository {
             tags.extend(page.tags.unwrap_or_default());
             if let Some((address, _)) = link.as_deref().and_then(|link| link.trim().strip_prefix('<')?.split_once('>'))
             {
-                next = Some(Request::new(Method::GET, parse(&request, &absolute(&request.uri, address))?));
+                next = Some(Request::new(Method::GET, resolve(&request, address)?));
             }
         }
         Ok(tags)
@@ -192,23 +195,22 @@ impl Repository {
         self.request(Method::GET, &format!("/v2/{}/{what}/{reference}", self.name))
     }
 
-    /// Sends a request and treats a 4xx or 5xx status as an error. Returns a copy of the request, for error messages,
-    /// and the response.
-    pub(crate) async fn send_checked(&self, request: Request) -> Result<(Request, Response<Incoming>)> {
-        let original = Request::new(request.method.clone(), request.uri.clone());
-        let response = self.send(request).await?;
-        if response.status().as_u16() < 400 {
-            return Ok((original, response));
+    /// Sends a request and treats any status but 2xx as an error. Returns the response and the request that it answers,
+    /// which has another URL after a redirect.
+    pub(crate) async fn send_checked(&self, mut request: Request) -> Result<(Request, Response<Incoming>)> {
+        let response = self.send(&mut request).await?;
+        if response.status().is_success() {
+            return Ok((request, response));
         }
-        Err(response_error(&original, response).await)
+        Err(response_error(&request, response).await)
     }
 
     /// Sends a request, following redirects and answering authentication challenges.
-    async fn send(&self, mut request: Request) -> Result<Response<Incoming>> {
+    async fn send(&self, request: &mut Request) -> Result<Response<Incoming>> {
         let mut logged_in = false;
         for _ in 0..MAX_REQUESTS {
             let is_registry = request.uri.scheme_str() == Some(self.server.scheme())
-                && request.uri.authority().is_some_and(|authority| authority.as_str() == self.server.authority);
+                && request.uri.authority().is_some_and(|authority| self.server.is_at(authority));
             request.headers.remove(AUTHORIZATION);
             // Only send credentials to the registry itself, never to a redirect target.
             let cached =
@@ -216,14 +218,14 @@ impl Repository {
             if let Some(cached) = cached {
                 request.headers.insert(AUTHORIZATION, cached);
             }
-            let response = exchange(&request, self.server.tls.as_ref()).await?;
+            let response = exchange(request, &self.server).await?;
             let status = response.status();
             if status == StatusCode::UNAUTHORIZED && is_registry && !logged_in {
                 logged_in = true;
-                let authorization = self.authorize(&request, response).await?;
+                let authorization = self.authorize(request, response).await?;
                 *self.authorization.lock().unwrap_or_else(PoisonError::into_inner) = Some(authorization);
-            } else if status.is_redirection() && matches!(request.method, Method::GET | Method::HEAD) {
-                request.uri = location(&request, &response)?;
+            } else if is_redirect(&request.method, status) {
+                request.uri = location(request, &response)?;
             } else {
                 return Ok(response);
             }
@@ -249,19 +251,32 @@ impl Repository {
             }
             Some(Challenge::Bearer { realm, service, scope }) => (realm, service, scope),
         };
-        let user = self.login.as_ref().map_or("", |login| &login.user);
-        let query = query([("account", user), ("service", &service), ("scope", &scope)]);
-        let mark = if realm.contains('?') { '&' } else { '?' };
-        let mut token_request = Request::new(Method::GET, parse(request, &format!("{realm}{mark}{}", query))?);
+        let mut token_request = match self.login.as_ref().and_then(Login::identity_token) {
+            Some(token) => {
+                let grant = [("grant_type", "refresh_token"), ("refresh_token", token), ("client_id", "swarmlab")];
+                let form = query(grant.into_iter().chain([("service", &*service), ("scope", &*scope)]));
+                let mut post = Request::new(Method::POST, parse(request, &realm)?);
+                post.headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/x-www-form-urlencoded"));
+                Request { body: Body::Bytes(form.into()), ..post }
+            }
+            None => {
+                let user = self.login.as_ref().map_or("", |login| &login.user);
+                // A challenge separates several scopes with spaces, but this form of request needs a parameter for each.
+                let scopes = scope.split(' ').map(|scope| ("scope", scope));
+                let query = query([("account", user), ("service", &service)].into_iter().chain(scopes));
+                let mark = if realm.contains('?') { '&' } else { '?' };
+                Request::new(Method::GET, parse(request, &format!("{realm}{mark}{query}"))?)
+            }
+        };
         let issuer = token_request.uri.authority().map_or("", |authority| authority.as_str());
         let allow_http = self.server.scheme() == "http" && (is_loopback(issuer) || issuer == self.server.authority);
         if token_request.uri.scheme_str() != Some("https") && !allow_http {
             return Err(token_request.failed("refusing to send credentials to a token server that doesn't use HTTPS"));
         }
-        if let Some(login) = &self.login {
+        if let Some(login) = self.login.as_ref().filter(|login| login.identity_token().is_none()) {
             token_request.headers.insert(AUTHORIZATION, secret(login.basic())?);
         }
-        let response = exchange(&token_request, self.server.tls.as_ref()).await?;
+        let response = exchange(&token_request, &self.server).await?;
         if !response.status().is_success() {
             return Err(response_error(&token_request, response).await);
         }
@@ -280,9 +295,19 @@ impl Repository {
     }
 }
 
+/// Returns whether to repeat a request at the response's `Location`. Only 307 and 308 preserve an upload. After any other
+/// redirect a client would send a GET instead, and its success wouldn't mean that anything was stored.
+fn is_redirect(method: &Method, status: StatusCode) -> bool {
+    match status.as_u16() {
+        307 | 308 => true,
+        301..=303 => matches!(*method, Method::GET | Method::HEAD),
+        _ => false,
+    }
+}
+
 /// Builds a query string from key-value pairs, skipping pairs whose value is empty.
-fn query(pairs: [(&str, &str); 3]) -> String {
-    let given = pairs.iter().filter(|(_, value)| !value.is_empty());
+fn query<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> String {
+    let given = pairs.filter(|(_, value)| !value.is_empty());
     form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
 }
 
@@ -305,16 +330,30 @@ async fn response_error(request: &Request, response: Response<Incoming>) -> Erro
         message: String,
     }
     let status = response.status().as_u16();
+    let wait = retry_after(response.headers(), SystemTime::now());
+    // Docker Hub responds like this both for a private repository and for one that doesn't exist.
+    let is_denied =
+        response.headers().get_all(WWW_AUTHENTICATE).iter().any(|value| value.to_str().is_ok_and(lacks_scope));
     let body = read_body(request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await.unwrap_or_default();
     let body = serde_json::from_slice::<ErrorResponse>(&body).ok().and_then(|body| body.errors.into_iter().next());
     let ErrorEntry { mut code, mut message } =
         body.unwrap_or(ErrorEntry { code: String::new(), message: String::new() });
-    // A response to `HEAD` has no body.
-    if code.is_empty() && message.is_empty() && status == 401 {
-        (code, message) = ("UNAUTHORIZED".into(), "authentication required".into());
+    if is_denied {
+        (code, message) = ("DENIED".into(), "requested access to the resource is denied".into());
+    } else if code.is_empty() && message.is_empty() {
+        // A response to `HEAD` has no body, and a gateway's isn't JSON.
+        match status {
+            401 => (code, message) = ("UNAUTHORIZED".into(), "authentication required".into()),
+            429 => (code, message) = ("TOOMANYREQUESTS".into(), "too many requests".into()),
+            _ => {}
+        }
     }
-    let short = |text: String| text.chars().filter(|c| !c.is_control()).take(1000).collect();
-    Error::Refused { status, code: short(code), message: short(message) }
+    let short = |text: String| text.chars().filter(|c| !c.is_control()).take(1000).collect::<String>();
+    let mut message = short(message);
+    if let Some(wait) = wait.filter(|_| status == 429) {
+        message += &format!(" (try again in {} min)", wait.as_secs().div_ceil(60).max(1));
+    }
+    Error::Refused { status, code: short(code), message }
 }
 
 fn parse(request: &Request, text: &str) -> Result<Uri> {
@@ -326,16 +365,14 @@ fn parse(request: &Request, text: &str) -> Result<Uri> {
 
 fn location(request: &Request, response: &Response<Incoming>) -> Result<Uri> {
     let target = response.headers().get(LOCATION).and_then(|location| location.to_str().ok());
-    parse(request, &absolute(&request.uri, target.unwrap_or_default()))
+    resolve(request, target.ok_or_else(|| request.failed("the response has no Location header"))?)
 }
 
-fn absolute(base: &Uri, address: &str) -> String {
-    match address.starts_with('/') && !address.starts_with("//") {
-        true => format!(
-            "{}://{}{address}",
-            base.scheme_str().unwrap_or("http"),
-            base.authority().map_or("", |authority| authority.as_str())
-        ),
-        false => address.to_owned(),
-    }
+/// Resolves a URL that may be relative to the request's.
+fn resolve(request: &Request, reference: &str) -> Result<Uri> {
+    // An absolute URL is used as it is, because normalizing it would invalidate a CDN's signature.
+    parse(request, reference).or_else(|invalid| {
+        let joined = Url::parse(&request.uri.to_string()).and_then(|base| base.join(reference));
+        parse(request, joined.map_err(|_| invalid)?.as_str())
+    })
 }

@@ -2,11 +2,13 @@
 
 use std::sync::Arc;
 
+use http::uri::Authority;
 use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
 use rustls::{ClientConfig, RootCertStore};
 
 use crate::error::{Error, Result};
+use crate::proxy::Proxies;
 
 /// The TLS settings for a registry.
 #[derive(Debug, Clone, Default)]
@@ -27,6 +29,7 @@ pub struct Server {
     /// The TLS configuration, or `None` if there are no trusted CA certificates. TLS may be needed even for a plain
     /// HTTP registry, because the registry can redirect to an HTTPS URL.
     pub(crate) tls: Option<Arc<ClientConfig>>,
+    pub(crate) proxies: Proxies,
 }
 
 impl Server {
@@ -40,7 +43,21 @@ impl Server {
             Err(_) if trust.plain => None,
             Err(reason) => return Err(Error::Here(format!("Get \"https://{name}/v2/\": tls: {reason}"))),
         };
-        Ok(Self { authority: name.to_owned(), plain: trust.plain, tls })
+        Ok(Self { authority: name.to_owned(), plain: trust.plain, tls, proxies: Proxies::default() })
+    }
+
+    /// Sends all requests through these proxies, including those to token servers and redirect targets.
+    #[must_use]
+    pub fn through(self, proxies: Proxies) -> Self {
+        Self { proxies, ..self }
+    }
+
+    /// Returns whether a URL's authority is this server's. Either may omit the default port.
+    pub(crate) fn is_at(&self, authority: &Authority) -> bool {
+        let default_port = if self.plain { ":80" } else { ":443" };
+        let [ours, theirs] =
+            [&self.authority, authority.as_str()].map(|name| name.strip_suffix(default_port).unwrap_or(name));
+        ours.eq_ignore_ascii_case(theirs)
     }
 
     pub(crate) fn scheme(&self) -> &'static str {

@@ -253,3 +253,54 @@ async fn upload_is_a_single_put_to_the_returned_location() {
     );
     assert!(seen[1].ends_with("content"));
 }
+
+#[tokio::test]
+async fn a_redirected_manifest_counts_as_pushed_only_if_it_was_stored() {
+    let (name, seen) = registry(|line, _| match line {
+        "PUT /v2/a/tiny/manifests/kept" => {
+            http("307 Temporary Redirect", "Location: ../../new/manifests/kept\r\n", b"")
+        }
+        "PUT /v2/a/new/manifests/kept" => http("201 Created", "", b""),
+        "PUT /v2/a/tiny/manifests/lost" => http("302 Found", "Location: /login\r\n", b""),
+        _ => http("200 OK", "", b""),
+    });
+    let push = async |tag| repository(&name, None).put_manifest(tag, "application/json", b"{}".to_vec()).await;
+    assert_eq!(push("kept").await, Ok(()));
+    assert!(seen.lock().unwrap()[1].ends_with("{}"));
+    assert_eq!(push("lost").await.unwrap_err().to_string(), "received unexpected HTTP status: 302 Found");
+}
+
+#[tokio::test]
+async fn a_location_is_relative_to_the_request_that_it_answers() {
+    let (name, seen) = registry(|line, head| {
+        let host = head.lines().find_map(|line| line.strip_prefix("host: ")).unwrap();
+        match line {
+            "POST /v2/a/tiny/blobs/uploads/" => {
+                http("308 Permanent Redirect", &format!("Location: //{host}/store/new\r\n"), b"")
+            }
+            "POST /store/new" => http("202 Accepted", "Location: 17?state=x\r\n", b""),
+            _ => http("201 Created", "", b""),
+        }
+    });
+    let digest = blob(b"content").digest;
+    repository(&name, None).upload_bytes(&digest, b"content".to_vec()).await.unwrap();
+    let seen = seen.lock().unwrap();
+    assert!(seen[2].starts_with(&format!("PUT /store/17?state=x&digest={digest} ")), "{seen:?}");
+}
+
+#[tokio::test]
+async fn a_busy_registry_is_asked_again_but_a_long_rate_limit_is_reported_at_once() {
+    let responses = Mutex::new(vec![
+        http("200 OK", "", b"content"),
+        http("429 Too Many Requests", "Retry-After: 0\r\n", b""),
+        http("502 Bad Gateway", "", b"<html>"),
+    ]);
+    let (name, _) = registry(move |_, _| responses.lock().unwrap().pop().unwrap());
+    assert_eq!(fetch(&name, &blob(b"content")).await.unwrap(), b"content");
+
+    let body = br#"{"errors":[{"code":"TOOMANYREQUESTS","message":"pull limit reached"}]}"#;
+    let (name, seen) = registry(|_, _| http("429 Too Many Requests", "Retry-After: 7200\r\n", body));
+    let error = repository(&name, None).manifest("1").await.unwrap_err().to_string();
+    assert_eq!(error, "toomanyrequests: pull limit reached (try again in 120 min)");
+    assert_eq!(seen.lock().unwrap().len(), 1);
+}
