@@ -14,7 +14,7 @@ use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use container_runtime::{Error, Kind, Result};
 use image_reference::ImageReference;
-use registry_client::{Document, Login, Manifest, Platform, Repository, Server};
+use registry_client::{Document, Login, Manifest, Platform, Proxies, Repository, Server};
 
 pub use progress::Progress;
 
@@ -65,7 +65,8 @@ impl Engine {
         let trust = tokio::task::spawn_blocking(move || trust::of(&name, &insecure, host)).await;
         let trust =
             trust.map_err(|error| Error::new(Kind::Internal, format!("failed to read certificates: {error}")))??;
-        Server::new(domain, &trust).map_err(failed)
+        let proxies = Proxies::from_variables(|name| std::env::var(name).ok());
+        Ok(Server::new(domain, &trust).map_err(failed)?.through(proxies))
     }
 
     /// Checks that a registry accepts the credentials.

@@ -1,8 +1,9 @@
 //! Determines the TLS settings for a registry.
 //!
-//! Trusted CA certificates come from the system's CA bundle and `/etc/docker/certs.d`. Insecure registries are listed
-//! in the daemon's options and in `/etc/docker/daemon.json`. These files are read from the filesystem that the node's
-//! users see. Those users can't restart the daemon to apply an edit, so the files are read again on every use.
+//! Trusted CA certificates come from `/etc/docker/certs.d` and from the system's CA bundle, which `SSL_CERT_FILE`
+//! replaces. Insecure registries are listed in the daemon's options and in `/etc/docker/daemon.json`. These files are read
+//! from the filesystem that the node's users see. Those users can't restart the daemon to apply an edit, so the files are
+//! read again on every use.
 
 use std::fs::OpenOptions;
 use std::io::Read;
@@ -10,7 +11,7 @@ use std::net::Ipv4Addr;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use container_runtime::{Host, Result, on_host};
+use container_runtime::{Error, Host, Kind, Result, on_host};
 use nix::libc::O_NONBLOCK;
 use registry_client::Trust;
 use serde::Deserialize;
@@ -38,15 +39,32 @@ struct Settings {
 
 /// Loads the trust settings for a registry. This function blocks.
 pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Result<Trust> {
+    let bundle = std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()).map(PathBuf::from);
     let (registry_roots, machine, settings) = on_host(host, || {
-        let machine = SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path)));
+        let machine = match &bundle {
+            Some(path) => read(path),
+            None => SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path))),
+        };
         (read_registry_roots(&Path::new(CERTS_DIR).join(registry)), machine, read(Path::new(SETTINGS)))
     })?;
-    let settings: Settings = settings.and_then(|text| serde_json::from_slice(&text).ok()).unwrap_or_default();
+    let settings = parse_settings(&settings.unwrap_or_default())?;
     let insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
     // If `certs.d` has certificates for this registry, always use TLS.
     let plain = registry_roots.is_none() && (Trust::by_name(registry).plain || insecure);
+    if let Some(path) = bundle.filter(|_| machine.is_none() && !plain) {
+        let why = format!("cannot read the CA certificates in {}; correct or unset SSL_CERT_FILE", path.display());
+        return Err(Error::new(Kind::Internal, why));
+    }
     Ok(Trust { roots: registry_roots.into_iter().flatten().chain(machine).collect(), plain })
+}
+
+/// Parses `daemon.json`. As in Docker, it may be empty or start with a byte order mark.
+fn parse_settings(text: &[u8]) -> Result<Settings> {
+    let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text).trim_ascii_end();
+    if text.is_empty() {
+        return Ok(Settings::default());
+    }
+    serde_json::from_slice(text).map_err(|error| Error::new(Kind::Internal, format!("{SETTINGS} is invalid: {error}")))
 }
 
 /// Reads the `*.crt` files from a registry's directory in `certs.d`.
@@ -75,6 +93,20 @@ fn is_insecure(registry: &str, insecure: &[String]) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_mistake_in_the_settings_is_reported_with_its_position() {
+        let read = |text: &str| {
+            parse_settings(text.as_bytes()).map(|read| read.insecure_registries).map_err(|error| error.to_string())
+        };
+        assert_eq!(
+            read("\u{feff}{\"insecure-registries\": [\"a:1\"], \"debug\": true}\r\n"),
+            Ok(vec!["a:1".to_owned()])
+        );
+        assert_eq!(read(" \n"), Ok(Vec::new()));
+        let expected = "/etc/docker/daemon.json is invalid: trailing comma at line 2 column 31";
+        assert_eq!(read("{\n\"insecure-registries\": [\"a:1\",]}"), Err(expected.to_owned()));
+    }
 
     #[test]
     fn insecure_registries_are_named_or_in_a_range() {
