@@ -21,7 +21,7 @@ use nix::sys::wait::waitpid;
 use nix::unistd::Pid;
 
 use crate::budget::Budget;
-use crate::process::{clone_process, pipe};
+use crate::process::{fork_into, pipe};
 use crate::protocol::Reply;
 use crate::users::{self, Users};
 use crate::{
@@ -154,29 +154,22 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         | libc::CLONE_NEWUTS
         | libc::CLONE_NEWIPC;
     let (mut go_read, go_write) = pipe()?;
-    let child = match clone_process(flags).map_err(io_error("create namespaces"))? {
-        None => {
-            drop(go_write);
-            let mut go = [0u8; 1];
-            // End of file means that the guard process failed or exited before it wrote the user ID mapping.
-            if go_read.read(&mut go).unwrap_or(0) == 1 {
-                // Don't set per-user limits in a trusted sandbox. Such a sandbox uses the machine's own users, so
-                // dockerd's containers and the machine's other processes count toward the same limits.
-                let limit = || if spec.trusted { Ok(()) } else { budget.limit_users() };
-                if let Err(error) = users.become_root().and_then(|()| limit()) {
-                    let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
-                    // SAFETY: Exits the forked process without running the guard's cleanup.
-                    unsafe { libc::_exit(1) }
-                }
-                let with_cgroups = !groups.is_empty();
-                let dir = if shown.is_some() { Path::new(".") } else { dir };
-                init::main(dir, &spec, socket, with_cgroups);
-            }
-            // SAFETY: Exits the forked process without running the guard's cleanup.
-            unsafe { libc::_exit(1) }
+    let run_init = || {
+        // End of file means that the guard process failed or exited before it wrote the user ID mapping.
+        if go_read.read(&mut [0]).unwrap_or(0) != 1 {
+            return;
         }
-        Some(child) => child,
+        // Don't set per-user limits in a trusted sandbox. Such a sandbox uses the machine's own users, so dockerd's
+        // containers and the machine's other processes count toward the same limits.
+        let limit = || if spec.trusted { Ok(()) } else { budget.limit_users() };
+        if let Err(error) = users.become_root().and_then(|()| limit()) {
+            let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
+            return;
+        }
+        let dir = if shown.is_some() { Path::new(".") } else { dir };
+        init::main(dir, &spec, socket, !groups.is_empty());
     };
+    let (child, go_write) = fork_into(flags, go_write, run_init).map_err(io_error("create namespaces"))?;
     drop((go_read, shown));
     let prepared = users
         .map(child)

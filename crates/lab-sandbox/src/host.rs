@@ -43,12 +43,8 @@ impl Host {
             | libc::CLONE_NEWNET
             | libc::CLONE_NEWUTS
             | libc::CLONE_NEWIPC;
-        let pid = process::clone_process(flags).map_err(io_error("create the namespaces for the node's shells"))?;
-        let Some(pid) = pid else {
-            drop((go, ready));
-            main(spec, node, go_read, ready_write);
-        };
-        drop((go_read, ready_write));
+        let (pid, (go, ready)) = process::fork_into(flags, (go, ready), || main(spec, node, go_read, ready_write))
+            .map_err(io_error("create the namespaces for the node's shells"))?;
         id_map::map_identity(pid)?;
         File::from(go)
             .write_all(b"g")

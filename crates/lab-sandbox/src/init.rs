@@ -2,7 +2,7 @@
 //! node's init process, and kills, pauses or restarts nodes on request. It exits on request, or when the process that
 //! booted the sandbox exits without detaching. Its exit kills everything in the sandbox.
 //!
-//! It runs a single poll loop and must stay single-threaded, because it creates processes with a raw `clone`.
+//! It runs a single poll loop and must stay single-threaded, whenever it forks.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -223,13 +223,9 @@ impl<'a> Init<'a> {
             // `Host::start` creates them later.
             flags |= libc::CLONE_NEWNET | libc::CLONE_NEWUTS;
         }
-        let pid =
-            process::clone_process(flags).map_err(io_error(format!("create the namespaces of node {}", node.name)))?;
-        let Some(pid) = pid else {
-            drop(go);
-            drop(ready);
-            node_init::main(self.spec, node, self.hierarchies.as_deref(), listener, go_read, ready_write);
-        };
+        let run = || node_init::main(self.spec, node, self.hierarchies.as_deref(), listener, go_read, ready_write);
+        let (pid, (go, ready)) = process::fork_into(flags, (go, ready), run)
+            .map_err(io_error(format!("create the namespaces of node {}", node.name)))?;
         if let Some(hierarchies) = &self.hierarchies {
             let groups = cgroup::node_groups(Path::new(root::CGROUP), hierarchies, &node.name);
             for group in &groups {
@@ -550,7 +546,7 @@ impl<'a> Init<'a> {
                  run: {tap}"
             ))
         })?;
-        let program = match process::clone_process(0) {
+        let program = match process::fork() {
             Ok(Some(pid)) => pid,
             Ok(None) => delay_line(line, delay),
             Err(errno) => {

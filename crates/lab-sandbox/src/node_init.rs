@@ -249,7 +249,7 @@ impl Program<'_> {
         }
         let (mut failure, failure_write) = process::pipe()?;
         let (mut number, number_write) = process::pipe()?;
-        let Some(child) = process::clone_process(0).map_err(io_error("fork"))? else {
+        let Some(child) = process::fork().map_err(io_error("fork"))? else {
             // Move the error pipe to a high descriptor number, so that setting up the program's descriptors doesn't
             // overwrite it.
             //
@@ -293,7 +293,7 @@ impl Program<'_> {
             Who::Judge => host::judge(host.handle(), self.data),
             Who::Guest => {
                 host::enter(host.handle())?;
-                if let Some(pid) = process::clone_process(libc::CLONE_PARENT)? {
+                if let Some(pid) = process::fork_sibling()? {
                     nix::unistd::write(&number, &pid.as_raw().to_ne_bytes())?;
                     // SAFETY: Exits the intermediate process. The program continues in the child.
                     unsafe { libc::_exit(0) }

@@ -48,12 +48,9 @@ pub fn run(daemon: Command, on_ready: &mut dyn FnMut()) -> Result<i32, SandboxEr
     signals.thread_block().map_err(io_error("block signals"))?;
     let signal_fd = SignalFd::with_flags(&signals, SfdFlags::SFD_CLOEXEC).map_err(io_error("listen for signals"))?;
     let (ready_read, ready_write) = process::pipe()?;
-    let first = process::clone_process(libc::CLONE_NEWNS | libc::CLONE_NEWPID);
-    let Some(first) = first.map_err(io_error("create the namespaces of the node's processes"))? else {
-        drop(ready_read);
-        run_init(daemon, ready_write, &signals);
-    };
-    drop(ready_write);
+    let init = || run_init(daemon, ready_write, &signals);
+    let (first, ready_read) = process::fork_into(libc::CLONE_NEWNS | libc::CLONE_NEWPID, ready_read, init)
+        .map_err(io_error("create the namespaces of the node's processes"))?;
     let (mut ready_read, mut stopping) = (Some(ready_read), false);
     loop {
         let mut fds = vec![PollFd::new(signal_fd.as_fd(), PollFlags::POLLIN)];

@@ -143,7 +143,7 @@ fn mount_fresh(dir: &Path, kind: &str) -> Result<(), std::io::Error> {
 /// Runs a test in a child process. Only children enter the new PID namespace, and the namespace is destroyed when the
 /// first child exits.
 fn in_child(try_it: impl FnOnce()) {
-    match process::clone_process(0) {
+    match process::fork() {
         Ok(None) => {
             try_it();
             // SAFETY: The child must exit, or it would continue as a second probe.

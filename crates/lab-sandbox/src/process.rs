@@ -1,11 +1,12 @@
 //! Low-level helpers for the processes that make up a sandbox.
 
+use std::ffi::{c_int, c_void};
 use std::fs;
 use std::os::fd::{AsRawFd, OwnedFd};
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::unistd::Pid;
+use nix::unistd::{ForkResult, Pid};
 
 use crate::{SandboxError, io_error};
 
@@ -31,13 +32,55 @@ pub fn pipe() -> Result<(fs::File, OwnedFd), SandboxError> {
     Ok((fs::File::from(read), write))
 }
 
-/// Forks with the given `clone` flags and returns `None` in the child. The caller must be single-threaded.
-pub fn clone_process(flags: i32) -> nix::Result<Option<Pid>> {
-    let flags = libc::c_ulong::try_from(flags | libc::SIGCHLD).unwrap_or_default();
+/// Forks, and returns `None` in the child. The caller must be single-threaded.
+pub fn fork() -> nix::Result<Option<Pid>> {
+    // SAFETY: The caller is single-threaded, so no lock is held in the child.
+    Ok(match unsafe { nix::unistd::fork() }? {
+        ForkResult::Parent { child } => Some(child),
+        ForkResult::Child => None,
+    })
+}
+
+/// Like [`fork`], but the new process is a child of the caller's parent. It must call `exec` before it starts a thread;
+/// see [`fork_into`].
+pub fn fork_sibling() -> nix::Result<Option<Pid>> {
+    let flags = libc::c_ulong::try_from(libc::CLONE_PARENT | libc::SIGCHLD).unwrap_or_default();
     // SAFETY: No stack or pointers are passed, so the child continues on a copy of the memory, as after `fork`.
-    let pid = unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) };
-    let pid = nix::errno::Errno::result(pid)?;
+    let pid = Errno::result(unsafe { libc::syscall(libc::SYS_clone, flags, 0, 0, 0, 0) })?;
     Ok((pid != 0).then(|| Pid::from_raw(i32::try_from(pid).unwrap_or(i32::MAX))))
+}
+
+/// Runs `child` in a forked process with new `namespaces` (`CLONE_NEW*` flags). The child closes its copy of `parents`,
+/// which is returned along with its PID. If `child` returns, its process exits with code 1. The caller must be single-threaded.
+///
+/// This goes through the C library's `clone`, because musl caches the thread ID and uses it to lock its thread list. After
+/// the raw system call, the child would keep its parent's ID. Inside a container that ID is small, so one of the child's
+/// own threads could get the same one, and the process would exit silently.
+pub fn fork_into<T>(namespaces: i32, parents: T, child: impl FnOnce()) -> nix::Result<(Pid, T)> {
+    extern "C" fn start(run: *mut c_void) -> c_int {
+        // SAFETY: `clone_here` passes a pointer to this type, which is in a frame above the child's stack.
+        unsafe { (*run.cast::<&mut dyn FnMut()>())() };
+        1
+    }
+    // The child has its own copy of the memory, so it can use the rest of this stack, starting in `reserved`. This function
+    // must have its own frame, so that the child overwrites nothing that it still needs.
+    #[inline(never)]
+    fn clone_here(flags: c_int, run: &mut &mut dyn FnMut()) -> nix::Result<Pid> {
+        let mut reserved = [0u128; 256];
+        let top = reserved.as_mut_ptr_range().end.cast();
+        // SAFETY: `top` is aligned for a stack, and `run` is valid in the child's copy of the memory.
+        Errno::result(unsafe { libc::clone(start, top, flags, std::ptr::from_mut(run).cast()) }).map(Pid::from_raw)
+    }
+    let mut both = Some((parents, child));
+    let mut run: &mut dyn FnMut() = &mut || {
+        if let Some((parents, child)) = both.take() {
+            drop(parents);
+            child();
+        }
+    };
+    let pid = clone_here(namespaces | libc::SIGCHLD, &mut run)?;
+    // Only the child has taken its copy.
+    both.map(|(parents, _)| (pid, parents)).ok_or(Errno::EINVAL)
 }
 
 /// Reopens stdin and stdout as `/dev/null`.
