@@ -2,7 +2,7 @@
 //! node's init process, and kills, pauses or restarts nodes on request. It exits on request, or when the process that
 //! booted the sandbox exits without detaching. Its exit kills everything in the sandbox.
 //!
-//! It runs a single poll loop and must stay single-threaded, whenever it forks.
+//! It runs a single poll loop and must have no other thread when it forks.
 
 use std::collections::BTreeMap;
 use std::fs;

@@ -55,7 +55,7 @@ pub fn fork_sibling() -> nix::Result<Option<Pid>> {
 ///
 /// This goes through the C library's `clone`, because musl caches the thread ID and uses it to lock its thread list. After
 /// the raw system call, the child would keep its parent's ID. Inside a container that ID is small, so one of the child's
-/// own threads could get the same one, and the process would exit silently.
+/// own threads could get the same one, and the process would exit silently. `clone` refreshes the ID from musl 1.2.5 on.
 pub fn fork_into<T>(namespaces: i32, parents: T, child: impl FnOnce()) -> nix::Result<(Pid, T)> {
     extern "C" fn start(run: *mut c_void) -> c_int {
         // SAFETY: `clone_here` passes a pointer to this type, which is in a frame above the child's stack.
