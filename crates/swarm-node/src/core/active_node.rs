@@ -8,12 +8,13 @@ use std::time::Duration;
 use swarm_agent::{Agent, Input, Output, RuntimeEvent, SessionFacts};
 use swarm_manager::consensus::ConsensusError;
 use swarm_manager::dispatcher;
-use swarm_types::{DispatcherMessage, ManagerPeer, Network, NodeId, NodeRole, Timestamp};
+use swarm_types::{AgentMessage, DispatcherMessage, ManagerPeer, Network, NodeId, NodeRole, Timestamp};
 use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tracing::{error, info, warn};
 
 use super::handle::Reply;
+use super::held_sessions::{HOLD_TICKS, HeldSessions, Sender};
 use super::identity::Identity;
 use super::managing::{Event, RunningManager};
 use super::renewal_schedule::Renewal;
@@ -43,6 +44,7 @@ pub(super) struct ActiveNode {
     task_files: TaskFiles,
     link: AgentLink,
     link_number: u64,
+    held: HeldSessions,
     /// What the managers reported about this node in the agent's latest session.
     pub facts: Option<Box<SessionFacts>>,
     /// The networks that the managers have sent to the agent. `None` until the agent has received them.
@@ -124,6 +126,7 @@ impl ActiveNode {
             task_files,
             link: AgentLink::None,
             link_number: 0,
+            held: HeldSessions::default(),
             facts: None,
             networks: None,
             listener: None,
@@ -233,6 +236,7 @@ impl ActiveNode {
     /// Stops the manager and ends the agent's local session. The state on disk is kept.
     pub fn drop_manager(&mut self, now: Timestamp) {
         self.managing = None;
+        self.held = HeldSessions::default();
         if matches!(self.link, AgentLink::Local) {
             self.link = AgentLink::None;
             self.agent.handle(now, Input::Disconnected);
@@ -280,7 +284,7 @@ impl ActiveNode {
         let manager = self.managing.as_ref().map(|managing| managing.manager.poll_timeout());
         let leaving = self.leaving.as_ref().map(|(until, _)| *until);
         let times = [manager, leaving, self.agent.poll_timeout(), self.renewal.deadline(), self.group_join.at];
-        times.into_iter().chain([self.activation_deadline]).flatten().min()
+        times.into_iter().chain([self.activation_deadline, self.held.deadline()]).flatten().min()
     }
 
     /// Adjusts deadlines after the system clock jumped by `offset_nanos`. See
@@ -290,6 +294,7 @@ impl ActiveNode {
             managing.manager.clock_set(offset_nanos);
         }
         self.agent.clock_set(offset_nanos);
+        self.held.clock_set(offset_nanos);
         let leaving = self.leaving.as_mut().map(|(until, _)| until);
         let waiting = [leaving, self.activation_deadline.as_mut(), self.group_join.at.as_mut()];
         waiting.into_iter().flatten().for_each(|at| *at = at.moved(offset_nanos));
@@ -340,11 +345,7 @@ impl ActiveNode {
                 }
             }
             LoopEvent::Agent { connection, node, message } => {
-                if let Some(managing) = &mut self.managing
-                    && let Err(error) = managing.agent_message(now, connection, node, message)
-                {
-                    self.fail(error.to_string());
-                }
+                self.agent_message(now, Sender::Remote { connection, node }, message);
             }
             LoopEvent::AgentGone { connection, node } => {
                 if let Some(managing) = &mut self.managing {
@@ -419,6 +420,10 @@ impl ActiveNode {
                 quiet = false;
                 self.handle_agent_output(now, output);
             }
+            while let Some((sender, request)) = self.held.release(now, self.is_electing()) {
+                quiet = false;
+                self.dispatch_agent_message(now, sender, request);
+            }
             if quiet {
                 break;
             }
@@ -468,6 +473,39 @@ impl ActiveNode {
         }
     }
 
+    /// Returns whether this manager can neither open a session nor name another manager that can.
+    fn is_electing(&self) -> bool {
+        self.managing.as_ref().is_some_and(|RunningManager { manager, .. }| {
+            !manager.is_leader() && manager.leader().is_none_or(|leader| leader.node_id == self.identity.node)
+        })
+    }
+
+    /// Handles an agent's message to this node's manager.
+    fn agent_message(&mut self, now: Timestamp, sender: Sender, message: AgentMessage) {
+        if matches!(message, AgentMessage::Session { .. }) && self.is_electing() {
+            self.held.hold(now.plus(self.context.options.tick * HOLD_TICKS), sender, message);
+        } else {
+            self.dispatch_agent_message(now, sender, message);
+        }
+    }
+
+    /// Passes a message to the dispatcher, unless its sender has disconnected in the meantime.
+    fn dispatch_agent_message(&mut self, now: Timestamp, sender: Sender, message: AgentMessage) {
+        let Some(managing) = &mut self.managing else { return };
+        let result = match sender {
+            Sender::Remote { connection, node } => managing.agent_message(now, connection, node, message),
+            Sender::Local { link } if link == self.link_number && matches!(self.link, AgentLink::Local) => {
+                let addr = self.identity.advertise_addr.ip().to_string();
+                let from = dispatcher::AgentNode { node_id: self.identity.node, role: NodeRole::Manager, addr };
+                managing.manager.handle_agent(now, &from, message)
+            }
+            Sender::Local { .. } => Ok(()),
+        };
+        if let Err(error) = result {
+            self.fail(error.to_string());
+        }
+    }
+
     fn handle_local_agent_message(&mut self, now: Timestamp, message: DispatcherMessage) {
         if matches!(self.link, AgentLink::Local) {
             self.agent.handle(now, Input::Message(message));
@@ -479,15 +517,8 @@ impl ActiveNode {
             Output::Connect(manager) => self.connect(now, manager),
             Output::Disconnect => self.link = AgentLink::None,
             Output::Send(message) => match (&mut self.link, &mut self.managing) {
-                (AgentLink::Local, Some(managing)) => {
-                    let from = dispatcher::AgentNode {
-                        node_id: self.identity.node,
-                        role: NodeRole::Manager,
-                        addr: self.identity.advertise_addr.ip().to_string(),
-                    };
-                    if let Err(error) = managing.manager.handle_agent(now, &from, message) {
-                        self.fail(error.to_string());
-                    }
+                (AgentLink::Local, Some(_)) => {
+                    self.agent_message(now, Sender::Local { link: self.link_number }, message);
                 }
                 (AgentLink::Remote(link), _) if link.send(message) => {}
                 _ => {

@@ -23,6 +23,7 @@ mod first_certificate;
 mod force_new_cluster;
 mod forwarding;
 mod handle;
+mod held_sessions;
 mod identity;
 mod info;
 mod issuing;
