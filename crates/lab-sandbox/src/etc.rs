@@ -70,7 +70,11 @@ pub fn copy(from: &Path, to: &Path) -> io::Result<()> {
 fn copy_entry(from: &Path, to: &Path, depth: usize) -> io::Result<()> {
     let Ok(kind) = fs::symlink_metadata(from).map(|found| found.file_type()) else { return Ok(()) };
     if kind.is_symlink() {
-        fs::read_link(from).map_or(Ok(()), |target| symlink(target, to))
+        // Most of `/etc/alternatives` is links to manual pages, and creating them would be a large part of a boot.
+        let target = fs::read_link(from)
+            .ok()
+            .filter(|target| !target.parent().is_some_and(|dir| dir.iter().any(|part| part == "man")));
+        target.map_or(Ok(()), |target| symlink(target, to))
     } else if kind.is_file() {
         fs::read(from).map_or(Ok(()), |bytes| fs::write(to, bytes))
     } else if kind.is_dir() && depth < MAX_DEPTH {
@@ -108,12 +112,17 @@ mod tests {
         fs::write(from.join("ssl/certs/one"), "certificate").unwrap();
         fs::write(from.join("wireguard/home.conf"), "key").unwrap();
         symlink("/usr/share/zoneinfo/Asia/Seoul", from.join("localtime")).unwrap();
+        fs::create_dir(from.join("alternatives")).unwrap();
+        symlink("/usr/bin/mawk", from.join("alternatives/awk")).unwrap();
+        symlink("/usr/share/man/man1/mawk.1.gz", from.join("alternatives/awk.1.gz")).unwrap();
         let system = "root:x:0:0:root:/root:/bin/bash\nnobody:x:65534:65534::/:/bin/false\n";
         fs::write(from.join("passwd"), format!("{system}mira:x:1000:1000:Mira Kim:/home/mira:/bin/zsh\n")).unwrap();
         copy(&from, &to).unwrap();
         assert_eq!(fs::read(to.join("ssl/certs/one")).unwrap(), b"certificate");
         assert!(fs::symlink_metadata(to.join("localtime")).unwrap().is_symlink());
         assert_eq!(fs::read_to_string(to.join("passwd")).unwrap(), system);
+        let alternatives: Vec<_> = fs::read_dir(to.join("alternatives")).unwrap().flatten().collect();
+        assert_eq!(alternatives.iter().map(fs::DirEntry::file_name).collect::<Vec<_>>(), ["awk"]);
         assert!(!to.join("wireguard").exists());
     }
 }

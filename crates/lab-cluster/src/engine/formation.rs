@@ -12,7 +12,7 @@ const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Docker's default heartbeat period.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
 /// The polling interval while waiting for the nodes to become ready.
-const POLL_INTERVAL: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A node and its socket.
 pub struct Joiner<'a> {
