@@ -20,12 +20,14 @@ use lab_cluster::background;
 use lab_cluster::engine::{self, ClusterSpec, Lifetime, Progress};
 use lab_runner::error::CliError;
 use lab_runner::executor::convergence;
-use lab_runner::executor::{Event, Executor, StartError, boot, cluster_spec};
+use lab_runner::executor::{Event, Executor, RestoreError, StartError, boot, cluster_spec};
 use lab_sandbox::state;
 
 /// A snapshot is saved only if preparing the lab took longer than this. For a lab that is quick to prepare, running the
 /// steps again is better, because a snapshot doesn't include the memory of running processes.
 const WORTH_SAVING: Duration = Duration::from_secs(3);
+/// How many times a snapshot is booted in the hope that its former leader wins the election.
+const ELECTION_ATTEMPTS: u32 = 3;
 /// How long the swarm may take to return to a step's starting state.
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The polling interval while waiting for a step's starting state.
@@ -121,21 +123,28 @@ fn restore(
     next: Option<&Step>,
 ) -> Result<bool, CliError> {
     let Some(snapshot) = entry.snapshot() else { return Ok(false) };
-    let attempt = || -> Result<(), CliError> {
+    let attempt = || -> Result<Result<(), RestoreError>, CliError> {
         boot_cluster(active, &ClusterSpec { snapshot: Some(snapshot.disks()), ..spec.clone() })?;
         let cluster = active.cluster()?;
         let lacks = |feature: &str| active.lacks(feature);
-        Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next).map_err(CliError::other)
+        Ok(Executor::new(&*cluster, &lacks).await_restored(&snapshot, last, next))
     };
-    match attempt() {
-        Ok(()) => eprintln!("Restored the state of the lab from a saved snapshot."),
-        Err(reason) => {
-            eprintln!("The lab's saved snapshot can't be restored ({reason}). Running the steps instead.");
-            snapshot.discard();
-            active.cluster().map_or(Ok(()), |cluster| cluster.shutdown())?;
-            return Ok(false);
+    let shut_down = || active.cluster().map_or(Ok(()), |cluster| cluster.shutdown());
+    let mut outcome = attempt();
+    // The former leader has a head start in the election, but loses it if a busy machine starts its daemon late.
+    for _ in 1..ELECTION_ATTEMPTS {
+        if matches!(outcome, Ok(Err(RestoreError::OtherLeader))) {
+            shut_down()?;
+            outcome = attempt();
         }
     }
+    if let Err(reason) = outcome.and_then(|restored| restored.map_err(CliError::other)) {
+        eprintln!("The lab's saved snapshot can't be restored ({reason}). Running the steps instead.");
+        snapshot.discard();
+        shut_down()?;
+        return Ok(false);
+    }
+    eprintln!("Restored the state of the lab from a saved snapshot.");
     Ok(true)
 }
 

@@ -46,6 +46,9 @@ pub enum RestoreError {
     /// The restored cluster doesn't match this line of the snapshot's summary.
     #[error("the restored cluster differs from its snapshot; the following is no longer true: {0}")]
     Changed(String),
+    /// Another manager won the election after the boot. The snapshot isn't at fault, and the next boot may succeed.
+    #[error("the restored cluster elected a different leader")]
+    OtherLeader,
     /// The last step before the snapshot no longer passes, or the next step can't start.
     #[error(transparent)]
     Step(#[from] StepFailure),
@@ -115,9 +118,10 @@ impl Executor<'_> {
         loop {
             let Summary(current) = Summary::of(self.cluster, has_leader);
             let Some(missing) = saved.lines().find(|fact| !current.contains(*fact)) else { break };
-            if began.elapsed() > RESTORE_TIMEOUT
-                || (missing.ends_with(LEADS) && current.iter().any(|fact| fact.ends_with(LEADS)))
-            {
+            if missing.ends_with(LEADS) && current.iter().any(|fact| fact.ends_with(LEADS)) {
+                return Err(RestoreError::OtherLeader);
+            }
+            if began.elapsed() > RESTORE_TIMEOUT {
                 return Err(RestoreError::Changed(missing.to_owned()));
             }
             std::thread::sleep(POLL);
