@@ -23,7 +23,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::error::{Error, Result};
 use crate::retry::Retries;
-use crate::server::Server;
+use crate::server::{Server, is_public};
 
 /// The timeout for each of DNS lookup, TCP connect and TLS handshake.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -88,11 +88,16 @@ pub(crate) async fn exchange(request: &Request, server: &Server) -> Result<Respo
     }
 }
 
-async fn exchange_once(request: &Request, server: &Server) -> Result<Response<Incoming>> {
+pub(crate) async fn exchange_once(request: &Request, server: &Server) -> Result<Response<Incoming>> {
     let Some(proxy) = server.proxies.for_request(&request.uri) else {
-        let socket = Box::new(connect(request, &request.uri).await?);
+        let socket = Box::new(connect(request, &request.uri, server.public_only).await?);
         return send_over(request, secure(request, &request.uri, socket, server).await?, None).await;
     };
+    // The proxy resolves names, so only its own rules can keep a name from leading to a private address.
+    let host = host(&request.uri);
+    if server.public_only && (host == "localhost" || host.parse().is_ok_and(|address| !is_public(address))) {
+        return Err(request.failed(format_args!("refusing to connect to {host}, which isn't a public address")));
+    }
     let socket = connect_to_proxy(request, &proxy, server).await.map_err(|error| match error {
         Error::Failed { why, .. } => request.failed(format_args!("proxyconnect tcp: {why}")),
         other => other,
@@ -108,7 +113,7 @@ async fn exchange_once(request: &Request, server: &Server) -> Result<Response<In
     }
 }
 
-fn is_https(uri: &Uri) -> bool {
+pub(crate) fn is_https(uri: &Uri) -> bool {
     uri.scheme_str() == Some("https")
 }
 
@@ -138,7 +143,7 @@ async fn connect_to_proxy(request: &Request, proxy: &Intercept, server: &Server)
     if let Some(scheme) = proxy.uri().scheme_str().filter(|scheme| !["http", "https"].contains(scheme)) {
         return Err(request.failed(format_args!("{scheme} proxies are not supported; use an HTTP proxy")));
     }
-    secure(request, proxy.uri(), Box::new(connect(request, proxy.uri()).await?), server).await
+    secure(request, proxy.uri(), Box::new(connect(request, proxy.uri(), false).await?), server).await
 }
 
 /// Asks the proxy for a tunnel to the request's host. The proxy resolves the name.
@@ -177,13 +182,18 @@ fn describe_tls_error(error: &io::Error) -> String {
     }
 }
 
-async fn connect(request: &Request, peer: &Uri) -> Result<TcpStream> {
+async fn connect(request: &Request, peer: &Uri, public_only: bool) -> Result<TcpStream> {
     let (host, port) = (host(peer), port(peer));
     let found = timeout(CONNECT_TIMEOUT, tokio::net::lookup_host((host, port))).await;
     let no_such_host = || request.failed(format_args!("dial tcp: lookup {host}: no such host"));
     let addresses: Vec<_> = found.map_err(|_| no_such_host())?.map_err(|_| no_such_host())?.collect();
     let mut last = no_such_host();
     for address in addresses {
+        if public_only && !is_public(address.ip()) {
+            last =
+                request.failed(format_args!("refusing to connect to {}, which isn't a public address", address.ip()));
+            continue;
+        }
         match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
             Ok(Ok(socket)) => {
                 let _ = socket.set_nodelay(true);

@@ -14,7 +14,7 @@ use tokio::time::timeout;
 use crate::connection::{ProgressFn, READ_TIMEOUT};
 use crate::error::{Error, Result};
 use crate::manifest::Descriptor;
-use crate::repository::{Repository, digest};
+use crate::repository::Repository;
 
 /// How many attempts in a row may make no progress before the download fails.
 const MAX_ATTEMPTS: u32 = 4;
@@ -46,7 +46,7 @@ impl Repository {
             }
             tokio::time::sleep(RETRY_DELAY * (failures + 1)).await;
         }
-        match digest(&part.hash.finalize()) == blob.digest {
+        match format!("sha256:{}", hex::encode(part.hash.finalize())) == blob.digest {
             true => Ok(()),
             false => Err(Error::Damaged(format!("filesystem layer verification failed for digest {}", blob.digest))),
         }

@@ -19,7 +19,7 @@ mod server;
 pub use connection::ProgressFn;
 pub use error::{Error, Result};
 pub use login::Login;
-pub use manifest::{Descriptor, Document, Manifest, Platform, choose};
+pub use manifest::{Descriptor, Document, Manifest, Platform, choose, digest_of};
 pub use proxy::Proxies;
 pub use repository::Repository;
 pub use server::{Server, Trust};

@@ -4,7 +4,7 @@ use std::fmt;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
 /// The maximum length of an authentication challenge, in bytes.
 const MAX_CHALLENGE_LEN: usize = 8 << 10;
@@ -12,7 +12,7 @@ const MAX_CHALLENGE_LEN: usize = 8 << 10;
 const IDENTITY_TOKEN_USER: &str = "<token>";
 
 /// A username and password. The `Debug` output omits the password.
-#[derive(Clone, Default, PartialEq, Eq)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Login {
     /// The username, or `<token>` if the password is an identity token (an OAuth 2 refresh token).
     pub user: String,
@@ -85,7 +85,7 @@ impl Challenge {
     pub fn read<'a>(values: impl Iterator<Item = &'a str>) -> Option<Self> {
         let mut basic = None;
         for value in values.filter(|value| value.len() <= MAX_CHALLENGE_LEN) {
-            let (scheme, rest) = value.trim().split_once(' ').unwrap_or((value.trim(), ""));
+            let (scheme, rest) = split_scheme(value);
             if scheme.eq_ignore_ascii_case("bearer") {
                 let param = |name: &str| parameter(rest, name).unwrap_or_default();
                 return Some(Self::Bearer {
@@ -104,8 +104,12 @@ impl Challenge {
 
 /// Returns whether a `WWW-Authenticate` header says that the token is valid but doesn't grant access.
 pub(crate) fn lacks_scope(challenge: &str) -> bool {
-    let parameters = challenge.trim().split_once(' ').map_or("", |(_, parameters)| parameters);
-    parameter(parameters, "error").is_some_and(|error| error == "insufficient_scope")
+    parameter(split_scheme(challenge).1, "error").is_some_and(|error| error == "insufficient_scope")
+}
+
+/// Splits a challenge into its scheme and its parameters.
+fn split_scheme(challenge: &str) -> (&str, &str) {
+    challenge.trim().split_once(' ').unwrap_or((challenge.trim(), ""))
 }
 
 /// Returns one parameter from a list such as `a="b",c=d`. Quoted values may contain commas.

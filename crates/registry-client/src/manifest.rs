@@ -1,12 +1,18 @@
 //! Parses image manifests and indexes, and selects the image for a platform.
 
 use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
 
 use crate::error::{Error, Result};
 
 /// The `Accept` header for manifest requests: all supported media types, newest first.
 pub(crate) const ACCEPTED: &str = "application/vnd.oci.image.index.v1+json, application/vnd.oci.image.manifest.v1+json, \
     application/vnd.docker.distribution.manifest.list.v2+json, application/vnd.docker.distribution.manifest.v2+json";
+
+/// Returns the `sha256:` digest of a document.
+pub fn digest_of(bytes: &[u8]) -> String {
+    format!("sha256:{}", hex::encode(Sha256::digest(bytes)))
+}
 
 /// A raw manifest, as received from the registry.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -73,6 +79,15 @@ struct Fields {
 }
 
 impl Manifest {
+    /// Creates a manifest from stored JSON. The media type is the one that the JSON states, or else OCI's.
+    pub fn from_bytes(bytes: Vec<u8>) -> Self {
+        let json: serde_json::Value = serde_json::from_slice(&bytes).unwrap_or_default();
+        let kind = if json.get("manifests").is_some() { "index" } else { "manifest" };
+        let stated = json.get("mediaType").and_then(serde_json::Value::as_str).map(str::to_owned);
+        let media_type = stated.unwrap_or_else(|| format!("application/vnd.oci.image.{kind}.v1+json"));
+        Self { digest: digest_of(&bytes), media_type, bytes }
+    }
+
     /// Parses the manifest.
     ///
     /// # Errors

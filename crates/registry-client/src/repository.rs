@@ -5,16 +5,16 @@ use std::sync::{Mutex, PoisonError};
 use std::time::SystemTime;
 
 use http::header::{ACCEPT, AUTHORIZATION, CONTENT_LENGTH, CONTENT_TYPE, LINK, LOCATION, WWW_AUTHENTICATE};
+use http::uri::Authority;
 use http::{HeaderValue, Method, Response, StatusCode, Uri};
 use hyper::body::Incoming;
 use serde::Deserialize;
-use sha2::{Digest, Sha256};
 use url::Url;
 
-use crate::connection::{Body, ProgressFn, Request, exchange, read_body};
+use crate::connection::{Body, ProgressFn, Request, exchange, exchange_once, is_https, read_body};
 use crate::error::{Error, Result};
 use crate::login::{Challenge, Login, lacks_scope};
-use crate::manifest::{ACCEPTED, Descriptor, Manifest};
+use crate::manifest::{ACCEPTED, Descriptor, Manifest, digest_of};
 use crate::retry::retry_after;
 use crate::server::{Server, is_loopback};
 
@@ -45,7 +45,7 @@ impl Repository {
     /// Checks that the registry responds. A response that asks for authentication counts as success.
     pub async fn reach(&self) -> Result<()> {
         let request = self.request(Method::GET, "/v2/")?;
-        exchange(&request, &self.server).await.map(drop)
+        exchange_once(&request, &self.server).await.map(drop)
     }
 
     /// Checks that the registry accepts the credentials.
@@ -79,11 +79,20 @@ impl Repository {
         let kind = response.headers().get(CONTENT_TYPE).and_then(|kind| kind.to_str().ok()).unwrap_or_default();
         let media_type = kind.split(';').next().unwrap_or_default().trim().to_owned();
         let bytes = read_body(&request, response.into_body(), MAX_MANIFEST_SIZE).await?.to_vec();
-        let digest = digest(Sha256::digest(&bytes).as_slice());
+        let digest = digest_of(&bytes);
         if reference.contains(':') && reference != digest {
             return Err(Error::Damaged(format!("manifest verification failed for digest {reference}")));
         }
         Ok(Manifest { digest, media_type, bytes })
+    }
+
+    /// Returns the digest that a tag points to, if the registry reveals it without sending the manifest. Docker Hub
+    /// doesn't count this request toward its pull limit.
+    pub async fn digest_of(&self, tag: &str) -> Result<Option<String>> {
+        let mut request = Request { method: Method::HEAD, ..self.get_request("manifests", tag)? };
+        request.headers.insert(ACCEPT, HeaderValue::from_static(ACCEPTED));
+        let (_, response) = self.send_checked(request).await?;
+        Ok(response.headers().get("docker-content-digest").and_then(|digest| digest.to_str().ok()).map(str::to_owned))
     }
 
     /// Downloads a small blob, such as an image configuration, into memory.
@@ -96,7 +105,7 @@ impl Repository {
         }
         let (request, response) = self.send_checked(self.get_request("blobs", &blob.digest)?).await?;
         let bytes = read_body(&request, response.into_body(), blob.size as usize).await?.to_vec();
-        match digest(Sha256::digest(&bytes).as_slice()) == blob.digest {
+        match digest_of(&bytes) == blob.digest {
             true => Ok(bytes),
             false => Err(Error::Damaged(format!("image config verification failed for digest {}", blob.digest))),
         }
@@ -268,9 +277,9 @@ impl Repository {
                 Request::new(Method::GET, parse(request, &format!("{realm}{mark}{query}"))?)
             }
         };
-        let issuer = token_request.uri.authority().map_or("", |authority| authority.as_str());
-        let allow_http = self.server.scheme() == "http" && (is_loopback(issuer) || issuer == self.server.authority);
-        if token_request.uri.scheme_str() != Some("https") && !allow_http {
+        let is_near = |issuer: &Authority| is_loopback(issuer.as_str()) || self.server.is_at(issuer);
+        let allow_http = self.server.scheme() == "http" && token_request.uri.authority().is_some_and(is_near);
+        if !is_https(&token_request.uri) && !allow_http {
             return Err(token_request.failed("refusing to send credentials to a token server that doesn't use HTTPS"));
         }
         if let Some(login) = self.login.as_ref().filter(|login| login.identity_token().is_none()) {
@@ -309,11 +318,6 @@ fn is_redirect(method: &Method, status: StatusCode) -> bool {
 fn query<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> String {
     let given = pairs.filter(|(_, value)| !value.is_empty());
     form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
-}
-
-/// Formats a hash as a `sha256:` digest.
-pub(crate) fn digest(bytes: &[u8]) -> String {
-    format!("sha256:{}", hex::encode(bytes))
 }
 
 /// Converts an error response into an `Error` with the registry's code and message.

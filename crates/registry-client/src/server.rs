@@ -1,5 +1,6 @@
 //! A registry's address and transport: HTTPS, or plain HTTP for loopback and insecure registries.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use http::uri::Authority;
@@ -30,6 +31,7 @@ pub struct Server {
     /// HTTP registry, because the registry can redirect to an HTTPS URL.
     pub(crate) tls: Option<Arc<ClientConfig>>,
     pub(crate) proxies: Proxies,
+    pub(crate) public_only: bool,
 }
 
 impl Server {
@@ -43,13 +45,26 @@ impl Server {
             Err(_) if trust.plain => None,
             Err(reason) => return Err(Error::Here(format!("Get \"https://{name}/v2/\": tls: {reason}"))),
         };
-        Ok(Self { authority: name.to_owned(), plain: trust.plain, tls, proxies: Proxies::default() })
+        Ok(Self {
+            authority: name.to_owned(),
+            plain: trust.plain,
+            tls,
+            proxies: Proxies::default(),
+            public_only: false,
+        })
     }
 
     /// Sends all requests through these proxies, including those to token servers and redirect targets.
     #[must_use]
     pub fn through(self, proxies: Proxies) -> Self {
         Self { proxies, ..self }
+    }
+
+    /// Refuses to connect to loopback, link-local and private addresses, whether the registry's name, a redirect or a
+    /// token server leads there. A proxy may have any address.
+    #[must_use]
+    pub fn public_only(self) -> Self {
+        Self { public_only: true, ..self }
     }
 
     /// Returns whether a URL's authority is this server's. Either may omit the default port.
@@ -71,7 +86,26 @@ pub(crate) fn is_loopback(name: &str) -> bool {
         Some(v6) => v6.split(']').next().unwrap_or(v6),
         None => name.split(':').next().unwrap_or(name),
     };
-    host == "localhost" || host.parse::<std::net::IpAddr>().is_ok_and(|address| address.is_loopback())
+    host == "localhost" || host.parse::<IpAddr>().is_ok_and(|address| address.is_loopback())
+}
+
+/// Returns whether an address is on the internet rather than on this machine or a private network.
+pub(crate) fn is_public(address: IpAddr) -> bool {
+    match address.to_canonical() {
+        IpAddr::V4(v4) => {
+            let [first, second, ..] = v4.octets();
+            // 100.64.0.0/10 is the shared address space of RFC 6598, which VPNs use.
+            let is_shared = first == 100 && second & 0xc0 == 64;
+            !(v4.is_private() || v4.is_loopback() || v4.is_link_local() || is_shared || first == 0 || first >= 224)
+        }
+        IpAddr::V6(v6) => match v6.segments() {
+            // NAT64 (RFC 6052) embeds an IPv4 address.
+            [0x64, 0xff9b, 0, 0, 0, 0, high, low] => {
+                is_public(IpAddr::V4((u32::from(high) << 16 | u32::from(low)).into()))
+            }
+            [first, ..] => first & 0xe000 == 0x2000,
+        },
+    }
 }
 
 impl Trust {
@@ -101,6 +135,19 @@ fn tls(roots: &[Vec<u8>]) -> std::result::Result<ClientConfig, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn addresses_of_this_machine_and_private_networks_are_not_public() {
+        let is_public = |text: &str| text.parse().is_ok_and(is_public);
+        let private = "0.0.0.0 127.0.0.2 10.1.2.3 172.31.0.1 192.168.0.1 169.254.0.1 100.100.0.1 224.0.0.1 \
+                       :: ::1 fe80::1 fd00::1 ::ffff:10.0.0.1 64:ff9b::a00:1";
+        for address in private.split_whitespace() {
+            assert!(!is_public(address), "{address}");
+        }
+        for address in ["172.32.0.1", "100.128.0.1", "2600::1", "64:ff9b::ac20:1"] {
+            assert!(is_public(address), "{address}");
+        }
+    }
 
     #[test]
     fn only_loopback_names_use_plain_http() {
