@@ -113,6 +113,10 @@ pub trait Host {
     ) -> Local<'a, std::result::Result<(), String>> {
         Box::pin(async { Err("files are not supported in this environment".into()) })
     }
+    /// Runs `docker-credential-NAME ACTION` with the given input, and returns its output or its error message.
+    fn run_credential_helper(&self, _name: &str, _action: &str, _input: &str) -> std::result::Result<String, String> {
+        Err("credential helpers are not supported in this environment".into())
+    }
     /// Returns the client configuration directory.
     fn settings(&self) -> String {
         let set = |name| self.env(name).filter(|value| !value.is_empty());

@@ -1,11 +1,12 @@
 //! Reads and edits the registry credentials in Docker's `config.json`, and encodes them as request headers.
 //!
-//! This module does no I/O. Credential helpers (`credsStore`, `credHelpers`) are not supported.
+//! This module does no I/O. The caller runs credential helpers (`credsStore`, `credHelpers`).
 
 use crate::spec::json::{base64, from_base64, object_mut, text};
 use image_reference::ImageReference;
 use serde::Serialize;
 use serde_json::{Value, json};
+use std::collections::BTreeSet;
 
 /// The key for Docker Hub in `config.json`.
 pub const DOCKER_HUB: &str = "https://index.docker.io/v1/";
@@ -15,15 +16,57 @@ pub fn registry(image: &ImageReference) -> &str {
     if image.domain == "docker.io" { DOCKER_HUB } else { &image.domain }
 }
 
+/// Runs `docker-credential-NAME ACTION` with the given input, and returns its output or its error message.
+pub type RunHelper<'a> = &'a dyn Fn(&str, &str, &str) -> Result<String, String>;
+
+/// The response of a credential helper that has nothing for a registry.
+pub const NOT_FOUND: &str = "credentials not found in native keychain";
+
+/// Returns the name of the credential helper that keeps a registry's credentials, if there is one.
+pub fn helper<'a>(settings: &'a Value, registry: &str) -> Option<&'a str> {
+    let name = settings.get("credHelpers").and_then(|helpers| helpers.get(registry)).or(settings.get("credsStore"));
+    name.and_then(Value::as_str).filter(|name| !name.is_empty())
+}
+
+/// Returns the settings with a registry's credentials filled in by its helper, if it has one.
+///
+/// # Errors
+/// Fails if the helper can't be run or its response is invalid.
+pub fn ask_helper(settings: Value, registry: &str, run: RunHelper<'_>) -> Result<Value, String> {
+    let Some(name) = helper(&settings, registry) else { return Ok(settings) };
+    let failed = |why: &str| format!("error getting credentials from docker-credential-{name}: {why}");
+    let found: Value = match run(name, "get", registry) {
+        Err(why) if why == NOT_FOUND => return Ok(with_entry(settings, registry, json!({}))),
+        response => {
+            serde_json::from_str(&response.map_err(|why| failed(&why))?).map_err(|_| failed("its output isn't JSON"))?
+        }
+    };
+    Ok(match (text(&found, "Username"), text(&found, "Secret")) {
+        ("<token>", token) => with_entry(settings, registry, json!({ "identitytoken": token })),
+        (user, password) => with(settings, registry, user, password),
+    })
+}
+
+/// Returns the registries for which the settings or a helper may have credentials.
+pub fn registries(settings: &Value) -> BTreeSet<String> {
+    let tables = ["auths", "credHelpers"].into_iter().filter_map(|key| settings.get(key)?.as_object());
+    tables.flat_map(|table| table.keys().cloned()).collect()
+}
+
 /// Adds or replaces the credentials for a registry, leaving the other settings unchanged.
-pub fn with(mut settings: Value, registry: &str, user: &str, password: &str) -> Value {
+pub fn with(settings: Value, registry: &str, user: &str, password: &str) -> Value {
+    with_entry(settings, registry, entry(user, password))
+}
+
+/// Adds or replaces a registry's entry. The entry is empty if a helper has the credentials.
+pub fn with_entry(mut settings: Value, registry: &str, entry: Value) -> Value {
     if !settings.is_object() {
         settings = json!({});
     }
     let auths = settings.get_mut("auths").filter(|auths| auths.is_object());
     match auths {
-        Some(auths) => auths[registry] = entry(user, password),
-        None => settings["auths"] = json!({ registry: entry(user, password) }),
+        Some(auths) => auths[registry] = entry,
+        None => settings["auths"] = json!({ registry: entry }),
     }
     settings
 }
@@ -111,6 +154,27 @@ mod tests {
         assert_eq!(header(&old, "reg:5000"), encoded(&login));
         assert_eq!(without(settings.clone(), "reg:5001"), None);
         assert_eq!(without(settings, "reg:5000"), Some(json!({ "psFormat": "x", "auths": {} })));
+    }
+
+    #[test]
+    fn a_helper_replaces_the_stored_credentials() {
+        let settings = json!({ "credsStore": "all", "credHelpers": { "a": "token", "b": "", "c": "broken" } });
+        let settings = ["b", "d"].iter().fold(settings, |settings, registry| with(settings, registry, "old", "old"));
+        let run = |name: &str, _: &str, registry: &str| match (name, registry) {
+            ("token", _) => Ok(r#"{"Username":"<token>","Secret":"t"}"#.to_owned()),
+            ("all", "e") => Ok(r#"{"Username":"ann","Secret":"s"}"#.to_owned()),
+            ("all", _) => Err(NOT_FOUND.to_owned()),
+            _ => Ok("hunter2".to_owned()),
+        };
+        let ask = |registry| ask_helper(settings.clone(), registry, &run).map(|settings| login(&settings, registry));
+        assert_eq!(ask("a"), Ok(json!({ "identitytoken": "t", "serveraddress": "a" })));
+        assert_eq!(ask("b"), Ok(json!({ "username": "old", "password": "old", "serveraddress": "b" })));
+        assert_eq!(
+            ask("c"),
+            Err("error getting credentials from docker-credential-broken: its output isn't JSON".into())
+        );
+        assert_eq!(ask("d"), Ok(json!({ "serveraddress": "d" })));
+        assert_eq!(ask("e"), Ok(json!({ "username": "ann", "password": "s", "serveraddress": "e" })));
     }
 
     #[test]

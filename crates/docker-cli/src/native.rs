@@ -1,6 +1,7 @@
 //! The Linux implementation of [`Host`], and the CLI's entry point.
 
 mod archive;
+mod credential_helper;
 mod keys;
 mod stdio;
 mod terminal;
@@ -21,6 +22,8 @@ use std::process::ExitCode;
 use std::task::Poll;
 use std::time::Duration;
 use tokio::signal::unix::{Signal, SignalKind, signal};
+
+pub use credential_helper::stored_login;
 
 /// Runs the CLI and returns Docker's exit code. `args` must not include the program name.
 pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
@@ -118,6 +121,10 @@ impl Host for Native {
 
     fn relay(&self) -> Local<'_, std::result::Result<(), ClientError>> {
         Box::pin(transport::relay(&self.endpoint))
+    }
+
+    fn run_credential_helper(&self, name: &str, action: &str, input: &str) -> std::result::Result<String, String> {
+        credential_helper::run(name, action, input)
     }
 
     fn now(&self) -> UnixTime {

@@ -27,13 +27,27 @@ pub fn logout() -> Command {
 
 /// Returns the `X-Registry-Auth` header value for the image's registry.
 pub fn login_for(context: &Context, image: &ImageReference) -> String {
-    credentials::header(&settings_or_empty(context), credentials::registry(image))
+    let registry = credentials::registry(image);
+    credentials::header(&ask_helper(context, settings_or_empty(context), registry), registry)
 }
 
 /// Returns the value of the `X-Registry-Config` header. The header holds the credentials for all registries, because a
 /// build may pull images from several registries.
 pub fn all_logins(context: &Context) -> String {
-    credentials::headers(&settings_or_empty(context))
+    let settings = settings_or_empty(context);
+    let registries = credentials::registries(&settings);
+    credentials::headers(
+        &registries.iter().fold(settings, |settings, registry| ask_helper(context, settings, registry)),
+    )
+}
+
+/// Fills in a registry's credentials from its helper. A failure is only a warning, because most images are public.
+fn ask_helper(context: &Context, settings: Value, registry: &str) -> Value {
+    let run = |name: &str, action: &str, input: &str| context.host().run_credential_helper(name, action, input);
+    credentials::ask_helper(settings.clone(), registry, &run).unwrap_or_else(|error| {
+        context.warn(format_args!("WARNING: {error}"));
+        settings
+    })
 }
 
 async fn store(context: &Context, settings: &Value) -> Result {
@@ -94,8 +108,19 @@ async fn log_in(context: &Context, flags: Flags, args: Vec<String>) -> Result {
     let login = json!({ "username": user, "password": password, "serveraddress": server });
     let answer = context.client.post("/auth", "", Some(login)).await?;
     let before = settings::read(context)?;
-    let after = credentials::with(before.clone(), &server, &user, &password);
-    if after != before {
+    // Some registries exchange the password for a token.
+    let (user, password, after) = match text(&answer, "IdentityToken") {
+        "" => (&*user, &*password, credentials::with(before.clone(), &server, &user, &password)),
+        token => {
+            ("<token>", token, credentials::with_entry(before.clone(), &server, json!({ "identitytoken": token })))
+        }
+    };
+    if let Some(helper) = credentials::helper(&before, &server) {
+        let input = json!({ "ServerURL": server, "Username": user, "Secret": password }).to_string();
+        let stored = context.host().run_credential_helper(helper, "store", &input);
+        stored.map_err(|why| CliError::new(format!("Error saving credentials: docker-credential-{helper}: {why}")))?;
+        store(context, &credentials::with_entry(before.clone(), &server, json!({}))).await?;
+    } else if after != before {
         store(context, &after).await?;
         context.warn(format_args!(
             "\nWARNING! Your credentials are stored unencrypted in '{}'.\nConfigure a credential helper to remove this warning. See\nhttps://docs.docker.com/go/credential-store/\n",
@@ -109,7 +134,14 @@ async fn log_in(context: &Context, flags: Flags, args: Vec<String>) -> Result {
 async fn log_out(context: &Context, _: (), args: Vec<String>) -> Result {
     let server = server(&args);
     context.line(format_args!("Removing login credentials for {server}"));
-    match credentials::without(settings::read(context)?, &server) {
+    let settings = settings::read(context)?;
+    if let Some(helper) = credentials::helper(&settings, &server)
+        && let Err(why) = context.host().run_credential_helper(helper, "erase", &server)
+        && why != credentials::NOT_FOUND
+    {
+        context.warn(format_args!("WARNING: could not erase credentials: docker-credential-{helper}: {why}"));
+    }
+    match credentials::without(settings, &server) {
         Some(settings) => store(context, &settings).await,
         None => Ok(()),
     }

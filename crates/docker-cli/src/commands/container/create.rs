@@ -86,13 +86,6 @@ pub async fn create(
     let make = async || context.client.post("/containers/create", &query.to_query(), Some(body.clone())).await;
     let answer = match (make().await, &image) {
         (Err(error), Some(image)) if missing(&error) && flags.pull != "never" => {
-            // An image name without a registry refers to Docker Hub, which swarmlab never contacts. Report the image as
-            // missing instead of trying to pull it.
-            if image.domain == "docker.io" {
-                return Err(CliError::new(format!(
-                    "Unable to find image '{named}' locally\ndocker: {error}\nDocker Hub is not available here. Run `docker images` to list the local images."
-                )));
-            }
             if !flags.quiet {
                 context.warn(format_args!("Unable to find image '{}' locally", image.familiar()));
             }

@@ -80,7 +80,8 @@ pub async fn run(context: &Context, path: &str, query: &str, login: String, outp
     Ok(())
 }
 
-fn draw(display: &mut Display, line: &Value) -> String {
+/// Returns the output for one progress message of a pull or push.
+pub fn draw(display: &mut Display, line: &Value) -> String {
     let (id, status) = (text(line, "id"), text(line, "status"));
     let Some(progress) = at(line, "progressDetail").filter(|_| !id.is_empty()) else {
         return display.plain(&if id.is_empty() { status.to_owned() } else { format!("{id}: {status}") });
