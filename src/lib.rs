@@ -47,6 +47,8 @@ pub fn main() -> ExitCode {
         (_, Some("docker")) => docker_cli::main(args.into_iter().skip(2)),
         (_, Some("attendant")) => daemon::main(rest),
         (_, Some("forwarder")) => forward::main(rest),
+        (_, Some(lab_images::gateway::MODE)) => lab_images::gateway::main(rest),
+        (_, Some(lab_images::helper::MODE)) => lab_images::helper::main(rest),
         (_, Some("sandbox-init")) => lab_sandbox::guard::main(rest),
         #[cfg(feature = "docker")]
         (_, Some(engine::docker::MODE)) => engine::docker::containers::main(rest),

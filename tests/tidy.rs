@@ -118,8 +118,20 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("kubernetes-export", &["docker-api", "docker-cli"]),
         ("lab-sandbox", &["container-runtime", "lab-programs", "overlay-network", "versioned-file"]),
         (
+            "lab-images",
+            &[
+                "lab-sandbox",
+                "container-engine",
+                "container-runtime",
+                "image-reference",
+                "registry-client",
+                "versioned-file",
+            ],
+        ),
+        (
             "lab-cluster",
             &[
+                "lab-images",
                 "lab-sandbox",
                 "lab",
                 "container-runtime",

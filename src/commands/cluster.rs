@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::commands::args::Listen;
 use crate::commands::ports::{forward_json, forwards};
-use lab_cluster::engine::{self, ClusterSpec, EngineError, Lifetime, Progress};
+use lab_cluster::engine::{self, ClusterSpec, EngineError, ImageAccess, ImageSource, Lifetime, Progress};
 use lab_runner::error::CliError;
 
 /// The default cluster name.
@@ -148,6 +148,7 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
                 resume: false,
                 snapshot: None,
                 strict,
+                images: ImageAccess::to(ImageSource::Registries),
             };
             up(&engine, &spec)?;
         }

@@ -23,6 +23,7 @@ pub mod fault;
 pub mod grade;
 pub mod hand;
 pub mod hint;
+mod image;
 pub mod learn;
 pub mod list;
 mod manual;
@@ -101,6 +102,8 @@ enum Command {
     Book(book::Args),
     /// Start, list and stop playground clusters
     Cluster(cluster::Args),
+    /// Manage the images that all your labs share
+    Image(image::Args),
     /// Run this machine as a node of a multi-machine swarm
     Node(node::Args),
     /// For teachers: create, verify and hand out assignments, and run a live class
@@ -148,6 +151,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Command::Record(args) => record::run(args),
         Command::Book(args) => book::run(args),
         Command::Cluster(args) => cluster::run(args),
+        Command::Image(args) => image::run(args),
         Command::Node(args) => node::run(args),
         Command::Class(args) => class::run(args),
         Command::Grade(args) => grade::run(args),

@@ -20,6 +20,7 @@ mod forward;
 mod homework;
 mod hostile;
 mod image;
+mod image_cache;
 mod learn;
 mod learner;
 mod live_class;

@@ -39,7 +39,7 @@ fn an_image_that_one_node_has_pushed_runs_on_all_of_them() {
     assert!(pulled.contains(&format!("Digest: {digest}")), "{pulled}");
     c.refused("worker1 pull 127.0.0.1:5000/team/made:2", 1, "manifest for 127.0.0.1:5000/team/made:2 not found");
     c.refused("worker1 pull 127.0.0.1:5999/x", 1, "dial tcp 127.0.0.1:5999: connect: connection refused");
-    c.refused("worker1 pull nosuch", 1, "pull access denied for nosuch: this engine has no registry access");
+    c.refused("worker1 pull nosuch", 1, "nosuch:latest can't be downloaded: swarmlab is offline");
     c.refused(
         "worker1 push 127.0.0.1:5000/nosuch:1",
         1,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Instant;
 
 use container_runtime::config::{self, MountSource, Network};
-use container_runtime::image::ImageConfig;
+use container_runtime::image::{Image, ImageConfig, SharedLayers};
 use container_runtime::{ContainerConfig, ContainerId, Error, Host, Kind, Result, on_host, random_id};
 use image_reference::familiar;
 use serde_json::{Value, json};
@@ -13,6 +13,14 @@ use swarm_types::{Mount, MountKind};
 use super::record::{MountPoint, Record};
 use super::request::CreateContainer;
 use super::{Attachment, Engine, Entry};
+
+/// Returns a note about the likely cause of failures if the image comes from elsewhere and the node has only one user ID.
+/// The entry points of many images call `chown` or switch to another user.
+pub fn single_user_note(image: &Image) -> Option<&'static str> {
+    let note = "this lab has no user IDs but root's, so images that call chown or switch users (nginx, Redis, PostgreSQL) \
+                fail. Install the package uidmap and restart the lab; `swarmlab doctor` shows how";
+    (!image.machine_userland && !SharedLayers::keeps_owners()).then_some(note)
+}
 
 impl Engine {
     /// Creates a container and returns its ID and any warnings. On failure, nothing is left behind.
@@ -24,14 +32,18 @@ impl Engine {
         if request.config.image.is_empty() {
             return Err(Error::new(Kind::InvalidArgument, "invalid reference format"));
         }
-        let image = self.inner.runtime.images().resolve(&request.config.image).map_err(|error| match error.kind {
-            Kind::NotFound => Error::new(Kind::NotFound, format!("No such image: {}", familiar(&request.config.image))),
-            _ => error,
-        })?;
+        let missing = || Error::new(Kind::NotFound, format!("No such image: {}", familiar(&request.config.image)));
+        let images = self.inner.runtime.images();
+        let image = images.resolve(&request.config.image);
+        let image = image.map_err(|error| if error.kind == Kind::NotFound { missing() } else { error })?;
+        if images.has_lost_layers(&image) {
+            return Err(missing());
+        }
         self.check_mode(&mut request)?;
         request.config.name = name.filter(|name| !name.is_empty());
         let began = Instant::now();
-        let warnings = self.warnings(&request);
+        let mut warnings = self.warnings(&request);
+        warnings.extend(single_user_note(&image).map(str::to_owned));
         let mut volumes = Vec::new();
         match self.make(request, &image.config, &mut volumes).await {
             Ok(id) => {

@@ -42,6 +42,7 @@ use tokio::sync::{Notify, oneshot, watch};
 pub use attachment::{Attachment, Endpoint, Published, endpoint_id};
 pub use build::{Build, BuildError, BuildRequest};
 pub use commit::Naming;
+pub use create::single_user_note;
 pub use events::{DockerEvent, EventHub};
 pub use machine::{memory_bytes, processors};
 pub use network::{

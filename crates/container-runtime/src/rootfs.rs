@@ -61,6 +61,7 @@ pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
                 "; the state directory's filesystem may not support overlayfs (such as NFS or another overlay): \
                  set SWARMLAB_STATE_DIR to a directory on ext4, xfs, btrfs or tmpfs"
             }
+            Errno::ENOENT => "; the image's layers were deleted from the image cache: pull the image again",
             Errno::ENODEV => "; the kernel has no overlayfs: run `modprobe overlay` as root",
             _ => "",
         };

@@ -1,4 +1,4 @@
-//! Starts background processes that outlive the current command: a lab's port forwarder and the lab daemon.
+//! Starts background processes that outlive the current command: a lab's port forwarder, image gateway and lab daemon.
 
 use std::fs::File;
 use std::io;

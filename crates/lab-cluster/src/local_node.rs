@@ -14,6 +14,7 @@ use nix::unistd::{Gid, Group};
 
 use crate::engine::api::{self, ApiError};
 use crate::engine::{EngineError, log_tail};
+use lab_images::Outside;
 use lab_sandbox::own_machine::{self, Groups};
 use lab_sandbox::state;
 
@@ -129,6 +130,7 @@ impl LocalNode {
         let config = serde_json::json!({
             "node_name": name, "state_dir": state_dir, "socket": socket, "cgroup_parent": groups.as_ref().map(Groups::path),
             "labels": options.labels, "insecure-registries": options.insecure_registries,
+            "registries": if lab_images::is_offline() { Outside::NoDockerHub } else { Outside::Direct },
         });
         let daemon = daemon(state_dir, &config.to_string(), &log)
             .map_err(io_error("cannot write to the node's state directory"))?;

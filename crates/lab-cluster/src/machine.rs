@@ -356,8 +356,8 @@ fn users() -> Finding {
     };
     Finding::note(
         "user-ids",
-        format!("{missing}: every user in a container is mapped to the container's root user"),
-        format!("the labs work without non-root users in containers; to enable such users: {remedy}"),
+        format!("{missing}: containers have no user but root, so images such as nginx, Redis and PostgreSQL fail"),
+        format!("the book's labs work without it; for other images: {remedy}"),
     )
 }
 

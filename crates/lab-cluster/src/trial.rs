@@ -57,6 +57,7 @@ fn spec() -> ClusterSpec {
         resume: false,
         snapshot: None,
         strict: false,
+        images: Default::default(),
     }
 }
 

@@ -144,7 +144,7 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     // With reserved user IDs, the sandbox's users can't access the parents of the state directory. Make the state
     // directory the working directory, so that they can reach it through relative paths.
     let shown = match users {
-        Users::Reserved { .. } => Some(users::StagingMounts::enter(dir, &mut spec)?),
+        Users::Reserved { .. } => Some(users::StagingMounts::enter(dir, &mut spec, users)?),
         Users::Machine | Users::Caller => None,
     };
     let flags = users.namespace()

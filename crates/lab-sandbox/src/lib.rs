@@ -34,6 +34,7 @@ mod forwarded;
 pub mod guard;
 mod host;
 mod id_map;
+mod idmapped_mount;
 mod init;
 mod mapped_root;
 mod mounts;
@@ -69,10 +70,11 @@ pub use connection::InitConnection;
 pub use exec::{Running, SpawnSpec, pipe};
 pub use fault::{Direction, Fault, ParsePortError, Port, Protocol, riddle};
 pub use forwarded::{Forward, Forwards, Local, NotForwarded};
+pub use mapped_root::spawn_as_mapped_root;
 pub use program::{allows_programs, build_identity, cache as cache_dir};
 pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};
-pub use root::NODE_STATE;
+pub use root::{IMAGE_LAYERS, NODE_STATE};
 
 /// How long a boot may take to set up all nodes' namespaces. It takes about 50 ms on an idle machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -121,6 +123,10 @@ pub struct SandboxSpec {
     pub nodes: Vec<NodeSpec>,
     /// Directories to bind-mount read-only in every node, as (machine path, node path).
     pub binds: Vec<(PathBuf, PathBuf)>,
+    /// A directory to mount read-only at [`IMAGE_LAYERS`] for the nodes' daemons. Its files belong to the users that
+    /// [`spawn_as_mapped_root`] provides. It is left out if the kernel can't show those owners in the sandbox.
+    #[serde(default)]
+    pub image_layers: Option<PathBuf>,
     /// Programs to symlink into the first directory of each node's `PATH`, as (name, target).
     pub tools: Vec<(String, PathBuf)>,
     /// The mount point of a node's `data` directory, such as `/var/lib/swarmlab`.

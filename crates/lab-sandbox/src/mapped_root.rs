@@ -1,8 +1,11 @@
 //! Runs file operations as a sandbox's root user, who can access the files of all users in the sandbox.
 
 use std::fs;
-use std::io::{Read, Write};
+use std::io::{self, Read, Write};
+use std::os::fd::AsRawFd;
+use std::os::unix::process::CommandExt;
 use std::path::Path;
+use std::process::{Child, Command, Stdio};
 
 use nix::libc;
 use nix::unistd::Pid;
@@ -20,44 +23,53 @@ pub fn copy_as_mapped_root(from: &Path, to: &Path) -> Result<(), SandboxError> {
 
 /// Runs `swarmlab sandbox-init MODE PATHS...` as root of a user namespace with the same ID mapping as a sandbox.
 pub fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxError> {
-    use std::os::unix::process::CommandExt;
-    let failed = |why: String| SandboxError::Remote(format!("{mode}: {why}"));
-    let (ready_read, ready_write) = pipe()?;
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("swarmlab").args(["sandbox-init", mode]).args(paths).env_clear();
+    command.stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
+    let output =
+        spawn_as_mapped_root(command)?.wait_with_output().map_err(io_error(format!("{mode} the lab's files")))?;
+    match output.status.success() {
+        true => Ok(()),
+        false => Err(SandboxError::Remote(format!("{mode}: {}", String::from_utf8_lossy(&output.stderr).trim()))),
+    }
+}
+
+/// Starts a command as a user who can create and access the files of all users in a sandbox. That is the machine's root
+/// user if swarmlab runs as root, and otherwise root of a user namespace with the same ID mapping as a sandbox.
+pub fn spawn_as_mapped_root(mut command: Command) -> Result<Child, SandboxError> {
+    let failed = || io_error("start a process in a user namespace (run `swarmlab doctor`)");
+    if process::privileged() {
+        return command.spawn().map_err(io_error("start a helper process"));
+    }
+    let (mut ready_read, ready_write) = pipe()?;
     let (go_read, go_write) = pipe()?;
-    let (ready_fd, go_fd) = (std::os::fd::AsRawFd::as_raw_fd(&ready_write), std::os::fd::AsRawFd::as_raw_fd(&go_read));
-    let mut command = std::process::Command::new("/proc/self/exe");
-    command.arg0("swarmlab").args(["sandbox-init", mode]).args(paths).env_clear().stdin(std::process::Stdio::null());
+    let (ready_fd, go_fd) = (ready_write.as_raw_fd(), go_read.as_raw_fd());
     // SAFETY: The closure only calls `unshare`, `read`, `write` and `getpid`, which are async-signal-safe.
     unsafe {
         command.pre_exec(move || {
             if libc::unshare(libc::CLONE_NEWUSER) != 0 {
-                return Err(std::io::Error::last_os_error());
+                return Err(io::Error::last_os_error());
             }
             let pid = libc::getpid().to_ne_bytes();
             libc::write(ready_fd, pid.as_ptr().cast(), pid.len());
-            let mut go = 0u8;
-            libc::read(go_fd, (&raw mut go).cast(), 1);
-            Ok(())
+            let mut is_mapped = 0u8;
+            libc::read(go_fd, (&raw mut is_mapped).cast(), 1);
+            if is_mapped == 1 { Ok(()) } else { Err(io::Error::from_raw_os_error(libc::EPERM)) }
         });
     }
-    // Call `output` on another thread, because it blocks until this thread has written the child's ID mapping. When
-    // `output` returns, the other thread closes the child's ends of the pipes. That way the read below doesn't hang if
+    // Call `spawn` on another thread, because it blocks until this thread has written the child's ID mapping. When
+    // `spawn` returns, the other thread closes the child's ends of the pipes. That way the read below doesn't hang if
     // the child failed to start.
-    let child = std::thread::spawn(move || {
-        let result = command.output();
+    let spawning = std::thread::spawn(move || {
+        let child = command.spawn();
         drop((ready_write, go_read));
-        result
+        child
     });
-    let mut pid = [0u8; 4];
-    let mut ready_read = ready_read;
+    let (mut pid, mut mapped) = ([0u8; 4], Ok(()));
     if ready_read.read_exact(&mut pid).is_ok() {
-        id_map::map_caller(Pid::from_raw(i32::from_ne_bytes(pid)))?;
+        mapped = id_map::map_caller(Pid::from_raw(i32::from_ne_bytes(pid)));
     }
-    let _ = fs::File::from(go_write).write_all(b"g");
-    match child.join() {
-        Ok(Ok(output)) if output.status.success() => Ok(()),
-        Ok(Ok(output)) => Err(failed(String::from_utf8_lossy(&output.stderr).trim().to_owned())),
-        Ok(Err(error)) => Err(failed(error.to_string())),
-        Err(_) => Err(failed("a thread panicked while working on the lab's files".into())),
-    }
+    let _ = fs::File::from(go_write).write_all(&[u8::from(mapped.is_ok())]);
+    let child = spawning.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic));
+    mapped.and(child.map_err(failed()))
 }

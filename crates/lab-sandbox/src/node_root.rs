@@ -15,7 +15,9 @@ use crate::mounts::{
     below, bind, bind_read_only, change_mount, link, link_at, make_dir, make_read_only, mount_kernel, mount_tmpfs,
     pivot,
 };
-use crate::root::{CGROUP, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev, mount_cgroups, mount_devpts};
+use crate::root::{
+    CGROUP, IMAGE_LAYERS, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev, mount_cgroups, mount_devpts,
+};
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, state};
 
 /// The directory in which Docker bind-mounts (pins) its network namespaces.
@@ -65,7 +67,7 @@ pub fn prepare(node: &NodeSpec, cgroups: Option<&[Hierarchy]>) -> Result<(), San
 /// Builds the root file system for one part of the node and moves this process into it. Call [`prepare`] first.
 pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), SandboxError> {
     let (state, shared) = (state::node_dir(Path::new(STATE), &node.name), Path::new(SHARED));
-    start_root(spec)?;
+    start_root(spec, part)?;
     mount_tmpfs(Path::new("/dev/shm"), "mode=1777")?;
     for (path, options) in [("/run", "mode=755"), ("/tmp", "mode=1777"), ("/var", "mode=755"), ("/home", "mode=755")] {
         mount_tmpfs(Path::new(path), options)?;
@@ -120,7 +122,7 @@ fn mount_data(spec: &SandboxSpec, data: &Path, part: Part) -> Result<(), Sandbox
 /// Pivots to a new root file system and unmounts the sandbox's root file system with all its submounts. As a result, a
 /// user who unmounts a directory finds none of the sandbox's files underneath, and writes to `/` or `/dev` aren't
 /// visible outside the new root.
-fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
+fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
     let root = Path::new("/mnt");
     mount_tmpfs(root, "mode=755")?;
     for entry in fs::read_dir("/").map_err(io_error("list /"))?.flatten() {
@@ -136,7 +138,8 @@ fn start_root(spec: &SandboxSpec) -> Result<(), SandboxError> {
             bind(&source, &destination, MsFlags::empty())?;
         }
     }
-    for (_, inside) in &spec.binds {
+    let layers = (spec.image_layers.is_some() && part != Part::Host).then_some(Path::new(IMAGE_LAYERS));
+    for inside in spec.binds.iter().map(|(_, inside)| inside.as_path()).chain(layers) {
         make_dir(&below(root, inside))?;
         bind(inside, &below(root, inside), MsFlags::empty())?;
     }

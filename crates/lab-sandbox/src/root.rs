@@ -30,6 +30,8 @@ pub const SHARED: &str = "/.handed";
 pub const TOOLS: &str = "/swarmlab/bin";
 /// The mount point, inside a node, of the only subdirectory of the node's state directory that the node may access.
 pub const NODE_STATE: &str = "/run/swarmlab";
+/// The mount point of the image layers that all of a user's labs share. Only the nodes' daemons see it.
+pub const IMAGE_LAYERS: &str = "/swarmlab/layers";
 /// The mount point of the cgroup hierarchies.
 pub const CGROUP: &str = "/sys/fs/cgroup";
 
@@ -77,7 +79,8 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
         make_dir(&root.join(name))?;
     }
     install_tools(dir, &root, spec)?;
-    for (outside, inside) in &spec.binds {
+    let layers = spec.image_layers.iter().map(|outside| (outside.clone(), IMAGE_LAYERS.into()));
+    for (outside, inside) in &spec.binds.iter().cloned().chain(layers).collect::<Vec<_>>() {
         let here = below(&root, inside);
         make_dir(&here)?;
         bind_read_only(outside, &here)?;

@@ -382,6 +382,7 @@ mod tests {
             name: "lab".into(),
             nodes: vec![node],
             binds: Vec::new(),
+            image_layers: None,
             tools: Vec::new(),
             data_at,
             trusted: false,

@@ -15,7 +15,7 @@ use nix::sys::stat::{Mode, SFlag, mknod};
 use nix::unistd::{Gid, Pid, Uid};
 
 use crate::id_map::{map_caller, write_map};
-use crate::{SandboxError, SandboxSpec, cgroup, io_error, program, state};
+use crate::{SandboxError, SandboxSpec, cgroup, idmapped_mount, io_error, program, state};
 
 /// The number of user and group IDs per sandbox. It is enough for the IDs that container images use.
 const IDS_PER_SANDBOX: u32 = 1 << 16;
@@ -136,7 +136,7 @@ pub struct StagingMounts {
 
 impl StagingMounts {
     /// Enters the namespace, sets up the mounts and rewrites the paths in `spec` to match.
-    pub fn enter(dir: &Path, spec: &mut SandboxSpec) -> Result<Self, SandboxError> {
+    pub fn enter(dir: &Path, spec: &mut SandboxSpec, users: Users) -> Result<Self, SandboxError> {
         let original_namespace =
             fs::File::open("/proc/self/ns/mnt").map_err(io_error("open the current mount namespace"))?;
         unshare(CloneFlags::CLONE_NEWNS).map_err(io_error("create a mount namespace"))?;
@@ -169,6 +169,13 @@ impl StagingMounts {
             fs::create_dir(mount_point.join(&name)).map_err(io_error("create a mount point"))?;
             mount(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
             *outside = Path::new(STAGING).join(name);
+        }
+        if let Some(layers) = spec.image_layers.take() {
+            fs::create_dir(mount_point.join("layers")).map_err(io_error("create a mount point"))?;
+            match idmapped_mount::bind(&layers, &mount_point.join("layers"), &|child| users.map(child)) {
+                Ok(()) => spec.image_layers = Some(Path::new(STAGING).join("layers")),
+                Err(error) => eprintln!("each node will have its own copy of an image: {error}"),
+            }
         }
         if let Some(disks) = &mut spec.disks {
             let nodes = mount_point.join("nodes");

@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use container_engine::Offer;
-use container_engine::registry::Registries;
+use container_engine::registry::{Outside, Registries};
 use container_runtime::{CgroupMode, Host, Options};
 use engine_api::Api;
 use serde::Deserialize;
@@ -106,6 +106,16 @@ pub struct DaemonConfig {
     pub metrics_addr: Option<SocketAddr>,
 }
 
+/// The whole configuration file. New settings go here, because new fields in [`DaemonConfig`] would break its users.
+#[derive(Deserialize)]
+struct ConfigFile {
+    #[serde(flatten)]
+    config: DaemonConfig,
+    /// How the node reaches Docker Hub and other outside registries.
+    #[serde(default)]
+    registries: Outside,
+}
+
 /// Runs the daemon with the arguments `--config FILE`. With `--checkpoint STATE_DIR`, it only writes a [`CHECKPOINT`]
 /// to that directory.
 pub fn main(args: impl IntoIterator<Item = String>) -> ExitCode {
@@ -135,12 +145,12 @@ fn usage() -> ExitCode {
     ExitCode::from(2)
 }
 
-fn read_config(path: &Path) -> Result<DaemonConfig, String> {
+fn read_config(path: &Path) -> Result<ConfigFile, String> {
     let text = fs::read_to_string(path).map_err(|error| format!("failed to read {}: {error}", path.display()))?;
     serde_json::from_str(&text).map_err(|error| format!("{}: {error}", path.display()))
 }
 
-fn run(config: DaemonConfig) -> Result<(), String> {
+fn run(config: ConfigFile) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .max_blocking_threads(BLOCKING_THREADS)
@@ -154,7 +164,7 @@ fn run(config: DaemonConfig) -> Result<(), String> {
     result
 }
 
-async fn serve_node(config: DaemonConfig) -> Result<(), String> {
+async fn serve_node(ConfigFile { config, registries }: ConfigFile) -> Result<(), String> {
     let mut terminate =
         signal(SignalKind::terminate()).map_err(|error| format!("failed to handle SIGTERM: {error}"))?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| format!("failed to handle SIGINT: {error}"))?;
@@ -173,7 +183,7 @@ async fn serve_node(config: DaemonConfig) -> Result<(), String> {
     let offer = Offer::read(&config.labels, &config.node_generic_resources)
         .map_err(|error| format!("invalid daemon configuration: {error}"))?;
     engine.set_offer(offer);
-    engine.set_registries(Registries::new(config.insecure_registries.clone()));
+    engine.set_registries(Registries::new(config.insecure_registries.clone()).reaching(registries));
 
     let restores = config.state_dir.join(CHECKPOINT).is_dir();
     // Containers may mount the API socket, so the socket must exist before they are restarted.

@@ -5,6 +5,7 @@
 mod account;
 mod browser;
 mod cluster;
+mod hub;
 mod learner;
 mod terminal;
 mod traffic;
@@ -12,10 +13,12 @@ mod traffic;
 pub use account::{Account, subdirectories};
 pub use browser::{Browser, Message, Socket};
 pub use cluster::{Cluster, CommandResult, words};
+pub use hub::{Fault, Hub};
 pub use learner::Learner;
 pub use terminal::Terminal;
 pub use traffic::{Shares, poll};
 
+use std::ffi::OsString;
 use std::fs;
 use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
@@ -36,6 +39,8 @@ pub fn binary() -> PathBuf {
 pub struct User {
     uid: Option<u32>,
     home: tempfile::TempDir,
+    /// Environment variables that override the defaults for every command.
+    pub env: Vec<(&'static str, OsString)>,
 }
 
 /// Returns the current user and, if that is root, also an ordinary user.
@@ -52,7 +57,7 @@ impl User {
         // Ignore `TMPDIR`, because socket paths must stay short.
         let home = tempfile::Builder::new().prefix("e2e-").tempdir_in("/tmp").unwrap();
         fs::set_permissions(home.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        let user = Self { uid, home };
+        let user = Self { uid, home, env: Vec::new() };
         user.install(&binary());
         fs::create_dir(user.state()).unwrap();
         chown(user.state(), uid, uid).unwrap();
@@ -109,6 +114,8 @@ impl User {
     pub fn command(&self, args: &[&str]) -> Command {
         let mut command = Command::new(self.binary());
         command.args(args).env("SWARMLAB_STATE_DIR", self.state()).stdin(Stdio::null()).current_dir("/");
+        // No test may contact a public registry.
+        command.env("SWARMLAB_OFFLINE", "1").env("XDG_CONFIG_HOME", "/nonexistent");
         if let Some(uid) = self.uid {
             // All tests share this user's cache directory, so that swarmlab fills the cache once per build instead of
             // once per test.
@@ -118,6 +125,7 @@ impl User {
             }
             command.uid(uid).gid(uid).env("XDG_CACHE_HOME", cache);
         }
+        command.envs(self.env.iter().cloned());
         command
     }
 

@@ -24,7 +24,7 @@ use serde_json::{Value, json};
 use tokio::sync::mpsc;
 
 use super::draft::Draft;
-use super::registry::{DOCKER_HUB, Progress};
+use super::registry::{Progress, is_builtin};
 use super::{Engine, lock};
 use cache::Cache;
 pub(super) use cache::Secret;
@@ -299,8 +299,10 @@ impl Build {
     /// Starts a draft image on top of the named image, which is pulled first if necessary.
     async fn image(&self, name: &str) -> Result<Draft> {
         let images = self.engine.runtime().images();
-        let remote = ImageReference::tagged(name).ok().filter(|image| image.domain != DOCKER_HUB);
-        if let Some(image) = remote.filter(|_| self.request.pull || images.resolve(name).is_err()) {
+        let remote = ImageReference::tagged(name).ok().filter(|image| !is_builtin(image));
+        if let Some(image) = remote
+            .filter(|_| self.request.pull || images.resolve(name).map_or(true, |found| images.has_lost_layers(&found)))
+        {
             let login = self.request.logins.get(&image.domain).cloned();
             let progress = if self.request.quiet { Progress::default() } else { Progress::to(self.output.clone()) };
             self.engine.pull(&image, login, "", &progress).await?;

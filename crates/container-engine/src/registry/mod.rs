@@ -1,33 +1,74 @@
 //! Pulls and pushes images, for `docker pull`, `docker push` and swarm tasks. This module ties together the registry
 //! client, the image store and the node's settings.
 //!
-//! An image name without a registry refers to Docker Hub. Lab nodes can't reach Docker Hub, so such an image must
-//! already be on the node.
+//! A node reaches Docker Hub and other outside registries directly, through a lab's [gateway], or not at all. See
+//! [`Outside`].
 
+mod description;
+pub mod gateway;
 mod progress;
 mod pull;
 mod push;
+mod remote;
 mod trust;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
 use container_runtime::{Error, Kind, Result};
 use image_reference::ImageReference;
-use registry_client::{Document, Login, Manifest, Platform, Proxies, Repository, Server};
+use registry_client::{Document, Login, Manifest, Platform, Repository};
+use serde::{Deserialize, Serialize};
 
+pub use description::{Description, read_platform};
+use gateway::{Gateway, Request};
 pub use progress::Progress;
+pub use remote::{Failure, Remote, split_url};
 
 use super::Engine;
 
 /// The default registry, for names that don't specify one.
 pub const DOCKER_HUB: &str = "docker.io";
 
+/// How many failed lookups are remembered for [`Engine::warning_for_image`].
+const REMEMBERED_FAILURES: usize = 16;
+
+/// How a node reaches Docker Hub and other registries outside its own network.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+#[non_exhaustive]
+pub enum Outside {
+    /// It never contacts Docker Hub, and connects to any other registry itself.
+    #[default]
+    NoDockerHub,
+    /// It connects to every registry itself, as Docker does.
+    Direct,
+    /// It asks a lab's gateway.
+    Gateway(Gateway),
+}
+
+/// The way to one registry.
+enum Route<'a> {
+    None,
+    Direct,
+    Gateway(&'a Gateway),
+    /// Directly, or else through the gateway. A name such as `localhost:5000` may mean the node or the lab's machine.
+    Either(&'a Gateway),
+}
+
+/// Returns whether a name is reserved for the built-in images. Such a name is never looked up outside a lab.
+pub fn is_builtin(image: &ImageReference) -> bool {
+    image.domain == DOCKER_HUB && image.path.starts_with("swarmlab/")
+}
+
 /// The node's registry settings and pull locks.
 #[derive(Default)]
 pub struct Registries {
     /// The registries that may be accessed without TLS, by name or CIDR range.
     insecure: Vec<String>,
+    outside: Outside,
+    /// The latest failed lookups of outside images, by name.
+    failures: Mutex<VecDeque<(String, String)>>,
     /// A lock per image. Concurrent pulls of the same image run one after another, so that the later pull can reuse the
     /// downloaded layers.
     pulls: Mutex<BTreeMap<String, Weak<tokio::sync::Mutex<()>>>>,
@@ -36,7 +77,38 @@ pub struct Registries {
 impl Registries {
     /// Creates the settings from the operator's list of insecure registries.
     pub fn new(insecure: Vec<String>) -> Self {
-        Self { insecure, pulls: Mutex::default() }
+        Self { insecure, ..Self::default() }
+    }
+
+    /// Sets how outside registries are reached.
+    #[must_use]
+    pub fn reaching(self, outside: Outside) -> Self {
+        Self { outside, ..self }
+    }
+
+    async fn route(&self, registry: &str) -> Route<'_> {
+        match &self.outside {
+            Outside::NoDockerHub if registry == DOCKER_HUB => Route::None,
+            Outside::NoDockerHub | Outside::Direct => Route::Direct,
+            Outside::Gateway(gateway) if registry != DOCKER_HUB && gateway.is_in_lab(registry).await => {
+                Route::Either(gateway)
+            }
+            Outside::Gateway(gateway) if registry == DOCKER_HUB || gateway.socket.exists() => Route::Gateway(gateway),
+            Outside::Gateway(_) => Route::Direct,
+        }
+    }
+
+    async fn route_to(&self, image: &ImageReference) -> Route<'_> {
+        if is_builtin(image) { Route::None } else { self.route(&image.domain).await }
+    }
+
+    fn remember(&self, image: &ImageReference, failure: Option<&Failure>) {
+        let mut failures = self.failures.lock().unwrap_or_else(PoisonError::into_inner);
+        failures.retain(|(name, _)| *name != image.to_string());
+        failures.truncate(REMEMBERED_FAILURES - 1);
+        if let Some(failure) = failure.filter(|_| !is_builtin(image)) {
+            failures.push_front((image.to_string(), failure.error.message.clone()));
+        }
     }
 
     fn pull_lock(&self, image: String) -> Arc<tokio::sync::Mutex<()>> {
@@ -52,45 +124,105 @@ impl Registries {
 }
 
 impl Engine {
+    fn remote(&self) -> Remote {
+        Remote { insecure: self.registries().insecure.clone(), host: self.runtime().host(), ..Remote::default() }
+    }
+
     /// Opens a repository after checking that its registry is reachable.
     async fn repository(&self, image: &ImageReference, login: Option<Login>) -> Result<Repository> {
-        let repository = self.server(&image.domain).await.map(|server| Repository::new(server, &image.path, login))?;
+        let repository = Repository::new(self.remote().origin(&image.domain).await?, &image.path, login);
         repository.reach().await.map_err(failed)?;
         Ok(repository)
     }
 
-    async fn server(&self, domain: &str) -> Result<Server> {
-        let (name, host) = (domain.to_owned(), self.runtime().host());
-        let insecure = self.registries().insecure.clone();
-        let trust = tokio::task::spawn_blocking(move || trust::of(&name, &insecure, host)).await;
-        let trust =
-            trust.map_err(|error| Error::new(Kind::Internal, format!("failed to read certificates: {error}")))??;
-        let proxies = Proxies::from_variables(|name| std::env::var(name).ok());
-        Ok(Server::new(domain, &trust).map_err(failed)?.through(proxies))
+    /// Returns whether the node itself connects to Docker Hub, which pushing to it requires.
+    pub fn reaches_docker_hub(&self) -> bool {
+        matches!(self.registries().outside, Outside::Direct)
     }
 
     /// Checks that a registry accepts the credentials.
     pub async fn try_login(&self, registry: &str, login: Login) -> Result<()> {
-        Repository::new(self.server(registry).await?, "", Some(login)).try_login().await.map_err(failed)
+        let unsupported =
+            || Error::new(Kind::Unsupported, "this engine has no registry access: login is not supported");
+        match self.registries().route(registry).await {
+            Route::Direct | Route::Either(_) => self.remote().try_login(registry, login).await,
+            Route::Gateway(gateway) => {
+                let request = Request::Login { registry: registry.to_owned(), login };
+                let response = gateway.ask(&request, &Progress::default()).await.ok_or_else(unsupported)?;
+                response.map(drop).map_err(|failure| failure.error)
+            }
+            Route::None => Err(unsupported()),
+        }
     }
 
     /// Fetches an image's manifest and supported platforms from its registry.
     pub async fn look_up(&self, image: &ImageReference, login: Option<Login>) -> Result<(Manifest, Vec<Platform>)> {
-        let repository = self.repository(image, login).await?;
-        let manifest = repository.manifest(wanted(image)).await.map_err(failed)?;
-        let platforms = match manifest.read().map_err(failed)? {
-            Document::Index(all) => all.into_iter().filter_map(|one| one.platform).collect(),
-            Document::Image { config, .. } => {
-                let config = repository.document(&config).await.map_err(failed)?;
-                let platform = serde_json::from_slice(&config);
-                vec![
-                    platform
-                        .map_err(|error| Error::new(Kind::Internal, format!("invalid image configuration: {error}")))?,
-                ]
-            }
+        let through = async |gateway: &Gateway| {
+            let request = Request::Describe { image: image.to_string(), login: login.clone() };
+            let response = gateway.ask(&request, &Progress::default()).await;
+            let description = Description::new(response.unwrap_or_else(|| Err(no_access(image)))?.0)?;
+            Ok::<_, Failure>((description.manifest.clone(), description.platforms()))
         };
-        Ok((manifest, platforms))
+        let found = match self.registries().route_to(image).await {
+            Route::Direct => {
+                return self.look_up_directly(image, login.as_ref()).await.map_err(|failure| failure.error);
+            }
+            Route::Either(gateway) => {
+                return match self.look_up_directly(image, login.as_ref()).await {
+                    Err(failure) if failure.is_unavailable => through(gateway).await.map_err(|_| failure.error),
+                    found => found.map_err(|failure| failure.error),
+                };
+            }
+            Route::Gateway(gateway) => through(gateway).await,
+            Route::None => Err(no_access(image)),
+        };
+        self.registries().remember(image, found.as_ref().err());
+        found.map_err(|Failure { error, is_unavailable }| match is_unavailable {
+            true => Error::new(Kind::Forbidden, error.message),
+            false => error,
+        })
     }
+
+    async fn look_up_directly(
+        &self,
+        image: &ImageReference,
+        login: Option<&Login>,
+    ) -> std::result::Result<(Manifest, Vec<Platform>), Failure> {
+        let refused = |error| Failure { error: failed(Clone::clone(&error)), ..Failure::of(error, image) };
+        let look_up = |repository: Repository| async move {
+            repository.reach().await.map_err(refused)?;
+            let manifest = repository.manifest(wanted(image)).await.map_err(refused)?;
+            let platforms = match manifest.read().map_err(failed)? {
+                Document::Index(all) => all.into_iter().filter_map(|one| one.platform).collect(),
+                Document::Image { config, .. } => {
+                    let config = repository.document(&config).await.map_err(refused)?;
+                    let invalid = |error| Error::new(Kind::Internal, format!("invalid image configuration: {error}"));
+                    vec![serde_json::from_slice(&config).map_err(invalid)?]
+                }
+            };
+            Ok((manifest, platforms))
+        };
+        self.remote().first(image, login, look_up).await
+    }
+
+    /// Explains why a service's tasks are unlikely to get this image: it isn't on this node, and its lookup has just
+    /// failed. Docker's clients look up the image before they create a service, but don't show the reason for a failure.
+    pub fn warning_for_image(&self, image: &str) -> Option<String> {
+        let name = ImageReference::tagged(image).ok()?.to_string();
+        let failures = self.registries().failures.lock().unwrap_or_else(PoisonError::into_inner);
+        let (_, reason) = failures.iter().find(|(failed, _)| *failed == name)?;
+        self.runtime().images().resolve(image).is_err().then(|| reason.clone())
+    }
+}
+
+/// Returns the error for an image that this node has no way to get.
+fn no_access(image: &ImageReference) -> Failure {
+    let why = format!(
+        "pull access denied for {}: this engine has no registry access, and {} is not on this node. Load an archive with docker load, or use an image listed by docker images",
+        image.familiar_name(),
+        image.familiar()
+    );
+    Failure { error: Error::new(Kind::NotFound, why), is_unavailable: true }
 }
 
 /// Returns the digest or tag to request for an image, defaulting to `latest`.
@@ -108,7 +240,7 @@ fn failed(error: registry_client::Error) -> Error {
 }
 
 /// Returns the first 12 digits of a digest, for display.
-fn short(digest: &str) -> String {
+pub fn short(digest: &str) -> String {
     digest.strip_prefix("sha256:").unwrap_or(digest).chars().take(12).collect()
 }
 

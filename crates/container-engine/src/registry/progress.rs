@@ -20,7 +20,8 @@ impl Progress {
         Self(Some(lines))
     }
 
-    pub(super) async fn line(&self, line: Value) {
+    /// Sends one message.
+    pub async fn line(&self, line: Value) {
         if let Some(lines) = &self.0 {
             // Sending fails if the client has disconnected. Ignore that error, because stopping the transfer isn't this
             // function's job.
@@ -28,18 +29,19 @@ impl Progress {
         }
     }
 
-    pub(super) async fn status(&self, status: String) {
+    /// Reports a status that isn't about one layer.
+    pub async fn status(&self, status: String) {
         self.line(json!({"status": status})).await;
     }
 
     /// Reports the status of one layer.
-    pub(super) async fn step(&self, id: &str, status: &str) {
+    pub async fn step(&self, id: &str, status: &str) {
         self.line(json!({"status": status, "progressDetail": {}, "id": id})).await;
     }
 
     /// Returns a callback that reports the bytes transferred for one layer. Updates are dropped if they arrive too
     /// quickly.
-    pub(super) fn bar(&self, id: &str, status: &'static str, total: u64) -> ProgressFn {
+    pub fn bar(&self, id: &str, status: &'static str, total: u64) -> ProgressFn {
         let (lines, id, last) = (self.0.clone(), id.to_owned(), Mutex::new(None::<Instant>));
         Arc::new(move |current| {
             let Some(lines) = &lines else { return };

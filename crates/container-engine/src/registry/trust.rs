@@ -35,10 +35,18 @@ const MAX_CERT_FILES: usize = 16;
 #[serde(default, rename_all = "kebab-case")]
 struct Settings {
     insecure_registries: Vec<String>,
+    registry_mirrors: Vec<String>,
 }
 
-/// Loads the trust settings for a registry. This function blocks.
-pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Result<Trust> {
+/// Loads the URLs of Docker Hub's mirrors. This function blocks.
+pub(super) fn mirrors(host: Option<Host>) -> Result<Vec<String>> {
+    let settings = on_host(host, || read(Path::new(SETTINGS)))?;
+    Ok(parse_settings(&settings.unwrap_or_default())?.registry_mirrors)
+}
+
+/// Loads the trust settings for a registry. `plain` is given if a URL has already chosen between HTTP and HTTPS. This
+/// function blocks.
+pub(super) fn of(registry: &str, insecure: &[String], plain: Option<bool>, host: Option<Host>) -> Result<Trust> {
     let bundle = std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()).map(PathBuf::from);
     let (registry_roots, machine, settings) = on_host(host, || {
         let machine = match &bundle {
@@ -50,7 +58,7 @@ pub(super) fn of(registry: &str, insecure: &[String], host: Option<Host>) -> Res
     let settings = parse_settings(&settings.unwrap_or_default())?;
     let insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
     // If `certs.d` has certificates for this registry, always use TLS.
-    let plain = registry_roots.is_none() && (Trust::by_name(registry).plain || insecure);
+    let plain = plain.unwrap_or(registry_roots.is_none() && (Trust::by_name(registry).plain || insecure));
     if let Some(path) = bundle.filter(|_| machine.is_none() && !plain) {
         let why = format!("cannot read the CA certificates in {}; correct or unset SSL_CERT_FILE", path.display());
         return Err(Error::new(Kind::Internal, why));

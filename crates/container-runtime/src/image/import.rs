@@ -33,15 +33,15 @@ pub struct ImageImport {
     dir: PathBuf,
     privilege: Privilege,
     limits: Limits,
-    layers: Vec<StagedLayer>,
-    images: Vec<(Image, Vec<String>)>,
+    pub(super) layers: Vec<StagedLayer>,
+    pub(super) images: Vec<(Image, Vec<String>)>,
 }
 
 /// A staged layer: its extracted files, and the headers and padding needed to reconstruct its archive.
-struct StagedLayer {
-    layer: Layer,
-    files: PathBuf,
-    framing: PathBuf,
+pub(super) struct StagedLayer {
+    pub layer: Layer,
+    pub files: PathBuf,
+    pub framing: PathBuf,
 }
 
 /// An image that has been loaded.
@@ -60,6 +60,11 @@ impl Drop for ImageImport {
 }
 
 impl ImageImport {
+    /// Creates an empty import whose staging directory is in `parent`.
+    pub(super) fn new(parent: &std::path::Path, privilege: Privilege, limits: Limits) -> Result<Self> {
+        Ok(Self { dir: tempdir(parent)?, privilege, limits, layers: Vec::new(), images: Vec::new() })
+    }
+
     /// Returns the staging directory, which callers may use for temporary files. It is removed when the import is
     /// dropped.
     pub fn dir(&self) -> &std::path::Path {
@@ -147,13 +152,7 @@ impl Store {
     /// Starts an import. No lock is held while images and layers are being staged, so a slow transfer doesn't block the
     /// store.
     pub fn begin_import(&self) -> Result<ImageImport> {
-        Ok(ImageImport {
-            dir: tempdir(&self.dir.join("tmp"))?,
-            privilege: self.privilege,
-            limits: self.limits.clone(),
-            layers: Vec::new(),
-            images: Vec::new(),
-        })
+        ImageImport::new(&self.dir.join("tmp"), self.privilege, self.limits.clone())
     }
 
     /// Deprecated alias for [`begin_import`](Self::begin_import).
@@ -209,6 +208,8 @@ impl Store {
             std::fs::rename(&new.framing, self.framing_path(&new.layer.dir)).context(what)?;
             let to = self.dir.join("layers").join(&new.layer.dir);
             if !to.exists() {
+                // This may be a link to a shared layer that has been deleted.
+                let _ = std::fs::remove_file(&to);
                 std::fs::rename(&new.files, &to).context(what)?;
             }
         }

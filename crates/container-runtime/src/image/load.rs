@@ -55,13 +55,14 @@ struct OciManifest {
     layers: Vec<Descriptor>,
 }
 
-/// Stages the images of an archive for import. Layers for which `known` returns `true` are not extracted.
+/// Stages the images of an archive for import, and returns the archive's files. Layers for which `known` returns `true`
+/// are not extracted.
 pub(super) fn read(
     archive: impl Read,
     import: &mut ImageImport,
     limits: &Limits,
     known: &dyn Fn(&str) -> bool,
-) -> Result<()> {
+) -> Result<Contents> {
     let blobs = import.dir().join("blobs");
     std::fs::create_dir(&blobs).context(|| format!("failed to create {}", blobs.display()))?;
     let contents = Contents::unpack(archive, &blobs, limits)?;
@@ -72,7 +73,8 @@ pub(super) fn read(
         loader.oci()
     } else {
         Err(Error::invalid("invalid archive: it has neither manifest.json (docker save) nor index.json (OCI layout)"))
-    }
+    }?;
+    Ok(loader.contents)
 }
 
 struct Loader<'a> {

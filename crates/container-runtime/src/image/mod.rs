@@ -9,6 +9,8 @@
 //!   archives/<24 hex>     the framing needed to reconstruct the layer's archive; see `framing`
 //!   tmp/                  imports in progress; cleared at startup
 //! ```
+//!
+//! A layer's two entries may be symlinks into a directory of [`SharedLayers`].
 
 mod archive;
 mod blobs;
@@ -22,6 +24,7 @@ mod load;
 mod platform;
 mod remove;
 mod save;
+mod shared;
 mod zstd;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -42,6 +45,7 @@ pub use load::ChannelReader;
 pub use platform::architecture;
 pub use remove::Removed;
 pub use save::Saving;
+pub use shared::{ArchivedImage, SharedLayers};
 
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
@@ -182,6 +186,13 @@ impl Store {
     /// Finds an image by name, digest, ID or unique ID prefix.
     pub fn resolve(&self, name: &str) -> Result<Arc<Image>> {
         find(&lock(&self.index), name)
+    }
+
+    /// Returns whether any of the image's [shared layers](SharedLayers) has been deleted. Pulling the image again
+    /// restores them.
+    pub fn has_lost_layers(&self, image: &Image) -> bool {
+        let mut paths = image.layers.iter().map(|layer| self.dir.join("layers").join(&layer.dir));
+        paths.any(|path| path.is_symlink() && !path.exists())
     }
 
     /// Like [`resolve`](Self::resolve), but also returns the image's names.

@@ -10,7 +10,7 @@ use image_reference::ImageReference;
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{Image, Store, find};
+use super::{Archive, ArchivedImage, Image, ImageConfig, Store, find};
 use crate::error::{Context, Error, Result};
 use crate::lock;
 
@@ -74,44 +74,61 @@ impl Saving<'_> {
     /// # Errors
     /// Fails if the output is closed or a layer has changed on disk. The archive is then truncated.
     pub fn write(&self, out: impl Write) -> Result<()> {
-        let mut archive = Writer { tar: tar::Builder::new(out), written: BTreeSet::new() };
-        let (mut manifests, mut old) = (Vec::new(), Vec::new());
-        for (image, names) in &self.images {
-            let config = archive.small("application/vnd.oci.image.config.v1+json", image.config_json.as_bytes())?;
-            let mut layers = Vec::new();
-            for diff_id in &image.config.diff_ids {
-                let layer = self.store.layer_archive(diff_id)?;
-                let descriptor = json!({"mediaType": "application/vnd.oci.image.layer.v1.tar", "digest": diff_id, "size": layer.length()});
-                archive.entry(&blob(diff_id), layer.length(), layer)?;
-                layers.push(descriptor);
-            }
-            let kind = "application/vnd.oci.image.manifest.v1+json";
-            let manifest = json!({"schemaVersion": 2, "mediaType": kind, "config": config, "layers": layers});
-            let descriptor = archive.small(kind, manifest.to_string().as_bytes())?;
-            let references: Vec<ImageReference> =
-                names.iter().map(|name| Ok(ImageReference::tagged(name)?)).collect::<Result<_>>()?;
-            for reference in &references {
-                let mut named = descriptor.clone();
-                named["annotations"] = json!({"io.containerd.image.name": reference.to_string(),
-                    "org.opencontainers.image.ref.name": reference.tag});
-                manifests.push(named);
-            }
-            if references.is_empty() {
-                manifests.push(descriptor);
-            }
-            let sources: BTreeMap<&String, &Value> = image.config.diff_ids.iter().zip(&layers).collect();
-            let tags: Option<Vec<String>> =
-                (!references.is_empty()).then(|| references.iter().map(ImageReference::familiar).collect());
-            old.push(json!({"Config": blob(text(&config, "digest")), "RepoTags": tags,
-                "Layers": layers.iter().map(|layer| blob(text(layer, "digest"))).collect::<Vec<_>>(), "LayerSources": sources}));
-        }
-        let kind = "application/vnd.oci.image.index.v1+json";
-        let index = json!({"schemaVersion": 2, "mediaType": kind, "manifests": manifests});
-        archive.file("index.json", index.to_string().as_bytes())?;
-        archive.file("manifest.json", Value::from(old).to_string().as_bytes())?;
-        archive.file("oci-layout", br#"{"imageLayoutVersion":"1.0.0"}"#)?;
-        archive.tar.into_inner().and_then(|mut out| out.flush()).context(writing)
+        let archived = |(image, names): &(Arc<Image>, BTreeSet<String>)| ArchivedImage {
+            config_json: image.config_json.clone(),
+            names: names.clone(),
+        };
+        let images: Vec<ArchivedImage> = self.images.iter().map(archived).collect();
+        write(out, &images, &|diff_id| self.store.layer_archive(diff_id), None)
     }
+}
+
+/// Writes an archive of images. `attachment` is the name and content of an additional file.
+pub(super) fn write(
+    out: impl Write,
+    images: &[ArchivedImage],
+    open_layer: &dyn Fn(&str) -> Result<Archive>,
+    attachment: Option<(&str, &[u8])>,
+) -> Result<()> {
+    let mut archive = Writer { tar: tar::Builder::new(out), written: BTreeSet::new() };
+    let (mut manifests, mut old) = (Vec::new(), Vec::new());
+    for ArchivedImage { config_json, names } in images {
+        let diff_ids = ImageConfig::parse(config_json.as_bytes())?.diff_ids;
+        let config = archive.small("application/vnd.oci.image.config.v1+json", config_json.as_bytes())?;
+        let mut layers = Vec::new();
+        for diff_id in &diff_ids {
+            let layer = open_layer(diff_id)?;
+            let descriptor = json!({"mediaType": "application/vnd.oci.image.layer.v1.tar", "digest": diff_id, "size": layer.length()});
+            archive.entry(&blob(diff_id), layer.length(), layer)?;
+            layers.push(descriptor);
+        }
+        let kind = "application/vnd.oci.image.manifest.v1+json";
+        let manifest = json!({"schemaVersion": 2, "mediaType": kind, "config": config, "layers": layers});
+        let descriptor = archive.small(kind, manifest.to_string().as_bytes())?;
+        let references: Vec<ImageReference> =
+            names.iter().map(|name| Ok(ImageReference::tagged(name)?)).collect::<Result<_>>()?;
+        for reference in &references {
+            let mut named = descriptor.clone();
+            named["annotations"] = json!({"io.containerd.image.name": reference.to_string(),
+                    "org.opencontainers.image.ref.name": reference.tag});
+            manifests.push(named);
+        }
+        if references.is_empty() {
+            manifests.push(descriptor);
+        }
+        let sources: BTreeMap<&String, &Value> = diff_ids.iter().zip(&layers).collect();
+        let tags: Option<Vec<String>> =
+            (!references.is_empty()).then(|| references.iter().map(ImageReference::familiar).collect());
+        old.push(json!({"Config": blob(text(&config, "digest")), "RepoTags": tags,
+                "Layers": layers.iter().map(|layer| blob(text(layer, "digest"))).collect::<Vec<_>>(), "LayerSources": sources}));
+    }
+    let kind = "application/vnd.oci.image.index.v1+json";
+    let index = json!({"schemaVersion": 2, "mediaType": kind, "manifests": manifests});
+    archive.file("index.json", index.to_string().as_bytes())?;
+    archive.file("manifest.json", Value::from(old).to_string().as_bytes())?;
+    archive.file("oci-layout", br#"{"imageLayoutVersion":"1.0.0"}"#)?;
+    attachment.map_or(Ok(()), |(name, content)| archive.file(name, content))?;
+    archive.tar.into_inner().and_then(|mut out| out.flush()).context(writing)
 }
 
 fn writing() -> String {

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::{STANDARD, URL_SAFE};
+use container_engine::registry::DOCKER_HUB;
 use container_engine::{BuildRequest, Naming};
 use docker_api::limits::MAX_IMAGE_ARCHIVE;
 use docker_api::query::{BuildImage, Commit, CreateImage};
@@ -50,7 +51,10 @@ fn logins(call: &Call) -> BTreeMap<String, Login> {
     let text = [URL_SAFE, STANDARD].iter().find_map(|alphabet| alphabet.decode(header).ok()).unwrap_or_default();
     let logins: BTreeMap<String, Value> = serde_json::from_slice(&text).unwrap_or_default();
     let login = |login: &Value| Login::from_header(&STANDARD.encode(login.to_string()));
-    logins.iter().filter_map(|(registry, auth)| Some((registry.clone(), login(auth)?))).collect()
+    // Docker's clients store Docker Hub's credentials under the URL of its first API.
+    let name =
+        |registry: &str| if registry == "https://index.docker.io/v1/" { DOCKER_HUB } else { registry }.to_owned();
+    logins.iter().filter_map(|(registry, auth)| Some((name(registry), login(auth)?))).collect()
 }
 
 /// `POST /commit`

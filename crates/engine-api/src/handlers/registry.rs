@@ -1,7 +1,4 @@
 //! Handlers that use registries: pull, push, login and manifest lookup (`GET /distribution`).
-//!
-//! An image name without a registry refers to Docker Hub, which nodes can't reach. A request for such an image fails
-//! immediately unless the node already has the image.
 
 use std::future::Future;
 
@@ -36,9 +33,6 @@ pub(crate) async fn pull(call: &Call) -> Result {
         tag => format!("{from_image}:{tag}"),
     };
     let reference: ImageReference = name.parse()?;
-    if reference.domain == DOCKER_HUB {
-        return pull_local(call, reference);
-    }
     let all = reference.tag.is_none() && reference.digest.is_none();
     let (engine, login, image) = (call.api.engine.clone(), login(call), reference.with_default_tag());
     stream_progress(async move |progress| match all {
@@ -48,19 +42,6 @@ pub(crate) async fn pull(call: &Call) -> Result {
     .await
 }
 
-/// Handles a pull from Docker Hub, which only succeeds if the node already has the image.
-fn pull_local(call: &Call, reference: ImageReference) -> Result {
-    let from_image = reference.familiar_name();
-    let familiar = reference.with_default_tag().familiar();
-    if call.api.engine.runtime().images().resolve(&familiar).is_err() {
-        return Err(ApiError::not_found(format!(
-            "pull access denied for {from_image}: this engine has no registry access, and {familiar} is not on this node. Load an archive with docker load, or use an image listed by docker images"
-        )));
-    }
-    let line = format!("{}\n", json!({"status": format!("Status: Image is up to date for {familiar}")}));
-    Ok(reply::stream("application/json", stream::once(std::future::ready(line.into()))))
-}
-
 /// `POST /images/{name}/push`
 pub(crate) async fn push(call: &Call, name: &str) -> Result {
     let PushImage { tag, platform } = call.query()?;
@@ -68,7 +49,7 @@ pub(crate) async fn push(call: &Call, name: &str) -> Result {
         return Err(ApiError::bad_request("choosing a platform on push is not supported by this engine"));
     }
     let image = ImageReference::tagged(&if tag.is_empty() { name.to_owned() } else { format!("{name}:{tag}") })?;
-    if image.domain == DOCKER_HUB {
+    if image.domain == DOCKER_HUB && !call.api.engine.reaches_docker_hub() {
         return Err(ApiError::unsupported("this engine has no registry access: push is not supported"));
     }
     let all = tag.is_empty() && !name.rsplit('/').next().unwrap_or_default().contains(':');
@@ -83,9 +64,7 @@ pub(crate) async fn log_in(mut call: Call) -> Result {
     let address = text("serveraddress");
     let server = address.split_once("://").map_or(address.as_str(), |(_, rest)| rest);
     let server = server.split('/').next().unwrap_or_default();
-    if matches!(server, "" | DOCKER_HUB | "index.docker.io") {
-        return Err(ApiError::unsupported("this engine has no registry access: login is not supported"));
-    }
+    let server = if matches!(server, "" | "registry-1.docker.io") { DOCKER_HUB } else { server };
     // Normalize the server name by the same rules as in image references.
     let server = ImageReference::tagged(&format!("{server}/x"))?.domain;
     let login = Login { user: text("username"), password: text("password") };
@@ -101,9 +80,6 @@ pub(crate) async fn log_in(mut call: Call) -> Result {
 /// `GET /distribution/{name}/json`
 pub(crate) async fn look_up(call: &Call, name: &str) -> Result {
     let image = ImageReference::tagged(name)?;
-    if image.domain == DOCKER_HUB {
-        return Err(ApiError::new(StatusCode::FORBIDDEN, "this engine has no registry access"));
-    }
     let (manifest, platforms) = call.api.engine.look_up(&image, login(call)).await?;
     let descriptor = json!({"mediaType": manifest.media_type, "digest": manifest.digest, "size": manifest.bytes.len()});
     Ok(reply::json(json!({"Descriptor": descriptor, "Platforms": platforms})))

@@ -111,18 +111,20 @@ pub(crate) async fn create(mut call: Call) -> Result {
     if let Some(login) = request_login(&call) {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
     }
-    let discarded = discarded_limits(&call, &spec);
+    let discarded = node_warnings(&call, &spec);
     let (id, mut warnings) = call.create(ControlRequest::CreateService(Box::new(spec))).await?;
     warnings.extend(discarded);
     Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id, "Warnings": warnings_json(warnings)})))
 }
 
-/// Returns warnings for resource limits that this node can't enforce. Each warning starts with `WARNING:`, because
-/// clients print service warnings unchanged. (For container warnings, clients add this prefix themselves.)
-fn discarded_limits(call: &Call, spec: &ServiceSpec) -> Vec<String> {
+/// Returns warnings for resource limits that this node can't enforce, and for an image that it can't get. Each warning
+/// starts with `WARNING:`, because clients print service warnings unchanged. (For container warnings, clients add this
+/// prefix themselves.)
+fn node_warnings(call: &Call, spec: &ServiceSpec) -> Vec<String> {
     let limits = spec.task.resources.as_ref().and_then(|resources| resources.limits.clone()).unwrap_or_default();
     let discarded = call.api.engine.discarded_limits(limits.memory_bytes > 0, limits.nano_cpus > 0, limits.pids > 0);
-    discarded.into_iter().map(|warning| format!("WARNING: {warning}")).collect()
+    let image = call.api.engine.warning_for_image(&spec.task.container.image);
+    discarded.into_iter().chain(image).map(|warning| format!("WARNING: {warning}")).collect()
 }
 
 fn warnings_json(warnings: Vec<String>) -> Value {
@@ -159,7 +161,7 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
     }
     // A rollback ignores the spec in the request.
-    let discarded = if rollback { Vec::new() } else { discarded_limits(&call, &spec) };
+    let discarded = if rollback { Vec::new() } else { node_warnings(&call, &spec) };
     call.control(ControlRequest::UpdateService { service: id.to_owned(), version, spec, rollback }).await?;
     Ok(reply::json(json!({"Warnings": warnings_json(discarded)})))
 }

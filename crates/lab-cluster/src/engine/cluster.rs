@@ -18,11 +18,12 @@ use super::local_docker;
 use super::saved_state::SavedState;
 use super::stopped::{self, BootDisks};
 use super::{
-    Cluster, ClusterSpec, Command, EngineError, ExecOptions, ExecResult, Fault, FaultState, Forwards, Lifetime,
-    NodePlan, Progress, Role,
+    Cluster, ClusterSpec, Command, EngineError, ExecOptions, ExecResult, Fault, FaultState, Forwards, ImageAccess,
+    ImageSource, Lifetime, NodePlan, Progress, Role,
 };
 use crate::background;
 use crate::machine;
+use lab_images::gateway;
 use lab_sandbox::disks::{self, DiskStore};
 use lab_sandbox::{
     Budget, NodeSpec, Running, Sandbox, SandboxError, SandboxSpec, SpawnSpec, Supervisor, Who, pipe, poll_timeout,
@@ -81,7 +82,7 @@ pub fn attach(name: &str) -> Result<Box<dyn Cluster>, EngineError> {
         return Err(EngineError::Booting { name: name.to_owned() });
     };
     let daemon = super::daemon_of(&record.engine)?;
-    Ok(Box::new(SandboxCluster { sandbox, record, daemon, forwarder: Mutex::new(None) }))
+    Ok(Box::new(SandboxCluster { sandbox, record, daemon, helpers: Mutex::default() }))
 }
 
 /// Shuts down a cluster by name, even if it is still booting.
@@ -135,11 +136,15 @@ pub fn boot(
         }
         (false, false) => BootDisks::default(),
     };
+    let wants_cache = daemon.uses_image_cache() && spec.images != ImageAccess::default();
+    // The lab works without a cache, and a pull then explains that there is no registry access.
+    let cache = wants_cache.then(lab_images::Cache::open).and_then(Result::ok);
     let booted = jiff::Timestamp::now();
     let wanted = SandboxSpec {
         name: spec.name.clone(),
         nodes: nodes.iter().map(|node| NodeSpec { name: node.name.clone(), address: node.address }).collect(),
         binds: spec.binds.clone(),
+        image_layers: cache.as_ref().map(lab_images::Cache::layers_dir),
         tools: layout.tools,
         data_at: layout.data_at,
         trusted: layout.trusted,
@@ -162,8 +167,11 @@ pub fn boot(
         },
         sandbox,
         daemon,
-        forwarder: Mutex::new(None),
+        helpers: Mutex::default(),
     };
+    if cache.is_some() {
+        cluster.serve_images(spec)?;
+    }
     let heartbeat = spec.heartbeat.unwrap_or(formation::HEARTBEAT);
     let from_snapshot = saved.as_mut().filter(|_| spec.snapshot.is_some());
     let powered_off = from_snapshot.map(|saved| saved.break_early(&cluster.sandbox)).transpose()?.unwrap_or_default();
@@ -211,8 +219,8 @@ struct SandboxCluster {
     sandbox: Sandbox,
     record: Record,
     daemon: Box<dyn Daemon>,
-    /// The port forwarder, if this process started it.
-    forwarder: Mutex<Option<Child>>,
+    /// The port forwarder and the image gateway, if this process started them.
+    helpers: Mutex<Vec<Child>>,
 }
 
 impl SandboxCluster {
@@ -270,9 +278,25 @@ impl SandboxCluster {
             command.env_clear().args(listen.map(|address| address.to_string())).spawn()
         };
         match start() {
-            Ok(child) => *self.forwarder.lock().unwrap_or_else(PoisonError::into_inner) = Some(child),
+            Ok(child) => self.helpers.lock().unwrap_or_else(PoisonError::into_inner).push(child),
             Err(error) => eprintln!("published ports will not be reachable from this machine: {error}"),
         }
+    }
+
+    /// Starts the image gateway. Its socket exists before the daemons start, because their tasks may pull at once.
+    fn serve_images(&self, spec: &ClusterSpec) -> Result<(), EngineError> {
+        let (disks, mut access) = (self.sandbox.disk_dir()?, spec.images.clone());
+        if spec.strict && access.source == ImageSource::Registries {
+            access.source = ImageSource::Cache;
+        }
+        let start = || {
+            let listener = gateway::listen(&self.sandbox, self.record.nodes.iter().map(|node| node.name.as_str()))?;
+            let mut command = background::command(gateway::MODE, self.sandbox.dir())?;
+            command.arg(&disks).arg(serde_json::to_string(&access)?).stdin(OwnedFd::from(listener)).spawn()
+        };
+        let child = start().map_err(|source| SandboxError::Io { what: "start the image gateway".into(), source })?;
+        self.helpers.lock().unwrap_or_else(PoisonError::into_inner).push(child);
+        Ok(())
     }
 
     fn finish_node(&self, node: &NodePlan, daemon: Option<daemon::Starting>) -> Result<(), EngineError> {
@@ -290,12 +314,11 @@ impl SandboxCluster {
         if dir.join(state::KEPT).exists() { SavedState::while_running(self).write(&dir) } else { Ok(()) }
     }
 
-    fn stop_forwarder(&self) {
-        if let Some(mut forwarder) = self.forwarder.lock().unwrap_or_else(PoisonError::into_inner).take() {
-            // The port forwarder exits by itself when the sandbox exits, so the main purpose here is to reap its
-            // process.
-            let _ = forwarder.kill();
-            let _ = forwarder.wait();
+    fn stop_helpers(&self) {
+        for mut helper in self.helpers.lock().unwrap_or_else(PoisonError::into_inner).drain(..) {
+            // A helper exits by itself when the sandbox exits, so the main purpose here is to reap its process.
+            let _ = helper.kill();
+            let _ = helper.wait();
         }
     }
 
@@ -475,7 +498,7 @@ impl Cluster for SandboxCluster {
         }
         SavedState::at_stop(self).write(&self.sandbox.disk_dir()?)?;
         self.sandbox.shutdown()?;
-        self.stop_forwarder();
+        self.stop_helpers();
         // If swarmlab 0.1.0 booted this lab, its disks are still in the runtime directory, so move them.
         stopped::move_to_persistent(&DiskStore::open()?);
         Ok(())
@@ -483,7 +506,7 @@ impl Cluster for SandboxCluster {
 
     fn shutdown(&self) -> Result<(), EngineError> {
         self.sandbox.destroy()?;
-        self.stop_forwarder();
+        self.stop_helpers();
         Ok(())
     }
 }

@@ -31,6 +31,11 @@ pub trait Daemon: Send + Sync {
         true
     }
 
+    /// Returns `true` if the daemon pulls outside images through the lab's [image gateway](lab_images::gateway).
+    fn uses_image_cache(&self) -> bool {
+        false
+    }
+
     /// Returns the command that saves a checkpoint of a node, or `None` if the daemon has no such command. The
     /// checkpoint is stored as [`node_daemon::CHECKPOINT`] in the daemon's data directory. If a node boots from a disk
     /// that contains a checkpoint, the node starts with its swarm tasks running.

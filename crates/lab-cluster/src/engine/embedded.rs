@@ -67,6 +67,8 @@ struct Config {
     /// The Raft election timeout in milliseconds, or `None` for Docker's default.
     #[serde(skip_serializing_if = "Option::is_none")]
     election_timeout_ms: Option<u128>,
+    /// How the daemon reaches registries outside the lab.
+    registries: lab_images::Outside,
     /// Labels and generic resources.
     #[serde(flatten)]
     settings: DaemonSettings,
@@ -81,6 +83,10 @@ impl Daemon for NodeDaemon {
     }
 
     fn keeps_disks(&self) -> bool {
+        *self == Self::Here
+    }
+
+    fn uses_image_cache(&self) -> bool {
         *self == Self::Here
     }
 
@@ -100,6 +106,7 @@ impl Daemon for NodeDaemon {
             // Nodes that run inside Docker containers get no parent cgroup, because a container can't create cgroups.
             cgroup_parent: (*self == Self::Here && lab_sandbox::state::privileged()).then(|| "/docker".to_owned()),
             election_timeout_ms: node.election_timeout.map(|time| time.as_millis()),
+            registries: lab_images::gateway::node_setting(super::LAB_NETWORK),
             settings: node.settings.clone(),
         };
         let config = serde_json::to_string_pretty(&config).map_err(|error| {

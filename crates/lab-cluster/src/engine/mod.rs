@@ -38,6 +38,7 @@ pub use embedded::Embedded;
 pub use node_shell::{NodeShell, resize};
 pub use stopped::{discard, halted, was_interrupted};
 
+pub use lab_images::{Access as ImageAccess, Source as ImageSource};
 pub use lab_sandbox::{Direction, DownNode, Fault, FaultState, Forward, Forwards, Port, Protocol, Running, riddle};
 
 /// How long a node may take to start responding on its socket.
@@ -103,6 +104,8 @@ pub struct ClusterSpec {
     /// Whether the cluster runs untrusted commands. Such a cluster gets tight resource limits and doesn't keep its
     /// disks. Its boot fails if the limits can't be enforced.
     pub strict: bool,
+    /// Where the nodes can get images. A strict cluster never downloads any.
+    pub images: ImageAccess,
 }
 
 impl ClusterSpec {
@@ -158,6 +161,9 @@ impl ClusterSpec {
         Ok(())
     }
 }
+
+/// The network that connects the nodes.
+pub const LAB_NETWORK: &str = "10.77.0.0/24";
 
 /// The maximum cluster size. More nodes would teach nothing new and would strain a single machine.
 pub const MAX_NODES: usize = 50;

@@ -17,7 +17,7 @@ use super::{ActiveLab, user_objects};
 use crate::consent::Consent;
 use crate::progress_file::{ProgressFile, cluster_name};
 use lab_cluster::background;
-use lab_cluster::engine::{self, ClusterSpec, Lifetime, Progress};
+use lab_cluster::engine::{self, ClusterSpec, ImageAccess, ImageSource, Lifetime, Progress};
 use lab_runner::error::CliError;
 use lab_runner::executor::convergence;
 use lab_runner::executor::{Event, Executor, RestoreError, StartError, boot, cluster_spec};
@@ -51,7 +51,11 @@ pub fn resume(active: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError
 fn spec(active: &ActiveLab, listen: Option<IpAddr>) -> Result<ClusterSpec, CliError> {
     let lab = &active.lab;
     let fixtures = active.content.fixtures(&lab.id, &ProgressFile::fixtures_dir(&lab.id)?)?;
-    Ok(ClusterSpec { listen, ..cluster_spec(lab, cluster_name(&lab.id), Lifetime::Detached, fixtures) })
+    Ok(ClusterSpec {
+        listen,
+        images: ImageAccess::to(ImageSource::Registries),
+        ..cluster_spec(lab, cluster_name(&lab.id), Lifetime::Detached, fixtures)
+    })
 }
 
 /// Boots the lab's cluster and starts the lab daemon.

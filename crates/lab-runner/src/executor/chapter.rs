@@ -10,7 +10,9 @@ use lab::report::{Report, StepReport};
 use lab::{Lab, Status, Step};
 
 use super::{Event, Executor, Listener, millis};
-use lab_cluster::engine::{Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, Lifetime};
+use lab_cluster::engine::{
+    Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, ImageAccess, ImageSource, Lifetime,
+};
 
 /// Options for running a chapter.
 #[derive(Debug, Default)]
@@ -43,6 +45,7 @@ pub fn cluster_spec(lab: &Lab, name: String, lifetime: Lifetime, fixtures: Optio
         resume: false,
         snapshot: None,
         strict: false,
+        images: ImageAccess::default(),
     }
 }
 
@@ -83,7 +86,11 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     };
     let lifetime = if options.keep.is_some() { Lifetime::Detached } else { Lifetime::Foreground };
     let name = options.keep.clone().unwrap_or_else(|| unique_name(lab));
-    let spec = ClusterSpec { listen: options.listen, ..cluster_spec(lab, name, lifetime, options.fixtures.clone()) };
+    let spec = ClusterSpec {
+        listen: options.listen,
+        images: ImageAccess::to(ImageSource::Cache),
+        ..cluster_spec(lab, name, lifetime, options.fixtures.clone())
+    };
     let cluster = match engine.check_name_conflicts(&names(&selected)).and_then(|()| boot(engine, &spec, listen)) {
         Ok(cluster) => cluster,
         Err(error) => {

@@ -13,6 +13,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use container_engine::single_user_note;
 use container_engine::{Engine, memory_bytes, open_local, processors};
 use container_runtime::{ContainerId, EventKind, HealthStatus, Host, Inspect, Options, State, Status};
 use futures_util::StreamExt;
@@ -283,7 +284,12 @@ impl TaskRunner for EngineTasks {
                     Some(EventKind::Health(HealthStatus::Unhealthy)) => RunnerEvent::Unhealthy,
                     Some(EventKind::Exited { code, oom }) => {
                         let inspect = runtime.resolve(&event.id).and_then(|id| runtime.inspect(&id));
-                        let message = inspect.ok().and_then(|container| container.state.error).unwrap_or_default();
+                        let explain = |container: Inspect| {
+                            let image = || runtime.images().resolve(&container.image_id).ok();
+                            let note = || single_user_note(&*image().filter(|_| *code == 1)?).map(str::to_owned);
+                            container.state.error.clone().or_else(note)
+                        };
+                        let message = inspect.ok().and_then(explain).unwrap_or_default();
                         RunnerEvent::Exited(Exit { code: *code, oom: *oom, message })
                     }
                     _ => continue,

@@ -1,0 +1,187 @@
+//! A directory of extracted layers that several image stores use without copying them.
+//!
+//! ```text
+//! <24 hex>/files/       the layer's files
+//! <24 hex>/framing      see `framing`
+//! <24 hex>/layer.json   the layer's diff ID and size
+//! ```
+//!
+//! A layer appears with a single rename and never changes, so any number of processes may add and read layers. Layers are
+//! extracted for overlayfs in a user namespace.
+
+use std::collections::BTreeSet;
+use std::fs::{self, File};
+use std::io::{Read, Write};
+use std::os::unix::fs::symlink;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::import::StagedLayer;
+use super::{Archive, ImageImport, Layer, Limits, check_digest, layer_dir, load, save};
+use crate::error::{Context, Error, Result};
+use crate::privilege::Privilege;
+
+const FILES: &str = "files";
+const FRAMING: &str = "framing";
+const RECORD: &str = "layer.json";
+/// The name of the file in an image archive that holds the caller's own data. Docker ignores it.
+const ATTACHMENT: &str = "swarmlab.json";
+
+/// A directory of extracted layers.
+#[derive(Debug, Clone)]
+pub struct SharedLayers {
+    dir: PathBuf,
+}
+
+/// An image in an archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchivedImage {
+    /// The image's configuration.
+    pub config_json: String,
+    /// The image's normalised `repository:tag` names.
+    pub names: BTreeSet<String>,
+}
+
+impl SharedLayers {
+    /// Opens the layers below `parent` whose files keep their owners, or those whose files all belong to root. The
+    /// latter are for user namespaces with a single user.
+    pub fn new(parent: &Path, keeps_owners: bool) -> Self {
+        Self { dir: parent.join(if keeps_owners { "owners" } else { "root" }) }
+    }
+
+    /// Opens the layers below `parent` that suit this process's user namespace.
+    pub fn for_this_process(parent: &Path) -> Self {
+        Self::new(parent, Self::keeps_owners())
+    }
+
+    /// Returns whether this process's user namespace has the user IDs that images use.
+    pub fn keeps_owners() -> bool {
+        Privilege::current().has_users()
+    }
+
+    /// Returns the directory of a layer, whether or not it exists.
+    ///
+    /// # Errors
+    /// Fails if `diff_id` isn't a `sha256:` digest.
+    pub fn path(&self, diff_id: &str) -> Result<PathBuf> {
+        Ok(self.dir.join(layer_dir(diff_id)?))
+    }
+
+    /// Returns the layer with this diff ID, if it is there.
+    pub fn get(&self, diff_id: &str) -> Option<Layer> {
+        read_record(&self.path(diff_id).ok()?).filter(|layer| layer.diff_id == diff_id)
+    }
+
+    /// Lists the layers.
+    pub fn list(&self) -> Vec<Layer> {
+        let entries = fs::read_dir(&self.dir).into_iter().flatten().flatten();
+        let layers = entries.filter_map(|entry| Some((read_record(&entry.path())?, entry.file_name())));
+        layers.filter(|(layer, name)| *name == *layer.dir).map(|(layer, _)| layer).collect()
+    }
+
+    /// Extracts a layer's archive, which may be compressed. `scratch` is a directory on the same file system.
+    ///
+    /// # Errors
+    /// Fails if the archive is invalid, exceeds the limits or has another diff ID, or if the disk is full.
+    pub fn add(&self, archive: impl Read, diff_id: &str, scratch: &Path, limits: &Limits) -> Result<()> {
+        let mut import = begin_import(scratch, limits)?;
+        let actual = import.layer(archive)?.diff_id;
+        if actual != diff_id {
+            return Err(Error::invalid(format!("its uncompressed digest is {actual}, expected {diff_id}")));
+        }
+        self.commit(&import)
+    }
+
+    /// Extracts the layers of a `docker save` or OCI archive. Returns its images, and the attachment that
+    /// [`save`](Self::save) put in it.
+    ///
+    /// # Errors
+    /// As for [`Store::load`](super::Store::load).
+    pub fn load(
+        &self,
+        archive: impl Read,
+        scratch: &Path,
+        limits: &Limits,
+    ) -> Result<(Vec<ArchivedImage>, Option<Vec<u8>>)> {
+        let mut import = begin_import(scratch, limits)?;
+        let contents = load::read(archive, &mut import, limits, &|diff_id| self.get(diff_id).is_some())?;
+        let attachment = contents.has(ATTACHMENT).then(|| contents.json(ATTACHMENT)).transpose()?;
+        self.commit(&import)?;
+        let images = std::mem::take(&mut import.images).into_iter();
+        let archived = |(image, names): (super::Image, Vec<String>)| ArchivedImage {
+            config_json: image.config_json,
+            names: names.into_iter().collect(),
+        };
+        Ok((images.map(archived).collect(), attachment))
+    }
+
+    /// Writes an archive that `docker load` accepts, with `attachment` as an additional file.
+    ///
+    /// # Errors
+    /// Fails if a layer is missing or has changed on disk, or if `out` fails.
+    pub fn save(&self, images: &[ArchivedImage], attachment: &[u8], out: impl Write) -> Result<()> {
+        save::write(out, images, &|diff_id| self.archive(diff_id), Some((ATTACHMENT, attachment)))
+    }
+
+    /// Reconstructs a layer's uncompressed archive, as [`Store::layer_archive`](super::Store::layer_archive) does.
+    ///
+    /// # Errors
+    /// Fails if the layer isn't there.
+    pub fn archive(&self, diff_id: &str) -> Result<Archive> {
+        let (dir, what) = (self.path(diff_id)?, || format!("failed to read layer {diff_id}"));
+        let files = File::open(dir.join(FILES)).context(what)?;
+        Archive::open(&dir.join(FRAMING), files.into(), Some(check_digest(diff_id)?)).context(what)
+    }
+
+    fn commit(&self, import: &ImageImport) -> Result<()> {
+        for StagedLayer { layer, files, framing } in &import.layers {
+            let (staged, to) = (import.dir().join(&layer.dir), self.dir.join(&layer.dir));
+            let store = || {
+                fs::create_dir(&staged)?;
+                fs::rename(files, staged.join(FILES))?;
+                fs::rename(framing, staged.join(FRAMING))?;
+                fs::write(staged.join(RECORD), serde_json::to_vec(layer)?)?;
+                fs::create_dir_all(&self.dir)?;
+                if to.exists() && self.get(&layer.diff_id).is_none() {
+                    fs::rename(&to, staged.with_extension("damaged"))?;
+                }
+                fs::rename(&staged, &to)
+            };
+            // Another process may have added the same layer in the meantime.
+            if self.get(&layer.diff_id).is_none()
+                && let Err(error) = store()
+                && self.get(&layer.diff_id).is_none()
+            {
+                return Err(error).context(|| format!("failed to store layer {}", layer.diff_id));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl ImageImport {
+    /// Stages links to a shared layer instead of a copy. Returns `false` if `shared` doesn't have the layer.
+    ///
+    /// # Errors
+    /// Fails if the links can't be created.
+    pub fn link(&mut self, shared: &SharedLayers, diff_id: &str) -> Result<bool> {
+        let Some(layer) = shared.get(diff_id) else { return Ok(false) };
+        let target = shared.path(diff_id)?;
+        let [files, framing] = [FILES, FRAMING].map(|name| self.dir().join(format!("{}.{name}", layer.dir)));
+        symlink(target.join(FILES), &files)
+            .and_then(|()| symlink(target.join(FRAMING), &framing))
+            .context(|| format!("failed to link to layer {diff_id}"))?;
+        self.layers.push(StagedLayer { layer, files, framing });
+        Ok(true)
+    }
+}
+
+fn begin_import(scratch: &Path, limits: &Limits) -> Result<ImageImport> {
+    let privilege = if SharedLayers::keeps_owners() { Privilege::Namespace } else { Privilege::Alone };
+    ImageImport::new(scratch, privilege, limits.clone())
+}
+
+fn read_record(dir: &Path) -> Option<Layer> {
+    serde_json::from_slice(&fs::read(dir.join(RECORD)).ok()?).ok()
+}

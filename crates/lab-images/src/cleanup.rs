@@ -1,0 +1,186 @@
+//! Removes images from the cache, on request or to stay within its size limit.
+//!
+//! A layer stays while an image in the index has it, a node of any lab links to it, or a pull holds its lock.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use container_runtime::{Error, Kind, Result};
+use image_reference::ImageReference;
+
+use crate::cache::{Cache, not_cached};
+use crate::index::{Entry, Index};
+use crate::lock::Locks;
+use crate::settings::Settings;
+use crate::{io_error, now};
+
+/// The lock that `load` shares while its layers aren't in the index yet.
+pub(crate) const LOADING: &str = "loading";
+/// How long the documents of an image are kept if it was looked up but not pulled.
+const UNPULLED_LIFETIME: Duration = Duration::from_secs(24 * 3600);
+
+/// The result of a cleanup, in bytes of extracted files.
+#[derive(Debug, Default, Clone, Copy)]
+pub struct Freed {
+    /// What was deleted.
+    pub deleted: u64,
+    /// What belongs to no cached image, but was kept because a lab uses it.
+    pub in_use: u64,
+}
+
+impl Cache {
+    /// Removes names, and the images that have no other name.
+    ///
+    /// # Errors
+    /// Fails without a change if one of the names isn't cached.
+    pub fn remove(&self, images: &[ImageReference]) -> Result<Freed> {
+        self.edit(|index| {
+            if let Some(missing) = images.iter().find(|image| index.find(image).is_none()) {
+                return Err(not_cached(missing));
+            }
+            images.iter().for_each(|image| _ = index.remove_name(image));
+            Ok(())
+        })?;
+        self.sweep()
+    }
+
+    /// Removes the images that no lab uses: those without a tag or, with `all`, every one. With `all`, a damaged index is
+    /// replaced.
+    ///
+    /// # Errors
+    /// Fails if files can't be deleted.
+    pub fn prune(&self, all: bool) -> Result<Freed> {
+        if all && self.index().is_err() {
+            let path = self.dir.join("index.json");
+            fs::remove_file(&path).map_err(io_error("remove", &path))?;
+        }
+        let linked = self.linked_layers();
+        self.edit(|index| {
+            let is_wanted = |key: &String| !all && index.tags_of(key).next().is_some();
+            let unused = index.images.iter().filter(|(key, entry)| !is_wanted(key) && !is_linked(entry, &linked));
+            let keys: Vec<String> = unused.map(|(key, _)| key.clone()).collect();
+            keys.iter().for_each(|key| index.remove_image(key));
+            Ok(())
+        })?;
+        self.sweep()
+    }
+
+    /// Returns the total size of the extracted layers and its limit, in bytes.
+    ///
+    /// # Errors
+    /// Fails if the settings are invalid.
+    pub fn usage(&self) -> Result<(u64, u64)> {
+        Ok((self.size(), Settings::read()?.max_size()))
+    }
+
+    fn size(&self) -> u64 {
+        self.all_layers().iter().flat_map(|layers| layers.list()).map(|layer| layer.size).sum()
+    }
+
+    /// Evicts the least recently used images until the layers fit within `limit` bytes. The caller must hold the locks of
+    /// the layers that it has just added.
+    pub(crate) fn make_room(&self, limit: u64) -> Result<()> {
+        self.sweep()?;
+        while self.size() > limit {
+            let linked = self.linked_layers();
+            let evicted = self.edit(|index| {
+                let unused = index.images.iter().filter(|(_, entry)| !entry.loaded && !is_linked(entry, &linked));
+                let oldest = unused.min_by_key(|(_, entry)| entry.last_used).map(|(key, _)| key.clone());
+                Ok(oldest.map(|key| index.remove_image(&key)).is_some())
+            })?;
+            if !evicted {
+                return Err(too_large(limit));
+            }
+            self.sweep()?;
+        }
+        Ok(())
+    }
+
+    /// Deletes the files that nothing refers to.
+    pub(crate) fn sweep(&self) -> Result<Freed> {
+        let locks = Locks::new(&self.dir)?;
+        let mut freed = Freed::default();
+        for dir in entries(&self.dir.join("tmp")).filter(|dir| locks.try_take(&file_name(dir))) {
+            lab_sandbox::state::remove(&dir).map_err(io_error("remove", &dir))?;
+        }
+        if !locks.try_take(LOADING) {
+            return Ok(freed);
+        }
+        // The locks come first: whoever holds one adds its layer to the index or to a node before releasing it.
+        let unreferenced =
+            |index: &Index, diff_id: &String| !index.images.values().any(|entry| entry.layers.contains(diff_id));
+        let (index, mut candidates) = (self.index()?, Vec::new());
+        for layers in self.all_layers() {
+            for layer in layers.list() {
+                if unreferenced(&index, &layer.diff_id) && locks.try_take(&layer.diff_id) {
+                    candidates.push((layers.path(&layer.diff_id)?, layer));
+                }
+            }
+        }
+        let (index, linked, trash) = (self.index()?, self.linked_layers(), self.scratch()?);
+        for (number, (path, layer)) in candidates.iter().enumerate() {
+            if linked.contains(&layer.dir) {
+                freed.in_use += layer.size;
+            } else if unreferenced(&index, &layer.diff_id) {
+                fs::rename(path, trash.path.join(number.to_string())).map_err(io_error("remove", path))?;
+                freed.deleted += layer.size;
+            }
+        }
+        drop(locks);
+        self.forget_unpulled(&index)?;
+        Ok(freed)
+    }
+
+    fn forget_unpulled(&self, index: &Index) -> Result<()> {
+        for path in entries(&self.dir.join("manifests")) {
+            let age = path.metadata().and_then(|file| file.modified()).ok().and_then(|time| time.elapsed().ok());
+            if age > Some(UNPULLED_LIFETIME) && !index.images.keys().any(|key| key.ends_with(&file_name(&path))) {
+                let _ = fs::remove_file(path);
+            }
+        }
+        self.edit(|index| {
+            index.answers.retain(|_, (_, time)| now().abs_diff(*time) < UNPULLED_LIFETIME.as_secs());
+            Ok(())
+        })
+    }
+
+    /// Returns the directory names of the layers that nodes link to, in running and in stopped labs.
+    fn linked_layers(&self) -> BTreeSet<String> {
+        let mut linked = BTreeSet::new();
+        for lab in entries(&self.dir.join("labs")) {
+            if !lab.exists() {
+                let _ = fs::remove_file(&lab);
+            }
+            let layers = entries(&lab.join("nodes")).flat_map(|node| entries(&node.join("data/images/layers")));
+            linked.extend(layers.filter(|layer| layer.is_symlink()).map(|layer| file_name(&layer)));
+        }
+        linked
+    }
+}
+
+/// Returns the error for an image that doesn't fit within the cache's limit.
+pub(crate) fn too_large(limit: u64) -> Error {
+    let why = format!(
+        "the image doesn't fit in the image cache, which is limited to {} MB: remove images with `swarmlab image rm`, or \
+         raise `max_size` in {}",
+        limit / 1_000_000,
+        Settings::path().display()
+    );
+    Error::new(Kind::InvalidArgument, why)
+}
+
+/// Returns whether nodes link to all of an image's layers.
+fn is_linked(entry: &Entry, linked: &BTreeSet<String>) -> bool {
+    let is_linked = |diff_id: &String| linked.iter().any(|dir| diff_id.trim_start_matches("sha256:").starts_with(dir));
+    !entry.layers.is_empty() && entry.layers.iter().all(is_linked)
+}
+
+fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    fs::read_dir(dir).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+fn file_name(path: &Path) -> String {
+    path.file_name().unwrap_or_default().to_string_lossy().into_owned()
+}

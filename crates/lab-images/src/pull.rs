@@ -1,0 +1,367 @@
+//! Decides whether a name is served from the cache or from its registry, and downloads what is missing.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::process::Stdio;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::{Duration, Instant};
+
+use container_engine::registry::{Description, Failure, Progress, Remote, blocking, is_builtin, read_platform, short};
+use container_runtime::{Error, Kind};
+use futures_util::{StreamExt, TryStreamExt, stream};
+use image_reference::ImageReference;
+use registry_client::{Descriptor, Login, Repository};
+use serde::{Deserialize, Serialize};
+
+use crate::cache::Cache;
+use crate::cleanup::too_large;
+use crate::helper::Job;
+use crate::lock::Locks;
+use crate::settings::Settings;
+use crate::{io_error, now};
+
+type Result<T> = std::result::Result<T, Failure>;
+
+/// How many layers of an image are downloaded at once, as in Docker.
+const PARALLEL_LAYERS: usize = 3;
+/// How long to wait for a registry to confirm the tag of an image that is already cached.
+const REVALIDATION_TIMEOUT: Duration = Duration::from_secs(3);
+/// How long a registry that was slow to fail is left alone, so that a network that drops packets delays only one task.
+const OUTAGE: Duration = Duration::from_secs(60);
+
+/// Where a lab's nodes can get images.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Access {
+    /// Which images they can get.
+    pub source: Source,
+    /// Names of the form `NAME[:TAG]@DIGEST`. In this lab, each tag means that digest.
+    pub pinned: Vec<String>,
+}
+
+/// Which images a lab's nodes can get.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Source {
+    /// Only the pinned images, from the cache. A result then doesn't depend on what else the user has pulled.
+    #[default]
+    Pinned,
+    /// Any image in the cache.
+    Cache,
+    /// Any image in the cache or in a registry that the settings allow.
+    Registries,
+}
+
+impl Access {
+    /// Returns the access to a source, without pinned images.
+    pub fn to(source: Source) -> Self {
+        Self { source, pinned: Vec::new() }
+    }
+
+    /// Returns the name with the digest that it is pinned to, if it is pinned.
+    fn pin(&self, image: &ImageReference) -> Option<ImageReference> {
+        let pins = self.pinned.iter().filter_map(|pin| pin.parse::<ImageReference>().ok());
+        pins.filter(|pin| pin.repository() == image.repository()).find(|pin| match &image.digest {
+            Some(_) => pin.digest == image.digest,
+            None => pin.tag.as_deref().unwrap_or("latest") == image.tag.as_deref().unwrap_or("latest"),
+        })
+    }
+}
+
+/// Pulls images into the cache, for a lab's nodes or for the user.
+pub struct Puller {
+    pub(crate) cache: Cache,
+    /// The lab's access, or `None` for the user, who may use any registry.
+    access: Option<Access>,
+    /// The time and reason of each registry's last slow failure.
+    outages: Mutex<BTreeMap<String, (Instant, String)>>,
+}
+
+/// An image in the cache. Its layers stay there at least as long as this value exists.
+pub struct Pulled {
+    /// The image's documents.
+    pub description: Description,
+    /// Whether any layer had to be downloaded.
+    pub downloaded: bool,
+    _lease: Arc<Locks>,
+}
+
+impl Puller {
+    /// Creates a puller for the user's own commands. It always asks the registry, and reports a failure to do so.
+    pub fn for_user(cache: Cache) -> Self {
+        Self { cache, access: None, outages: Mutex::default() }
+    }
+
+    /// Creates a puller for a lab's nodes.
+    pub fn for_lab(cache: Cache, access: Access) -> Self {
+        Self { access: Some(access), ..Self::for_user(cache) }
+    }
+
+    /// Returns how to reach a registry, or the reason not to.
+    pub(crate) fn remote(&self, registry: &str) -> Result<Remote> {
+        let settings = Settings::read()?;
+        let remote = match &self.access {
+            None => Ok(settings.remote()),
+            Some(Access { source: Source::Registries, .. }) => settings.remote_for_node(registry).ok_or_else(|| {
+                format!(
+                    "labs may pull from {registry} only if it is in the list `allow` in {}",
+                    Settings::path().display()
+                )
+            }),
+            Some(_) => Err("this lab is offline and never downloads images".into()),
+        };
+        let outages = self.outages.lock().unwrap_or_else(PoisonError::into_inner);
+        let outage = outages.get(registry).filter(|(since, _)| since.elapsed() < OUTAGE).map(|(_, why)| why.clone());
+        let offline = settings.offline().map(|setting| format!("swarmlab is offline because {setting}"));
+        remote.and_then(|remote| offline.or(outage).map_or(Ok(remote), Err)).map_err(unavailable)
+    }
+
+    fn pin(&self, image: &ImageReference) -> Result<ImageReference> {
+        if is_builtin(image) {
+            let why = format!("{}: names under swarmlab/ are reserved for the built-in images", image.familiar());
+            return Err(Error::new(Kind::NotFound, why).into());
+        }
+        match self.access.as_ref().map(|access| (access.pin(image), access.source)) {
+            Some((Some(pinned), _)) => Ok(pinned),
+            Some((None, Source::Pinned)) => {
+                Err(unavailable(format!("{} isn't one of the images that the assignment lists", image.familiar())))
+            }
+            _ => Ok(image.clone()),
+        }
+    }
+
+    /// Returns an image's documents, without downloading its layers.
+    ///
+    /// # Errors
+    /// Fails if neither the cache nor the registry has the image.
+    pub async fn describe(&self, image: &ImageReference, login: Option<&Login>) -> Result<Description> {
+        let image = self.pin(image)?;
+        self.resolve(&image, login).await.map_err(|failure| self.advise(&image, failure))
+    }
+
+    /// Returns the documents of a cached image, without contacting its registry.
+    pub(crate) fn cached(&self, image: &ImageReference) -> Result<Option<Description>> {
+        Ok(self.cache.index()?.find(&self.pin(image)?).and_then(|(digest, _)| self.cache.description(digest)))
+    }
+
+    async fn resolve(&self, image: &ImageReference, login: Option<&Login>) -> Result<Description> {
+        // Nodes ask at the same moment, and all but the first can use its answer.
+        let _turn = self.lock(image.to_string()).await?;
+        let (index, for_node) = (self.cache.index()?, self.access.is_some());
+        let found = index.find(image);
+        let cached = found.and_then(|(digest, _)| self.cache.description(digest));
+        let settled = match (&image.digest, found) {
+            (Some(_), _) => cached.clone(),
+            (None, Some((_, entry))) if entry.loaded && for_node => cached.clone(),
+            _ => None,
+        };
+        if let Some(description) = settled {
+            return Ok(description);
+        }
+        let ask = async {
+            let remote = self.remote(&image.domain)?;
+            let known = image.digest.as_deref().or(index.recent_answer(image, now()).filter(|_| for_node));
+            match known.and_then(|digest| self.cache.description(digest)) {
+                Some(description) => Ok(description),
+                None => self.ask_registry(&remote, image, login, cached.is_some() && for_node).await,
+            }
+        };
+        match (ask.await, cached.clone()) {
+            // A node without credentials may use a private image that the user has put in the cache.
+            (Err(failure), Some(cached)) if for_node && (failure.is_unavailable || login.is_none()) => Ok(cached),
+            (answer, _) => answer,
+        }
+    }
+
+    async fn ask_registry(
+        &self,
+        remote: &Remote,
+        image: &ImageReference,
+        login: Option<&Login>,
+        has_fallback: bool,
+    ) -> Result<Description> {
+        let platform = &read_platform("")?;
+        let ask = |repository: Repository| async move {
+            // Only a request for the manifest itself counts toward Docker Hub's limit.
+            if let Some(tag) = image.tag.as_ref().filter(|_| image.digest.is_none()) {
+                match repository.digest_of(tag).await.map_err(|error| Failure::of(error, image)) {
+                    Err(failure) if failure.is_unavailable => return Err(failure),
+                    Ok(Some(digest)) => {
+                        if let Some(known) = self.cache.description(&digest) {
+                            return Ok(known);
+                        }
+                    }
+                    // A response to HEAD has no body, so the next request gets the better error message.
+                    _ => {}
+                }
+            }
+            let description = Description::fetch(&repository, image, platform).await?;
+            description.check(image, platform)?;
+            self.cache.store_description(&description)?;
+            Ok(description)
+        };
+        let (began, limit) = (Instant::now(), if has_fallback { REVALIDATION_TIMEOUT } else { Duration::MAX });
+        let answer = tokio::time::timeout(limit, remote.first(image, login, ask)).await;
+        // The timeout is no reason to give up on the registry: it may only be slow, and other images need it.
+        let Ok(answer) = answer else { return self.keep_cached_tag(image) };
+        match &answer {
+            Ok(description) if image.digest.is_none() => self.cache.edit(|index| {
+                index.answered(image, &description.manifest.digest, now());
+                Ok(())
+            })?,
+            Err(failure) if failure.is_unavailable && began.elapsed() > REVALIDATION_TIMEOUT => {
+                let outage = (Instant::now(), failure.error.message.clone());
+                self.outages.lock().unwrap_or_else(PoisonError::into_inner).insert(image.domain.clone(), outage);
+            }
+            _ => {}
+        }
+        answer
+    }
+
+    /// Treats the cached image as the registry's answer, so that the nodes in the queue don't each wait for the registry.
+    fn keep_cached_tag(&self, image: &ImageReference) -> Result<Description> {
+        let description = self.cached(image)?.ok_or_else(|| unavailable("the registry isn't responding".into()))?;
+        self.cache.edit(|index| {
+            index.answered(image, &description.manifest.digest, now());
+            Ok(())
+        })?;
+        Ok(description)
+    }
+
+    /// Puts an image in the cache. Dropping the future cancels the downloads.
+    ///
+    /// # Errors
+    /// After a failure, the cache has no new name.
+    pub async fn pull(&self, image: &ImageReference, login: Option<&Login>, progress: &Progress) -> Result<Pulled> {
+        let pinned = self.pin(image)?;
+        let pull = async {
+            let description = self.resolve(&pinned, login).await?;
+            description.check(image, &read_platform("")?)?;
+            progress.pulling(image).await;
+            let lease = Arc::new(Locks::new(&self.cache.dir)?);
+            let (held, layers) = (lease.clone(), description.layers.clone());
+            blocking(move || layers.iter().try_for_each(|(_, diff_id)| held.share(diff_id))).await?;
+            let downloaded = self.fetch_layers(&pinned, login, &description, progress).await?;
+            self.cache.add(&pinned, &description, false)?;
+            Ok(Pulled { description, downloaded, _lease: lease })
+        };
+        pull.await.map_err(|failure: Failure| {
+            // The layers of a broken download are kept for the next attempt.
+            if !failure.is_unavailable {
+                let _ = self.cache.sweep();
+            }
+            self.advise(&pinned, failure)
+        })
+    }
+
+    /// Downloads and extracts the layers that the cache lacks. Returns `false` if there were none.
+    async fn fetch_layers(
+        &self,
+        image: &ImageReference,
+        login: Option<&Login>,
+        description: &Description,
+        progress: &Progress,
+    ) -> Result<bool> {
+        let (layers, mut seen, mut missing) = (self.cache.layers()?, BTreeSet::new(), Vec::new());
+        for layer @ (blob, diff_id) in description.layers.iter().filter(|(_, diff_id)| seen.insert(diff_id)) {
+            self.cache.restore_owners(diff_id)?;
+            let exists = layers.get(diff_id).is_some();
+            progress.step(&short(&blob.digest), if exists { "Already exists" } else { "Pulling fs layer" }).await;
+            missing.extend((!exists).then_some(layer));
+        }
+        if missing.is_empty() {
+            return Ok(false);
+        }
+        let limit = Settings::read()?.max_size();
+        if description.download_size() > limit {
+            return Err(too_large(limit).into());
+        }
+        let missing = &missing;
+        let fetch_all = |repository: Repository| async move {
+            let fetches = missing.iter().map(|layer| self.fetch_layer(&repository, image, layer, limit, progress));
+            stream::iter(fetches).buffer_unordered(PARALLEL_LAYERS).try_collect::<()>().await
+        };
+        self.remote(&image.domain)?.first(image, login, fetch_all).await?;
+        self.cache.make_room(limit)?;
+        Ok(true)
+    }
+
+    async fn fetch_layer(
+        &self,
+        repository: &Repository,
+        image: &ImageReference,
+        (blob, diff_id): &(Descriptor, String),
+        max_bytes: u64,
+        progress: &Progress,
+    ) -> Result<()> {
+        let (name, mut turn) = (short(&blob.digest), Locks::new(&self.cache.dir)?);
+        if !turn.try_take(&format!("download {diff_id}")) {
+            progress.step(&name, "Waiting").await;
+            turn = self.lock(format!("download {diff_id}")).await?;
+        }
+        if self.cache.layers()?.get(diff_id).is_none() {
+            let scratch = self.cache.scratch()?;
+            let (path, bar) = (scratch.path.join("blob"), progress.bar(&name, "Downloading", blob.size));
+            repository.blob(blob, &path, &bar).await.map_err(|error| Failure::of(error, image))?;
+            progress.step(&name, "Extracting").await;
+            let (layers, diff_id) = (self.cache.layers_dir(), diff_id.clone());
+            let extracted = blocking(move || {
+                let input = File::open(&path).map_err(io_error("read", &path))?;
+                let job = Job::Extract { layers, scratch: scratch.path.clone(), diff_id, max_bytes };
+                let result = job.run(input.into(), Stdio::null());
+                drop((turn, scratch));
+                result
+            });
+            let explain =
+                |error: Error| Error::new(error.kind, format!("failed to extract layer {}: {error}", blob.digest));
+            extracted.await.map_err(explain)?;
+        }
+        progress.step(&name, "Pull complete").await;
+        Ok(())
+    }
+
+    async fn lock(&self, name: String) -> Result<Locks> {
+        let locks = Locks::new(&self.cache.dir)?;
+        Ok(blocking(move || locks.take(&name).map(|()| locks)).await?)
+    }
+
+    /// Adds what the user can do about a failure.
+    fn advise(&self, image: &ImageReference, mut failure: Failure) -> Failure {
+        let (name, why) = (image.familiar(), failure.error.message.clone());
+        if why.contains("No space left on device") || why.contains("quota exceeded") {
+            let dir = self.cache.dir.display();
+            failure.error.message =
+                format!("{why}. Free some space for {dir}, for example with `swarmlab image prune --all`");
+        } else if failure.is_unavailable {
+            let pull = if self.access.is_some() {
+                format!("run `swarmlab image pull {name}` outside the lab")
+            } else {
+                "try again".into()
+            };
+            failure.error.message = format!(
+                "{name} can't be downloaded: {why}. When you are online, {pull}. If you are offline, get the image as a file \
+                 and run `swarmlab image load FILE`"
+            );
+        }
+        failure
+    }
+}
+
+impl Cache {
+    /// Extracts a layer again if the user has gained subordinate IDs since it was cached.
+    pub(crate) fn restore_owners(&self, diff_id: &str) -> container_runtime::Result<()> {
+        let [_, without_owners] = self.all_layers();
+        if without_owners.get(diff_id).is_some() && self.layers()?.get(diff_id).is_none() {
+            let scratch = self.scratch()?;
+            let job = Job::RestoreOwners {
+                layers: self.layers_dir(),
+                scratch: scratch.path.clone(),
+                diff_id: diff_id.into(),
+            };
+            job.run(Stdio::null(), Stdio::null())?;
+        }
+        Ok(())
+    }
+}
+
+fn unavailable(why: String) -> Failure {
+    Failure { error: Error::new(Kind::NotFound, why), is_unavailable: true }
+}

@@ -1,0 +1,334 @@
+//! Tests pulling outside images into labs through the user's image cache, and `swarmlab image`.
+#![allow(clippy::unwrap_used)]
+#![cfg(target_arch = "x86_64")]
+
+use std::fs;
+use std::net::TcpListener;
+use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::process::Command;
+
+use crate::image::{archive, layer, program, sha256};
+use crate::support::{Cluster, CommandResult, Fault, Hub, User, users};
+
+/// Machine code that calls `pause()` in a loop.
+const WAIT: [u8; 12] = [0xb8, 34, 0, 0, 0, 0x0f, 0x05, 0xeb, 0xf7, 0x90, 0x90, 0x90];
+/// Machine code for `exit(1)`.
+const FAIL: [u8; 12] = [0xb8, 60, 0, 0, 0, 0xbf, 1, 0, 0, 0, 0x0f, 0x05];
+
+/// A user with an empty image cache, for whom `hub` is Docker Hub. The cluster isn't running yet.
+struct Machine {
+    c: Cluster,
+    home: PathBuf,
+    hub: String,
+}
+
+impl Machine {
+    fn new(mut user: User, hub: &Hub) -> Self {
+        let home = user.folder("home");
+        user.env = ["HOME", "XDG_CACHE_HOME", "XDG_CONFIG_HOME"].map(|name| (name, home.clone().into())).into();
+        user.env.extend([("SWARMLAB_OFFLINE", "".into()), ("DOCKER_CONFIG", home.clone().into())]);
+        user.env.push(("PATH", format!("{}:/usr/bin:/bin", home.display()).into()));
+        user.folder("home/swarmlab");
+        let machine = Self { c: Cluster { user }, home, hub: hub.address.clone() };
+        machine.configure("");
+        machine
+    }
+
+    fn one(hub: &Hub) -> Self {
+        Self::new(users().pop().unwrap(), hub)
+    }
+
+    fn configure(&self, settings: &str) {
+        self.write("swarmlab/images.toml", format!("docker_hub = \"http://{}\"\n{settings}", self.hub));
+    }
+
+    fn write(&self, name: &str, content: impl AsRef<[u8]>) {
+        fs::write(self.home.join(name), content).unwrap();
+        fs::set_permissions(self.home.join(name), fs::Permissions::from_mode(0o755)).unwrap();
+    }
+
+    /// Runs `swarmlab`, which must exit with `code` and print `words`. Returns all its output.
+    #[track_caller]
+    fn says(&self, line: &str, code: i32, words: &str) -> String {
+        let mut command = self.c.user.command(&line.split(' ').collect::<Vec<_>>());
+        let done = CommandResult::of(command.current_dir(&self.home).output().unwrap());
+        let output = format!("{}{}", done.out, done.err);
+        assert!(done.code == Some(code) && output.contains(words), "as {}: {line}: wanted {words:?}: {done:?}", self.c.user.name());
+        output
+    }
+
+    fn names(&self) -> Vec<String> {
+        let listed = self.says("image ls", 0, "");
+        listed.lines().filter(|line| line.contains("sha256:")).map(|line| line.split(' ').next().unwrap().into()).collect()
+    }
+
+    /// Counts the files with this name in the cache and on the nodes' disks.
+    fn copies_of(&self, name: &str) -> usize {
+        let found = Command::new("find").arg(&self.home).arg(self.c.user.state()).args(["-name", name]).output();
+        found.unwrap().stdout.iter().filter(|byte| **byte == b'\n').count()
+    }
+
+    fn leftovers(&self) -> usize {
+        fs::read_dir(self.home.join("swarmlab/images/tmp")).unwrap().count()
+    }
+}
+
+/// Returns a layer with one file of this size that belongs to user 101.
+fn data(name: &str, size: usize) -> Vec<u8> {
+    let (mut tar, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+    header.set_size(size as u64);
+    header.set_mode(0o600);
+    header.set_uid(101);
+    header.set_gid(101);
+    header.set_mtime(1);
+    tar.append_data(&mut header, name, &vec![7; size][..]).unwrap();
+    tar.into_inner().unwrap()
+}
+
+fn hub_with_nginx() -> (Hub, String) {
+    let hub = Hub::start();
+    let digest = hub.publish("library/nginx:latest", "amd64", &[&layer(&program(WAIT)), &data("page", 5000)]);
+    (hub, digest)
+}
+
+#[test]
+fn five_nodes_cost_one_download_and_one_copy_and_then_work_offline() {
+    for user in users() {
+        let (hub, digest) = hub_with_nginx();
+        let m = Machine::new(user, &hub);
+        m.says("cluster up c --workers 4", 0, "");
+        let created = m.c.docker("manager1 service create -d --name web --replicas 5 nginx");
+        assert_eq!((created.code, &*created.err), (Some(0), ""));
+        m.c.until("manager1 service ls --format {{.Replicas}}", |out| out == "5/5");
+        let image = m.c.ok("manager1 service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} web");
+        assert_eq!(image, format!("nginx:latest@{digest}"));
+        let requests = hub.take_requests();
+        let count = |start: &str| requests.iter().filter(|line| line.starts_with(start)).count();
+        let downloads = ["blobs", "manifests"].map(|kind| count(&format!("GET /v2/library/nginx/{kind}/")));
+        assert_eq!(downloads, [3, 2], "two layers and the configuration; the index and the manifest: {requests:?}");
+        assert_eq!((m.copies_of("page"), m.names()), (1, vec!["nginx:latest".to_owned()]));
+
+        hub.set_fault(Some(Fault::Down));
+        m.says("cluster down c", 0, "");
+        m.says("cluster up c --workers 1", 0, "");
+        assert!(m.c.ok("worker1 pull nginx").contains(&format!("Digest: {digest}")));
+        m.c.ok("worker1 run -d --name one nginx");
+        // A shared layer is as good as the node's own: it keeps its owners, and can be saved and built on.
+        let copied = m.c.command("worker1", &["cp", "one:/page", "-"]).output().unwrap().stdout;
+        let owner = tar::Archive::new(&copied[..]).entries().unwrap().next().unwrap().unwrap().header().uid().unwrap();
+        let has_users = m.c.user.sh("worker1", "cat /proc/self/uid_map").contains("65536");
+        assert_eq!(owner, if has_users { 101 } else { 0 }, "as {}", m.c.user.name());
+        m.c.user.sh("worker1", "docker save nginx >/tmp/saved && printf 'FROM nginx\nENV A=b' | docker build -q -");
+        m.c.user.sh("worker1", "docker rm -f one && docker image prune -af && docker load </tmp/saved");
+        assert_eq!(m.copies_of("page"), 2, "the node's removal left the cache alone, and its load made a copy");
+    }
+}
+
+#[test]
+fn without_a_network_every_command_names_the_way_to_get_an_image() {
+    let (hub, _) = hub_with_nginx();
+    hub.set_fault(Some(Fault::Down));
+    let m = Machine::one(&hub);
+    m.says("cluster up c", 0, "");
+    let advice = "run `swarmlab image pull nginx:latest` outside the lab";
+    m.c.refused("manager1 run nginx", 125, advice);
+    m.c.refused("manager1 service create -d nginx", 0, advice);
+    let deployed = m.c.feed("manager1 stack deploy -d -c - shop", b"services: {web: {image: nginx}}");
+    assert!(deployed.err.contains(advice), "{deployed:?}");
+    assert!(m.c.feed("manager1 build -", b"FROM nginx").err.contains(advice));
+    m.says("image pull nginx", 2, "swarmlab image load FILE");
+    // An image that the node has needs no advice.
+    m.c.ok("manager1 tag swarmlab/web:1.0 mine");
+    assert!(!m.c.docker("manager1 service create -d mine").err.contains("swarmlab image"));
+
+    hub.set_fault(None);
+    m.c.until("manager1 service ls --filter name=shop --format {{.Replicas}}", |out| out == "1/1");
+}
+
+#[test]
+fn a_node_reaches_only_the_registries_that_the_user_allows() {
+    let (hub, _) = hub_with_nginx();
+    let (m, other) = (Machine::one(&hub), Hub::start());
+    other.publish("library/tool:1", "amd64", &[&layer(&program(WAIT))]);
+    m.says("cluster up c", 0, "");
+    let tool = format!("manager1 pull {}/library/tool:1", other.address);
+    m.c.refused(&tool, 1, "connection refused");
+    m.c.refused(&format!("manager1 login -u ann -p secret {}", other.address), 1, "connection refused");
+    m.c.refused("manager1 pull registry.invalid/tool", 1, "only if it is in the list `allow` in");
+    m.c.refused("manager1 pull swarmlab/web:9", 1, "swarmlab/web:9 is not on this node");
+    m.c.ok("manager1 pull swarmlab/web:1.0");
+    m.says("image pull swarmlab/web:9", 2, "reserved for the built-in images");
+    assert_eq!((hub.take_requests(), other.take_requests()), (vec![], vec![]));
+    m.configure(&format!("allow = [\"{}\"]", other.address));
+    m.c.ok(&tool);
+    m.configure("alow = []");
+    m.c.refused("manager1 pull nginx", 1, "images.toml: line 2: unknown field `alow`");
+}
+
+#[test]
+fn a_mirror_is_tried_first_and_may_be_down() {
+    let ((hub, _), (mirror, _)) = (hub_with_nginx(), hub_with_nginx());
+    hub.publish("library/redis:7", "amd64", &[&data("redis", 1)]);
+    let (m, closed) = (Machine::one(&hub), TcpListener::bind("127.0.0.1:0").unwrap());
+    let down = closed.local_addr().unwrap();
+    std::thread::spawn(move || closed.incoming().for_each(drop));
+    m.configure(&format!("mirrors = [\"http://{down}\", \"http://{}/\"]", mirror.address));
+    m.says("image pull nginx", 0, "Pull complete");
+    assert_eq!(hub.take_requests(), [] as [&str; 0]);
+    m.says("image pull redis:7", 0, "Cached redis:7@sha256:");
+}
+
+#[test]
+fn a_strict_cluster_uses_the_cache_but_never_downloads() {
+    if !test_skip::require_root() {
+        return;
+    }
+    let (hub, _) = hub_with_nginx();
+    let m = Machine::new(users().remove(0), &hub);
+    m.says("cluster up c --strict", 0, "");
+    m.c.refused("manager1 pull nginx", 1, "this lab is offline and never downloads images");
+    assert_eq!(hub.take_requests(), [] as [&str; 0]);
+    m.says("image pull nginx", 0, "");
+    hub.take_requests();
+    m.c.ok("manager1 run -d nginx");
+    assert_eq!(hub.take_requests(), [] as [&str; 0]);
+}
+
+#[test]
+fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
+    let (hub, _) = hub_with_nginx();
+    hub.publish("library/pi:1", "arm64", &[&data("pi", 1)]);
+    hub.publish("library/junk:1", "amd64", &[&[1; 2000]]);
+    let m = Machine::one(&hub);
+    for (fault, image, words) in [
+        (None, "nginx:nosuch", "manifest for nginx:nosuch not found"),
+        (None, "ann/app", "pull access denied for ann/app, repository does not exist or may require 'docker login'"),
+        (None, "pi:1", "no matching manifest for linux/amd64"),
+        (None, "junk:1", "failed to extract layer sha256:"),
+        (Some(Fault::RateLimit), "nginx", "(try again in 360 min)"),
+        (Some(Fault::Corrupt), "nginx", "filesystem layer verification failed for digest"),
+        (Some(Fault::Cut), "nginx", "unexpected EOF"),
+    ] {
+        hub.set_fault(fault);
+        m.says(&format!("image pull {image}"), 2, words);
+        assert_eq!((m.names().len(), m.leftovers(), m.copies_of("layer.json")), (0, 0, 0), "{words}");
+    }
+    hub.set_fault(None);
+    hub.take_requests();
+    std::thread::scope(|scope| (0..3).for_each(|_| drop(scope.spawn(|| m.says("image pull nginx", 0, "Cached")))));
+    assert_eq!(hub.take_requests().iter().filter(|line| line.contains("/blobs/")).count(), 2, "three pulls at once");
+
+    m.write("swarmlab/images/index.json", "{");
+    m.says("image ls", 2, "run `swarmlab image prune --all`");
+    m.says("image prune --all", 0, "Freed 5.13kB");
+    m.says("image pull nginx", 0, "Cached");
+}
+
+#[test]
+fn a_private_image_needs_the_nodes_or_the_users_credentials() {
+    let hub = Hub::start();
+    ["ann/one:latest", "ann/two:latest"].iter().for_each(|name| drop(hub.publish(name, "amd64", &[&data(name, 1)])));
+    let m = Machine::one(&hub);
+    m.says("cluster up c", 0, "");
+    m.says("cluster exec c manager1 docker login -u ann -p wrong", 1, "failed with status: 401 Unauthorized");
+    m.says("cluster exec c manager1 docker login -u ann -p secret", 0, "Login Succeeded");
+    m.says("cluster exec c manager1 docker pull ann/one", 0, "Downloaded newer image");
+
+    m.write("config.json", r#"{"credsStore": "test"}"#);
+    m.says("image pull ann/two", 2, "Pulling without credentials: error getting credentials from docker-credential-test");
+    let helper = "#!/bin/sh\ncd ~; case $1 in store) cat >kept ;; get) cat kept ;; erase) rm kept ;; esac";
+    m.write("docker-credential-test", helper);
+    m.c.ok(&format!("manager1 --config {} login -u ann -p secret", m.home.display()));
+    assert!(!fs::read_to_string(m.home.join("config.json")).unwrap().contains("\"auth\""));
+    // The user's own credentials are never used on a node's behalf.
+    m.says("cluster exec c manager1 docker logout", 0, "");
+    m.says("cluster exec c manager1 docker pull ann/two", 1, "pull access denied");
+    m.says("image pull ann/two", 0, "Cached");
+    m.says("cluster exec c manager1 docker pull ann/two", 0, "Downloaded newer image");
+    m.c.ok(&format!("manager1 --config {} logout", m.home.display()));
+    assert!(!m.home.join("kept").exists());
+}
+
+#[test]
+fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
+    let hub = Hub::start();
+    for (name, size) in [("a", 400_000), ("b", 400_000), ("c", 400_000), ("d", 700_000), ("huge", 1_100_000)] {
+        hub.publish(&format!("library/{name}:latest"), "amd64", &[&layer(&program(WAIT)), &data(name, size)]);
+    }
+    let m = Machine::one(&hub);
+    m.configure("max_size = \"1MB\"");
+    m.says("cluster up c", 0, "");
+    m.c.ok("manager1 pull a");
+    m.says("image pull b c", 0, "");
+    assert_eq!(m.names(), ["a:latest", "c:latest"], "a is older than b, but a node has it");
+    for name in ["huge", "d"] {
+        m.says(&format!("image pull {name}"), 2, "limited to 1 MB: remove images with `swarmlab image rm`, or raise");
+        assert_eq!(m.copies_of(name), 0);
+    }
+    m.says("image rm a nosuch", 2, "nosuch:latest isn't in the image cache");
+    m.says("image rm a", 0, "Labs still use another 400kB");
+    m.c.ok("manager1 run -d a");
+    m.says("cluster down c", 0, "");
+    m.says("image prune --all", 0, "");
+    assert_eq!((m.names().len(), m.copies_of("layer.json")), (0, 0));
+}
+
+#[test]
+fn a_node_pulls_an_image_again_after_the_cache_was_emptied_by_hand() {
+    let (hub, _) = hub_with_nginx();
+    let m = Machine::one(&hub);
+    m.says("cluster up c", 0, "");
+    m.c.ok("manager1 create --name old nginx");
+    let emptied = Command::new("sh").args(["-c", "rm -r layers/* index.json"]).current_dir(m.home.join("swarmlab/images")).status();
+    assert!(emptied.unwrap().success());
+    m.c.refused("manager1 start old", 1, "deleted from the image cache: pull the image again");
+    m.c.ok("manager1 run -d nginx");
+    m.c.ok("manager1 start old");
+}
+
+#[test]
+fn one_file_takes_images_and_their_digests_to_a_machine_without_a_network() {
+    let (hub, digest) = hub_with_nginx();
+    let (teacher, student) = (Machine::new(users().remove(0), &hub), Machine::one(&hub));
+    teacher.says("image pull nginx", 0, "");
+    teacher.says("image save -o class.tar nginx redis", 2, "redis:latest isn't in the image cache");
+    assert!(!teacher.home.join("class.tar").exists());
+    teacher.says("image save -o class.tar nginx", 0, "Wrote class.tar");
+    let file = fs::read(teacher.home.join("class.tar")).unwrap();
+    hub.take_requests();
+    for (content, words) in [(&file[..file.len() / 2], "cannot load class.tar"), (&[], "the archive is empty")] {
+        student.write("class.tar", content);
+        student.says("image load class.tar", 2, words);
+        assert_eq!((student.names().len(), student.leftovers()), (0, 0));
+    }
+    student.write("class.tar", &file);
+    student.says("image load class.tar", 0, "Loaded nginx:latest");
+    student.says("cluster up c", 0, "");
+    student.c.ok(&format!("manager1 run -d nginx@{digest}"));
+    student.c.ok("manager1 service create -d --name web nginx");
+    student.c.until("manager1 service ls --format {{.Replicas}}", |out| out == "1/1");
+    assert_eq!(hub.take_requests(), [] as [&str; 0], "a loaded image is never looked up");
+    assert!(student.c.feed("manager1 load", &file).out.contains("Loaded image: nginx:latest"));
+}
+
+#[test]
+fn images_are_imported_from_the_users_own_docker() {
+    let (hub, layer) = (Hub::start(), layer(&program(FAIL)));
+    let m = Machine::one(&hub);
+    m.says("cluster up c --workers 1", 0, "");
+    assert_eq!(m.c.feed("manager1 load", &archive(&layer, &sha256(&layer))).code, Some(0));
+    m.write("docker", format!("#!/bin/sh\nexec ../swarmlab docker -H unix://{} \"$@\"", m.c.socket("manager1").display()));
+    m.says("image load --from docker nosuch", 2, "No such image: nosuch");
+    let id = m.c.ok("manager1 images -q made");
+    m.says(&format!("image load --from docker {id}"), 2, "save it by NAME:TAG instead of by ID");
+    m.says("image load --from docker made:1", 0, "Loaded made:1");
+
+    // With a single user ID, an outside image's failure names the package that provides more.
+    let expects_advice = !m.c.user.sh("worker1", "cat /proc/self/uid_map").contains("65536");
+    let run = m.c.docker("worker1 run made:1");
+    assert_eq!((run.code, run.err.contains("Install the package uidmap")), (Some(1), expects_advice), "{run:?}");
+    m.c.ok("manager1 service create -d --name fails --restart-condition none made:1");
+    let error = m.c.until("manager1 service ps fails --no-trunc --format {{.Error}}", |out| out.contains("exit (1)"));
+    assert_eq!(error.contains("Install the package uidmap"), expects_advice, "{error}");
+}

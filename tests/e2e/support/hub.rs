@@ -1,0 +1,140 @@
+//! A registry on loopback with Docker Hub's documented behavior: anonymous tokens, official images under `library/`,
+//! multi-platform indexes, and blobs behind a redirect to a CDN. It records its requests and can misbehave.
+
+use std::collections::BTreeMap;
+use std::io::{BufRead, BufReader, Write};
+use std::net::{TcpListener, TcpStream};
+use std::sync::{Arc, Mutex};
+
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+
+/// `ann:secret` in base64. Only Ann may pull from `ann/`.
+const ANN: &str = "Basic YW5uOnNlY3JldA==";
+
+/// A way in which the hub misbehaves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Fault {
+    /// It closes every connection without a response.
+    Down,
+    /// It refuses every manifest with Docker Hub's rate limit error.
+    RateLimit,
+    /// It changes a byte in every layer.
+    Corrupt,
+    /// It closes the connection halfway through every layer.
+    Cut,
+}
+
+#[derive(Default)]
+struct State {
+    /// The manifests and blobs, by the path of their URL.
+    files: BTreeMap<String, Vec<u8>>,
+    requests: Vec<String>,
+    fault: Option<Fault>,
+}
+
+/// A running hub.
+pub struct Hub {
+    /// `127.0.0.1:PORT`.
+    pub address: String,
+    state: Arc<Mutex<State>>,
+}
+
+fn digest(content: &[u8]) -> String {
+    format!("sha256:{:x}", Sha256::digest(content))
+}
+
+impl Hub {
+    /// Starts a hub without images.
+    pub fn start() -> Self {
+        let [registry, cdn] = [(); 2].map(|()| TcpListener::bind("127.0.0.1:0").unwrap());
+        let addresses = [&registry, &cdn].map(|listener| listener.local_addr().unwrap().to_string());
+        let hub = Self { address: addresses[0].clone(), state: Arc::default() };
+        for listener in [registry, cdn] {
+            let (state, addresses) = (hub.state.clone(), addresses.clone());
+            std::thread::spawn(move || listener.incoming().flatten().for_each(|client| serve(client, &state, &addresses)));
+        }
+        hub
+    }
+
+    /// Publishes an image that runs `/hello`, and returns the digest of its index. `name` is `REPOSITORY:TAG`.
+    pub fn publish(&self, name: &str, architecture: &str, layers: &[&[u8]]) -> String {
+        let (repository, tag) = name.split_once(':').unwrap();
+        let files = &mut self.state.lock().unwrap().files;
+        let mut store = |kind: &str, media_type: &str, content: Vec<u8>| {
+            let descriptor = json!({"mediaType": media_type, "digest": digest(&content), "size": content.len()});
+            files.insert(format!("/v2/{repository}/{kind}/{}", digest(&content)), content);
+            descriptor
+        };
+        let gzip = |layer: &[u8]| {
+            let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
+            packed.write_all(layer).unwrap();
+            packed.finish().unwrap()
+        };
+        let diff_ids: Vec<String> = layers.iter().map(|layer| digest(layer)).collect();
+        let layers: Vec<Value> =
+            layers.iter().map(|layer| store("blobs", "application/vnd.oci.image.layer.v1.tar+gzip", gzip(layer))).collect();
+        let config = json!({"architecture": architecture, "os": "linux", "config": {"Cmd": ["/hello"]},
+            "rootfs": {"type": "layers", "diff_ids": diff_ids}});
+        let config = store("blobs", "application/vnd.oci.image.config.v1+json", config.to_string().into());
+        let manifest = json!({"schemaVersion": 2, "config": config, "layers": layers});
+        let mut manifest = store("manifests", "application/vnd.oci.image.manifest.v1+json", manifest.to_string().into());
+        manifest["platform"] = json!({"architecture": architecture, "os": "linux"});
+        let index = json!({"schemaVersion": 2, "manifests": [manifest]}).to_string().into_bytes();
+        store("manifests", "", index.clone());
+        files.insert(format!("/v2/{repository}/manifests/{tag}"), index.clone());
+        digest(&index)
+    }
+
+    /// Starts or ends a fault.
+    pub fn set_fault(&self, fault: Option<Fault>) {
+        self.state.lock().unwrap().fault = fault;
+    }
+
+    /// Returns and forgets the requests so far, each as `METHOD PATH`. A response of 401 or 307 adds nothing but a
+    /// further request, so such requests are listed by their status.
+    pub fn take_requests(&self) -> Vec<String> {
+        std::mem::take(&mut self.state.lock().unwrap().requests)
+    }
+}
+
+fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String; 2]) {
+    let head: Vec<String> = BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let Some([method, target]) = head.first().and_then(|line| line.split(' ').collect::<Vec<_>>().first_chunk().copied()) else { return };
+    let authorization = head.iter().find_map(|line| line.strip_prefix("authorization: "));
+    let path = target.split('?').next().unwrap();
+    let is_cdn = client.local_addr().unwrap().to_string() == *cdn;
+    let mut state = state.lock().unwrap();
+    let error = |code: &str, message: &str| json!({"errors": [{"code": code, "message": message}]}).to_string().into_bytes();
+    let challenge = format!("WWW-Authenticate: Bearer realm=\"http://{registry}/token\",service=\"hub\"");
+    let is_public = path == "/v2/" || path.starts_with("/v2/library/");
+    let (status, header, mut body) = match (authorization, state.files.get(path)) {
+        _ if state.fault == Some(Fault::Down) => return,
+        (Some(_), _) if is_cdn => (400, String::new(), b"the CDN got credentials".to_vec()),
+        (None, Some(blob)) if is_cdn => (200, String::new(), blob.clone()),
+        (None, _) if path == "/token" => (200, String::new(), br#"{"token": "anyone"}"#.to_vec()),
+        (Some(ANN), _) if path == "/token" => (200, String::new(), br#"{"token": "ann"}"#.to_vec()),
+        (_, _) if path == "/token" => (401, String::new(), error("UNAUTHORIZED", "incorrect username or password")),
+        (None, _) => (401, format!("{challenge}\r\n"), Vec::new()),
+        (Some(token), _) if !is_public && token != "Bearer ann" => {
+            (401, format!("{challenge},error=\"insufficient_scope\"\r\n"), Vec::new())
+        }
+        _ if path == "/v2/" => (200, String::new(), Vec::new()),
+        _ if state.fault == Some(Fault::RateLimit) => {
+            (429, "Retry-After: 21600\r\n".into(), error("TOOMANYREQUESTS", "You have reached your pull rate limit"))
+        }
+        (_, None) => (404, String::new(), error("MANIFEST_UNKNOWN", "manifest unknown")),
+        _ if path.contains("/blobs/") => (307, format!("Location: http://{cdn}{path}?signed=1\r\n"), Vec::new()),
+        (_, Some(manifest)) => (200, format!("Docker-Content-Digest: {}\r\n", digest(manifest)), manifest.clone()),
+    };
+    state.requests.push(if [401, 307].contains(&status) { status.to_string() } else { format!("{method} {path}") });
+    let length = body.len();
+    match state.fault.filter(|_| body.starts_with(&[0x1f, 0x8b])) {
+        Some(Fault::Corrupt) => body[length / 2] ^= 1,
+        Some(Fault::Cut) => body.truncate(length / 2),
+        _ => {}
+    }
+    drop(state);
+    let _ = write!(client, "HTTP/1.1 {status} Status\r\n{header}Content-Length: {length}\r\nConnection: close\r\n\r\n");
+    let _ = client.write_all(if method == "HEAD" { &[] } else { &body });
+}
