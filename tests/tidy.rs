@@ -41,7 +41,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("docker-api", &[]),
         ("image-reference", &[]),
         ("lab", &[]),
-        ("classroom", &["lab"]),
+        ("classroom", &["lab", "image-reference"]),
         ("swarm-manager", &["swarm-types", "go-template"]),
         ("swarm-agent", &["swarm-types"]),
         ("lab-programs", &[]),
@@ -144,7 +144,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "versioned-file",
             ],
         ),
-        ("lab-runner", &["lab-cluster", "lab-sandbox", "lab", "classroom", "docker-cli"]),
+        ("lab-runner", &["lab-cluster", "lab-images", "lab-sandbox", "lab", "classroom", "docker-cli"]),
         (
             "lab-learner",
             &[

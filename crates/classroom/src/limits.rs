@@ -23,6 +23,8 @@ pub const STUDENTS: usize = 10_000;
 pub const NAME_CHARS: usize = 200;
 /// The maximum number of exercises in an assignment.
 pub const EXERCISES: usize = 50;
+/// The maximum number of images that an assignment lists.
+pub const IMAGES: usize = 50;
 /// The maximum number of placeholders in an assignment, and of values per placeholder.
 pub const CHOICES: usize = 200;
 /// The maximum length of a placeholder's value, in characters.

@@ -144,14 +144,6 @@ impl Cache {
         })
     }
 
-    /// Returns whether the cache has an image.
-    ///
-    /// # Errors
-    /// Fails if the index is damaged.
-    pub fn has(&self, image: &ImageReference) -> Result<bool> {
-        Ok(self.index()?.find(image).is_some())
-    }
-
     /// Lists the images by repository.
     ///
     /// # Errors
@@ -190,6 +182,16 @@ impl Cache {
         fs::create_dir(&path).map_err(io_error("create", &path))?;
         Ok(Scratch { path, _lock: lock })
     }
+}
+
+/// Returns those of the names that aren't in the user's cache.
+///
+/// # Errors
+/// Fails if there are names and the cache can't be read.
+pub fn uncached(names: &[String]) -> Result<Vec<&str>> {
+    let index = if names.is_empty() { Index::default() } else { Cache::open()?.index()? };
+    let is_cached = |name: &&str| ImageReference::tagged(name).is_ok_and(|image| index.find(&image).is_some());
+    Ok(names.iter().map(String::as_str).filter(|name| !is_cached(name)).collect())
 }
 
 /// Returns the error for a name that isn't cached.

@@ -16,7 +16,7 @@ mod settings;
 use std::fmt::Display;
 use std::path::Path;
 
-pub use cache::{Cache, CachedImage};
+pub use cache::{Cache, CachedImage, uncached};
 pub use cleanup::Freed;
 pub use container_engine::registry::{Outside, Progress};
 pub use container_runtime::Error;

@@ -19,13 +19,16 @@ use lab::report::CheckReport;
 use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
 
 use crate::content::Content;
+use crate::error::CliError;
 use crate::executor::answer_shell;
 use crate::executor::{
     Executor, ExecutorState, Proof, Snapshot, StartError, boot, cluster_spec, too_slow, verify_step,
 };
 use crate::worker_pool::{self, Jobs, Semaphore};
 use crate::{digest, fixtures};
-use lab_cluster::engine::{self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, Lifetime};
+use lab_cluster::engine::{
+    self, Cluster, ClusterSpec, Engine, EngineError, ExecOptions, ImageAccess, ImageSource, Lifetime,
+};
 
 /// The maximum number of times that the grader runs one answer. After that, the last result is final.
 const ATTEMPTS: u32 = 3;
@@ -54,6 +57,8 @@ pub struct Replayer<'a> {
     clusters: AtomicUsize,
     /// Whether clusters get resource limits, which untrusted commands need.
     strict: bool,
+    /// The only outside images that answers can use.
+    images: Vec<String>,
     /// Saved starting states, by [`start_key`].
     starts: BTreeMap<String, (Snapshot, ExecutorState)>,
 }
@@ -132,8 +137,26 @@ impl<'a> Replayer<'a> {
             boots: Semaphore::new(worker_pool::cpu_count()),
             clusters: AtomicUsize::new(0),
             strict: lab_sandbox::state::privileged() && engine.name() == "embedded",
+            images: Vec::new(),
             starts: BTreeMap::new(),
         })
+    }
+
+    /// Lets answers use an assignment's images.
+    ///
+    /// # Errors
+    /// Fails if one of them isn't in the image cache. Grading never downloads, so every answer would fail.
+    pub fn with_images(mut self, images: &[String]) -> Result<Self, CliError> {
+        let missing = lab_images::uncached(images).map_err(CliError::other)?;
+        if !missing.is_empty() {
+            return Err(CliError::usage(format!(
+                "the assignment needs images that aren't in the image cache. Load them with `swarmlab image load FILE`, \
+                 or run:\n  swarmlab image pull {}",
+                missing.join(" ")
+            )));
+        }
+        self.images = images.to_vec();
+        Ok(self)
     }
 
     /// Saves a snapshot of each starting state that takes long to reach and is needed by several answers.
@@ -280,7 +303,12 @@ impl<'a> Replayer<'a> {
     fn spec(&self, exercise: &Exercise, fixtures: Option<&Files>) -> Result<ClusterSpec, StartError> {
         let fixtures_dir = self.fixtures(&exercise.lab.id, fixtures).map_err(StartError::Fixtures)?;
         let name = format!("grade-{}-{}", std::process::id(), self.clusters.fetch_add(1, Ordering::SeqCst));
-        Ok(ClusterSpec { strict: self.strict, ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, fixtures_dir) })
+        let images = ImageAccess { source: ImageSource::Pinned, pinned: self.images.clone() };
+        Ok(ClusterSpec {
+            strict: self.strict,
+            images,
+            ..cluster_spec(&exercise.lab, name, Lifetime::Foreground, fixtures_dir)
+        })
     }
 
     /// Boots a cluster, first waiting if too many other clusters are booting. Also returns the time at which the boot

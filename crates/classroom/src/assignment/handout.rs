@@ -73,6 +73,9 @@ impl Assignment {
         if let Some(attempts) = self.attempts {
             write_key("attempts", attempts.to_string());
         }
+        if !self.images.is_empty() {
+            write_key("images", Value::from(self.images.clone()).to_string());
+        }
         write_key("hints", self.hints.to_string());
         write_key("hint_costs", self.hint_costs.to_string());
         write_key("show_checks", self.show_checks.to_string());

@@ -87,6 +87,8 @@ pub struct Assignment {
     pub student: Option<String>,
     /// The placeholders and their possible values.
     pub choices: Choices,
+    /// The images that answers may use besides the built-in ones, each as `NAME[:TAG]@DIGEST`.
+    pub images: Vec<String>,
     secret: Vec<u8>,
     plans: Vec<Plan>,
     /// Parsed labs of the book, by id.

@@ -4,6 +4,7 @@ use core::time::Duration;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use image_reference::ImageReference;
 use lab::table::{Sink, Table, cut, describe};
 use lab::{Diagnostic, ID_EXPECTED, Source, StepKind, is_id};
 use toml::de::{DeTable, DeValue};
@@ -30,6 +31,7 @@ pub mod keys {
         "hint_costs",
         "show_checks",
         "book",
+        "images",
         "exercise",
         "variant",
         "handout",
@@ -122,6 +124,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         handed_out,
         student: top.text("student", &mut sink),
         choices,
+        images: images(&top, &mut sink),
         secret: folder.get("secret.txt").unwrap_or_default().trim_ascii().to_vec(),
         plans,
         labs: BTreeMap::new(),
@@ -162,6 +165,16 @@ fn version(top: &Table<'_, '_>, sink: &mut Sink<'_>) {
             "`format_version = 1`; if this file was written for a newer swarmlab, upgrade swarmlab",
         );
     }
+}
+
+fn images(top: &Table<'_, '_>, sink: &mut Sink<'_>) -> Vec<String> {
+    let images = top.texts("images", limits::IMAGES, sink).unwrap_or_default();
+    for image in images.iter().filter(|image| !image.parse::<ImageReference>().is_ok_and(|name| name.digest.is_some()))
+    {
+        let expected = "`NAME:TAG@sha256:DIGEST`, as `swarmlab image pull NAME:TAG` prints it, so that everyone gets the same image";
+        sink.report(top.line_of("images", sink), format!("`{}` in `images`", cut(image)), expected);
+    }
+    images
 }
 
 fn id(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<String> {
@@ -376,7 +389,7 @@ fn edition(assignment: &Assignment) -> String {
             parts.push(source.chapter.clone());
         }
     }
-    let parts: Vec<&[u8]> = parts.iter().map(String::as_bytes).collect();
+    let parts: Vec<&[u8]> = parts.iter().chain(&assignment.images).map(String::as_bytes).collect();
     digest::hex(&parts).get(..8).unwrap_or_default().to_owned()
 }
 

@@ -12,6 +12,7 @@ use std::time::{Duration, Instant};
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 use lab::{Check, Lab, ProgressEvent, Step, StepKind};
 
+use super::homework::Homework;
 use super::prepared::Entry;
 use super::{ActiveLab, user_objects};
 use crate::consent::Consent;
@@ -51,11 +52,9 @@ pub fn resume(active: &ActiveLab, listen: Option<IpAddr>) -> Result<(), CliError
 fn spec(active: &ActiveLab, listen: Option<IpAddr>) -> Result<ClusterSpec, CliError> {
     let lab = &active.lab;
     let fixtures = active.content.fixtures(&lab.id, &ProgressFile::fixtures_dir(&lab.id)?)?;
-    Ok(ClusterSpec {
-        listen,
-        images: ImageAccess::to(ImageSource::Registries),
-        ..cluster_spec(lab, cluster_name(&lab.id), Lifetime::Detached, fixtures)
-    })
+    let pinned = Homework::of(&active.content)?.map(|homework| homework.class.assignment.images).unwrap_or_default();
+    let images = ImageAccess { source: ImageSource::Registries, pinned };
+    Ok(ClusterSpec { listen, images, ..cluster_spec(lab, cluster_name(&lab.id), Lifetime::Detached, fixtures) })
 }
 
 /// Boots the lab's cluster and starts the lab daemon.

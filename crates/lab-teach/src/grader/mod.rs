@@ -104,7 +104,7 @@ pub fn grade(
             let Some(commands) = commands.filter(|commands| !commands.is_empty()) else { continue };
             let fixtures = (!exercise.of_book).then(|| edition.fixtures.get(&exercise.lab.id)).flatten();
             let answer = Answer { exercise, fixtures, commands, files: &submission.files };
-            let key = labs.key(&answer);
+            let key = labs.key(&answer, &assignment.images);
             let chosen = options.student.as_ref().is_none_or(|id| submission.student.id.eq_ignore_ascii_case(id))
                 && options.exercise.as_ref().is_none_or(|id| exercise.id == *id);
             let cached = if options.again && chosen { None } else { cache.get(&key) };
@@ -121,8 +121,9 @@ pub fn grade(
     todo.extend(tasks_by_student.iter().flatten().filter(|task| pending.remove(&task.key)));
     todo.sort_by_key(|task| std::cmp::Reverse(weight(task.answer.exercise)));
     if !todo.is_empty() {
-        let mut replayer =
-            Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
+        let mut replayer = Replayer::new(engine, content)
+            .map_err(CliError::io("cannot create a temporary directory"))?
+            .with_images(&assignment.images)?;
         let mut progress = Progress::new(todo.len(), options.jobs);
         replayer.prepare_snapshots(todo.iter().map(|task| (task.answer.exercise, task.answer.fixtures)), options.jobs);
         let mut cache_error = None;
@@ -169,7 +170,7 @@ struct LabHashes(Vec<(Arc<Lab>, String)>);
 
 impl LabHashes {
     /// Returns a cache key that covers everything that can affect the result of running an answer.
-    fn key(&mut self, answer: &Answer<'_>) -> String {
+    fn key(&mut self, answer: &Answer<'_>, images: &[String]) -> String {
         let Answer { exercise, fixtures, commands, files } = answer;
         let known = self.0.iter().find(|(lab, _)| Arc::ptr_eq(lab, &exercise.lab)).map(|(_, hash)| hash.clone());
         let lab = known.unwrap_or_else(|| {
@@ -185,6 +186,7 @@ impl LabHashes {
         // builds with the same version number.
         let mut parts: Vec<&[u8]> =
             vec![lab_sandbox::build_identity().as_bytes(), lab.as_bytes(), exercise.step.as_bytes()];
+        parts.extend(images.iter().map(String::as_bytes));
         parts.push(checks.as_bytes());
         parts.extend(lines.iter().map(String::as_bytes));
         for files in fixtures.iter().copied().chain([*files]) {

@@ -53,12 +53,14 @@ pub fn prove(
         for exercise in &edition.exercises {
             let fixtures = (!exercise.of_book).then(|| edition.fixtures.get(&exercise.lab.id)).flatten();
             // An exercise that is the same in several variants is verified only once.
-            if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &no_files })) {
+            if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &no_files }, &[])) {
                 todo.push((edition, exercise, fixtures));
             }
         }
     }
-    let replayer = Replayer::new(engine, content).map_err(CliError::io("cannot create a temporary directory"))?;
+    let replayer = Replayer::new(engine, content)
+        .map_err(CliError::io("cannot create a temporary directory"))?
+        .with_images(&class.assignment.images)?;
     let mut results = Vec::new();
     worker_pool::run_parallel(
         jobs,
