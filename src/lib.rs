@@ -23,7 +23,7 @@ use std::process::ExitCode;
 
 #[cfg(feature = "docker")]
 use lab_cluster::engine;
-use lab_cluster::{forward, netview, probe};
+use lab_cluster::{copy, forward, netview, probe};
 use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
@@ -57,6 +57,7 @@ pub fn main() -> ExitCode {
         (_, Some("lab-image")) => lab_programs::main(strings(rest)),
         (Some("mdbook-swarmlab"), _) => preprocessor::main(args.get(1..).unwrap_or_default()),
         (_, Some("preprocessor")) => preprocessor::main(rest),
+        (_, Some(copy::MODE)) => copy::main(rest),
         (_, Some("probe")) => probe::main(rest),
         (_, Some(executor::answer_shell::MODE)) => executor::answer_shell::main(rest),
         (_, Some(journal::MODE)) => journal::main(rest),

@@ -1,6 +1,7 @@
 //! `swarmlab cluster`: manages playground clusters, which don't belong to a chapter.
 
 use std::collections::BTreeMap;
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -48,6 +49,12 @@ enum Action {
         /// Limit processes, memory and disk for untrusted commands, and fail if the limits can't be enforced
         #[arg(long)]
         strict: bool,
+        /// Give the nodes and their containers a route to the internet and your local network (needs slirp4netns)
+        #[arg(long, conflicts_with = "strict")]
+        internet: bool,
+        /// Let every node read and write this directory at /shared
+        #[arg(long, value_name = "DIR", value_parser = directory, conflicts_with = "strict")]
+        share: Option<PathBuf>,
         #[command(flatten)]
         listen: Listen,
     },
@@ -123,7 +130,22 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(action: Action) -> Result<ExitCode, CliError> {
     match action {
-        Action::Up { name, managers, workers, plain, engine, election_timeout, foreground, strict, listen } => {
+        Action::Up {
+            name,
+            managers,
+            workers,
+            plain,
+            engine,
+            election_timeout,
+            foreground,
+            strict,
+            internet,
+            share,
+            listen,
+        } => {
+            if (internet || share.is_some()) && !["embedded", "dockerd"].contains(&engine.as_str()) {
+                return Err(CliError::usage(format!("--internet and --share aren't supported with --engine {engine}")));
+            }
             if engine == "dockerd" && election_timeout.is_some() {
                 return Err(CliError::usage(
                     "--election-timeout isn't supported with --engine dockerd, because Docker Engine's election \
@@ -148,6 +170,8 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
                 resume: false,
                 snapshot: None,
                 strict,
+                host_dir: share,
+                internet,
                 images: ImageAccess::to(ImageSource::Registries),
             };
             up(&engine, &spec)?;
@@ -195,6 +219,11 @@ enum InvalidElectionTimeout {
 fn election(text: &str) -> Result<Duration, InvalidElectionTimeout> {
     let time = lab::parse_duration(text).ok_or(InvalidElectionTimeout::Malformed)?;
     if time <= lab::limits::ELECTION { Ok(time) } else { Err(InvalidElectionTimeout::TooLong) }
+}
+
+fn directory(text: &str) -> std::io::Result<PathBuf> {
+    let path = std::fs::canonicalize(text)?;
+    if path.is_dir() { Ok(path) } else { Err(std::io::ErrorKind::NotADirectory.into()) }
 }
 
 fn up(engine: &str, spec: &ClusterSpec) -> Result<(), EngineError> {

@@ -17,6 +17,7 @@ pub mod check;
 pub mod class;
 pub mod cluster;
 pub mod console;
+mod cp;
 mod doctor;
 pub mod export;
 pub mod fault;
@@ -72,6 +73,8 @@ enum Command {
     Start(start::Args),
     /// Open a shell on a node of the open lab
     Shell(shell::Args),
+    /// Copy files between this machine and a node
+    Cp(cp::Args),
     /// Check your work on a step of the open lab
     Check(check::Args),
     /// Show the next hint for a step
@@ -136,6 +139,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Command::Console(args) => console::run(args),
         Command::Start(args) => start::run(args),
         Command::Shell(args) => shell::run(args),
+        Command::Cp(args) => cp::run(args),
         Command::Check(args) => check::run(args),
         Command::Hand(args) => hand::run(args),
         Command::Hint(args) => hint::run(args),

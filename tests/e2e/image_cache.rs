@@ -54,13 +54,21 @@ impl Machine {
         let mut command = self.c.user.command(&line.split(' ').collect::<Vec<_>>());
         let done = CommandResult::of(command.current_dir(&self.home).output().unwrap());
         let output = format!("{}{}", done.out, done.err);
-        assert!(done.code == Some(code) && output.contains(words), "as {}: {line}: wanted {words:?}: {done:?}", self.c.user.name());
+        assert!(
+            done.code == Some(code) && output.contains(words),
+            "as {}: {line}: wanted {words:?}: {done:?}",
+            self.c.user.name()
+        );
         output
     }
 
     fn names(&self) -> Vec<String> {
         let listed = self.says("image ls", 0, "");
-        listed.lines().filter(|line| line.contains("sha256:")).map(|line| line.split(' ').next().unwrap().into()).collect()
+        listed
+            .lines()
+            .filter(|line| line.contains("sha256:"))
+            .map(|line| line.split(' ').next().unwrap().into())
+            .collect()
     }
 
     /// Counts the files with this name in the cache and on the nodes' disks.
@@ -236,7 +244,11 @@ fn a_private_image_needs_the_nodes_or_the_users_credentials() {
     m.says("cluster exec c manager1 docker pull ann/one", 0, "Downloaded newer image");
 
     m.write("config.json", r#"{"credsStore": "test"}"#);
-    m.says("image pull ann/two", 2, "Pulling without credentials: error getting credentials from docker-credential-test");
+    m.says(
+        "image pull ann/two",
+        2,
+        "Pulling without credentials: error getting credentials from docker-credential-test",
+    );
     let helper = "#!/bin/sh\ncd ~; case $1 in store) cat >kept ;; get) cat kept ;; erase) rm kept ;; esac";
     m.write("docker-credential-test", helper);
     m.c.ok(&format!("manager1 --config {} login -u ann -p secret", m.home.display()));
@@ -280,7 +292,10 @@ fn a_node_pulls_an_image_again_after_the_cache_was_emptied_by_hand() {
     let m = Machine::one(&hub);
     m.says("cluster up c", 0, "");
     m.c.ok("manager1 create --name old nginx");
-    let emptied = Command::new("sh").args(["-c", "rm -r layers/* index.json"]).current_dir(m.home.join("swarmlab/images")).status();
+    let emptied = Command::new("sh")
+        .args(["-c", "rm -r layers/* index.json"])
+        .current_dir(m.home.join("swarmlab/images"))
+        .status();
     assert!(emptied.unwrap().success());
     m.c.refused("manager1 start old", 1, "deleted from the image cache: pull the image again");
     m.c.ok("manager1 run -d nginx");
@@ -318,7 +333,10 @@ fn images_are_imported_from_the_users_own_docker() {
     let m = Machine::one(&hub);
     m.says("cluster up c --workers 1", 0, "");
     assert_eq!(m.c.feed("manager1 load", &archive(&layer, &sha256(&layer))).code, Some(0));
-    m.write("docker", format!("#!/bin/sh\nexec ../swarmlab docker -H unix://{} \"$@\"", m.c.socket("manager1").display()));
+    m.write(
+        "docker",
+        format!("#!/bin/sh\nexec ../swarmlab docker -H unix://{} \"$@\"", m.c.socket("manager1").display()),
+    );
     m.says("image load --from docker nosuch", 2, "No such image: nosuch");
     let id = m.c.ok("manager1 images -q made");
     m.says(&format!("image load --from docker {id}"), 2, "save it by NAME:TAG instead of by ID");

@@ -32,6 +32,7 @@ mod node;
 mod partition;
 mod persistence;
 mod platforms;
+mod playground;
 mod prepared;
 mod registry;
 mod release_0_1_0;

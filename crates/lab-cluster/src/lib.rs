@@ -3,6 +3,7 @@
 //! This crate knows nothing about chapters or steps.
 
 pub mod background;
+pub mod copy;
 pub mod engine;
 pub mod forward;
 pub mod host_command;

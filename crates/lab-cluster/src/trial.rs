@@ -57,6 +57,8 @@ fn spec() -> ClusterSpec {
         resume: false,
         snapshot: None,
         strict: false,
+        host_dir: None,
+        internet: false,
         images: Default::default(),
     }
 }

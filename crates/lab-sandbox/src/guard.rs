@@ -25,7 +25,8 @@ use crate::process::{fork_into, pipe};
 use crate::protocol::Reply;
 use crate::users::{self, Users};
 use crate::{
-    SandboxError, SandboxSpec, cgroup, disks, init, io_error, mounts, probe, protocol, share, state, tree_copy,
+    SandboxError, SandboxSpec, cgroup, disks, init, internet, io_error, mounts, probe, protocol, share, state,
+    tree_copy,
 };
 
 /// The inherited descriptor of the socket that connects to the runner (the process that boots the sandbox).
@@ -175,6 +176,10 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
         .map(child)
         .and_then(|()| cgroup::enter(&groups, child.as_raw()))
         .and_then(|()| spec.share.as_ref().map_or(Ok(()), |share| share::move_uplink(share, child)))
+        // The descriptor is left open, so that the route out lasts as long as this process.
+        .and_then(|()| {
+            spec.internet.as_ref().map_or(Ok(()), |program| internet::connect(program, child).map(std::mem::forget))
+        })
         .and_then(|()| {
             fs::File::from(go_write)
                 .write_all(b"g")

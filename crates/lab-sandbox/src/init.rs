@@ -30,7 +30,8 @@ use crate::fault::{self, Fault, NodeFaults, Protocol};
 use crate::forwarded::Forwards;
 use crate::protocol::{DownNode, FaultState, Reply, Request};
 use crate::{
-    NodeSpec, SandboxError, SandboxSpec, backup, io_error, neighbors, node_init, process, protocol, root, share,
+    NodeSpec, SandboxError, SandboxSpec, backup, internet, io_error, neighbors, node_init, process, protocol, root,
+    share,
 };
 
 /// The bridge that connects the nodes.
@@ -148,8 +149,9 @@ impl<'a> Init<'a> {
             bridge.mac = Some(Mac::of_ip(GATEWAY));
             bridge.addresses.extend(Cidr::new(GATEWAY, PREFIX));
         }
-        let uplink = share.map(|share| {
-            let mut uplink = LinkPlan::new(&share.uplink, LinkKind::Existing);
+        let uplink = share.map(|share| &*share.uplink).or(self.spec.internet.as_ref().map(|_| internet::LINK));
+        let uplink = uplink.map(|name| {
+            let mut uplink = LinkPlan::new(name, LinkKind::Existing);
             uplink.master = Some(BRIDGE.into());
             uplink
         });
@@ -265,7 +267,7 @@ impl<'a> Init<'a> {
                     links: vec![LinkPlan::new("lo", LinkKind::Existing), eth0],
                     routes: vec![RoutePlan {
                         destination: Cidr::ALL_IPV4,
-                        via: Some(GATEWAY.into()),
+                        via: Some(if self.spec.internet.is_some() { internet::ROUTER } else { GATEWAY }.into()),
                         dev: "eth0".into(),
                     }],
                     sysctls: vec![("net/ipv4/ip_forward".into(), "1".into())],

@@ -36,6 +36,7 @@ mod host;
 mod id_map;
 mod idmapped_mount;
 mod init;
+pub mod internet;
 mod mapped_root;
 mod mounts;
 mod neighbors;
@@ -74,7 +75,7 @@ pub use mapped_root::spawn_as_mapped_root;
 pub use program::{allows_programs, build_identity, cache as cache_dir};
 pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};
-pub use root::{IMAGE_LAYERS, NODE_STATE};
+pub use root::{HOST_DIR, IMAGE_LAYERS, NODE_STATE};
 
 /// How long a boot may take to set up all nodes' namespaces. It takes about 50 ms on an idle machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);
@@ -127,6 +128,12 @@ pub struct SandboxSpec {
     /// [`spawn_as_mapped_root`] provides. It is left out if the kernel can't show those owners in the sandbox.
     #[serde(default)]
     pub image_layers: Option<PathBuf>,
+    /// A directory that every node may read and write at [`HOST_DIR`]. Its owner appears as root there.
+    #[serde(default)]
+    pub host_dir: Option<PathBuf>,
+    /// The program that gives the nodes a route out (see [`internet`]), or `None` if they have none.
+    #[serde(default)]
+    pub internet: Option<PathBuf>,
     /// Programs to symlink into the first directory of each node's `PATH`, as (name, target).
     pub tools: Vec<(String, PathBuf)>,
     /// The mount point of a node's `data` directory, such as `/var/lib/swarmlab`.

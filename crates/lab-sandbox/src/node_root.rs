@@ -16,9 +16,9 @@ use crate::mounts::{
     pivot,
 };
 use crate::root::{
-    CGROUP, IMAGE_LAYERS, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev, mount_cgroups, mount_devpts,
+    CGROUP, HOST_DIR, IMAGE_LAYERS, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev, mount_cgroups, mount_devpts,
 };
-use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, state};
+use crate::{NodeSpec, SandboxError, SandboxSpec, internet, io_error, state};
 
 /// The directory in which Docker bind-mounts (pins) its network namespaces.
 const NAMESPACES: &str = "/run/docker/netns";
@@ -139,7 +139,8 @@ fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
         }
     }
     let layers = (spec.image_layers.is_some() && part != Part::Host).then_some(Path::new(IMAGE_LAYERS));
-    for inside in spec.binds.iter().map(|(_, inside)| inside.as_path()).chain(layers) {
+    let host_dir = spec.host_dir.is_some().then_some(Path::new(HOST_DIR));
+    for inside in spec.binds.iter().map(|(_, inside)| inside.as_path()).chain(layers).chain(host_dir) {
         make_dir(&below(root, inside))?;
         bind(inside, &below(root, inside), MsFlags::empty())?;
     }
@@ -211,13 +212,13 @@ fn make_etc(spec: &SandboxSpec, node: &NodeSpec) -> Result<(), SandboxError> {
     for other in &spec.nodes {
         hosts.push_str(&format!("{}\t{}\n", other.address, other.name));
     }
-    let files = [
-        ("hosts", hosts),
-        ("hostname", format!("{}\n", node.name)),
-        // The lab has no DNS server. Point the resolver at localhost, where nothing is listening, so that lookups fail
-        // immediately instead of hanging.
-        ("resolv.conf", "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n".to_owned()),
-    ];
+    // Without a DNS server, point the resolver at localhost, where nothing is listening, so that lookups fail immediately
+    // instead of hanging.
+    let resolver = match spec.internet {
+        Some(_) => format!("nameserver {}\n", internet::NAME_SERVER),
+        None => "nameserver 127.0.0.1\noptions timeout:1 attempts:1\n".to_owned(),
+    };
+    let files = [("hosts", hosts), ("hostname", format!("{}\n", node.name)), ("resolv.conf", resolver)];
     let layer = Path::new("/run/.etc");
     make_dir(layer)?;
     mount_tmpfs(layer, "mode=755")?;

@@ -32,6 +32,8 @@ pub const TOOLS: &str = "/swarmlab/bin";
 pub const NODE_STATE: &str = "/run/swarmlab";
 /// The mount point of the image layers that all of a user's labs share. Only the nodes' daemons see it.
 pub const IMAGE_LAYERS: &str = "/swarmlab/layers";
+/// The mount point of the directory that the user shares with the nodes.
+pub const HOST_DIR: &str = "/shared";
 /// The mount point of the cgroup hierarchies.
 pub const CGROUP: &str = "/sys/fs/cgroup";
 
@@ -84,6 +86,10 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
         let here = below(&root, inside);
         make_dir(&here)?;
         bind_read_only(outside, &here)?;
+    }
+    if let Some(outside) = &spec.host_dir {
+        make_dir(&below(&root, Path::new(HOST_DIR)))?;
+        bind(outside, &below(&root, Path::new(HOST_DIR)), MsFlags::empty())?;
     }
     make_dev(dir, &root.join("dev"))?;
     mount_devpts(&root.join("dev"))?;

@@ -383,6 +383,8 @@ mod tests {
             nodes: vec![node],
             binds: Vec::new(),
             image_layers: None,
+            host_dir: None,
+            internet: None,
             tools: Vec::new(),
             data_at,
             trusted: false,

@@ -109,6 +109,13 @@ impl Users {
         }
     }
 
+    /// Like [`map`](Self::map), but a file's owner and group become root.
+    fn map_as_root(self, child: Pid, file: &fs::Metadata) -> Result<(), SandboxError> {
+        let Self::Reserved { first } = self else { return self.map(child) };
+        write_map(child, "uid_map", &map_with_root_as(file.uid(), first))?;
+        write_map(child, "gid_map", &map_with_root_as(file.gid(), first))
+    }
+
     /// Switches the calling process to the root user of its user namespace. This is needed with a reserved ID range,
     /// because the process starts as the machine's root user, who has no ID in that namespace.
     pub fn become_root(self) -> Result<(), SandboxError> {
@@ -125,6 +132,17 @@ impl Users {
         };
         switch_ids().map_err(io_error("switch to the sandbox's root user"))
     }
+}
+
+/// Returns an ID map onto the range that starts at `first`, in which `owner` is root. No ID in the range maps back to the
+/// machine's root user unless that is the owner.
+fn map_with_root_as(owner: u32, first: u32) -> String {
+    let others = [1..owner.min(IDS_PER_SANDBOX), owner.saturating_add(1)..IDS_PER_SANDBOX];
+    let lines = others
+        .iter()
+        .filter(|ids| !ids.is_empty())
+        .map(|ids| format!("{} {} {}\n", ids.start, first + ids.start, ids.len()));
+    format!("{owner} {first} 1\n{}", lines.collect::<String>())
 }
 
 /// While this value exists, the guard process is in a temporary mount namespace. There, the swarmlab binary and the
@@ -176,6 +194,17 @@ impl StagingMounts {
                 Ok(()) => spec.image_layers = Some(Path::new(STAGING).join("layers")),
                 Err(error) => eprintln!("each node will have its own copy of an image: {error}"),
             }
+        }
+        if let Some(host_dir) = &mut spec.host_dir {
+            fs::create_dir(mount_point.join("host")).map_err(io_error("create a mount point"))?;
+            let owner = fs::metadata(&host_dir).map_err(io_error(format!("open {}", host_dir.display())))?;
+            idmapped_mount::bind(host_dir, &mount_point.join("host"), &|child| users.map_as_root(child, &owner))
+                .map_err(|error| {
+                    SandboxError::Refused(format!(
+                        "{error}: share another directory, or run swarmlab as an ordinary user"
+                    ))
+                })?;
+            *host_dir = Path::new(STAGING).join("host");
         }
         if let Some(disks) = &mut spec.disks {
             let nodes = mount_point.join("nodes");

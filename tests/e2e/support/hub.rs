@@ -52,7 +52,9 @@ impl Hub {
         let hub = Self { address: addresses[0].clone(), state: Arc::default() };
         for listener in [registry, cdn] {
             let (state, addresses) = (hub.state.clone(), addresses.clone());
-            std::thread::spawn(move || listener.incoming().flatten().for_each(|client| serve(client, &state, &addresses)));
+            std::thread::spawn(move || {
+                listener.incoming().flatten().for_each(|client| serve(client, &state, &addresses))
+            });
         }
         hub
     }
@@ -72,13 +74,16 @@ impl Hub {
             packed.finish().unwrap()
         };
         let diff_ids: Vec<String> = layers.iter().map(|layer| digest(layer)).collect();
-        let layers: Vec<Value> =
-            layers.iter().map(|layer| store("blobs", "application/vnd.oci.image.layer.v1.tar+gzip", gzip(layer))).collect();
+        let layers: Vec<Value> = layers
+            .iter()
+            .map(|layer| store("blobs", "application/vnd.oci.image.layer.v1.tar+gzip", gzip(layer)))
+            .collect();
         let config = json!({"architecture": architecture, "os": "linux", "config": {"Cmd": ["/hello"]},
             "rootfs": {"type": "layers", "diff_ids": diff_ids}});
         let config = store("blobs", "application/vnd.oci.image.config.v1+json", config.to_string().into());
         let manifest = json!({"schemaVersion": 2, "config": config, "layers": layers});
-        let mut manifest = store("manifests", "application/vnd.oci.image.manifest.v1+json", manifest.to_string().into());
+        let mut manifest =
+            store("manifests", "application/vnd.oci.image.manifest.v1+json", manifest.to_string().into());
         manifest["platform"] = json!({"architecture": architecture, "os": "linux"});
         let index = json!({"schemaVersion": 2, "manifests": [manifest]}).to_string().into_bytes();
         store("manifests", "", index.clone());
@@ -99,13 +104,19 @@ impl Hub {
 }
 
 fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String; 2]) {
-    let head: Vec<String> = BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
-    let Some([method, target]) = head.first().and_then(|line| line.split(' ').collect::<Vec<_>>().first_chunk().copied()) else { return };
+    let head: Vec<String> =
+        BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
+    let Some([method, target]) =
+        head.first().and_then(|line| line.split(' ').collect::<Vec<_>>().first_chunk().copied())
+    else {
+        return;
+    };
     let authorization = head.iter().find_map(|line| line.strip_prefix("authorization: "));
     let path = target.split('?').next().unwrap();
     let is_cdn = client.local_addr().unwrap().to_string() == *cdn;
     let mut state = state.lock().unwrap();
-    let error = |code: &str, message: &str| json!({"errors": [{"code": code, "message": message}]}).to_string().into_bytes();
+    let error =
+        |code: &str, message: &str| json!({"errors": [{"code": code, "message": message}]}).to_string().into_bytes();
     let challenge = format!("WWW-Authenticate: Bearer realm=\"http://{registry}/token\",service=\"hub\"");
     let is_public = path == "/v2/" || path.starts_with("/v2/library/");
     let (status, header, mut body) = match (authorization, state.files.get(path)) {

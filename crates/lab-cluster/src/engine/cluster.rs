@@ -127,6 +127,9 @@ pub fn boot(
     progress: &mut dyn FnMut(Progress),
 ) -> Result<Box<dyn Cluster>, EngineError> {
     spec.validate()?;
+    let missing =
+        || EngineError::Spec("--internet needs the program slirp4netns: install the package of that name".into());
+    let internet = spec.internet.then(|| lab_sandbox::internet::find_program().ok_or_else(missing)).transpose()?;
     let started = Instant::now();
     let nodes = spec.nodes();
     let BootDisks { dir, saved } = match (spec.persistent, daemon.keeps_disks() && !spec.strict) {
@@ -145,6 +148,8 @@ pub fn boot(
         nodes: nodes.iter().map(|node| NodeSpec { name: node.name.clone(), address: node.address }).collect(),
         binds: spec.binds.clone(),
         image_layers: cache.as_ref().map(lab_images::Cache::layers_dir),
+        host_dir: spec.host_dir.clone(),
+        internet,
         tools: layout.tools,
         data_at: layout.data_at,
         trusted: layout.trusted,

@@ -106,6 +106,10 @@ pub struct ClusterSpec {
     pub strict: bool,
     /// Where the nodes can get images. A strict cluster never downloads any.
     pub images: ImageAccess,
+    /// A directory on this machine that every node may read and write at `/shared`.
+    pub host_dir: Option<PathBuf>,
+    /// Whether the nodes have a route to the outside.
+    pub internet: bool,
 }
 
 impl ClusterSpec {
@@ -151,6 +155,9 @@ impl ClusterSpec {
             return Err(EngineError::Spec(format!(
                 "can't create a cluster of {total} nodes: a cluster must have 1 to {MAX_NODES} nodes"
             )));
+        }
+        if self.strict && (self.internet || self.host_dir.is_some()) {
+            return Err(EngineError::Spec("a strict cluster can't have internet access or a shared directory".into()));
         }
         if self.managers == 0 && self.workers > 0 && self.form_swarm {
             return Err(EngineError::Spec(

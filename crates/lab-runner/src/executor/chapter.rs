@@ -45,6 +45,8 @@ pub fn cluster_spec(lab: &Lab, name: String, lifetime: Lifetime, fixtures: Optio
         resume: false,
         snapshot: None,
         strict: false,
+        host_dir: None,
+        internet: false,
         images: ImageAccess::default(),
     }
 }

@@ -1,0 +1,122 @@
+//! Copies a file or directory between this machine and a node, as a tar stream between [`send`] and [`receive`].
+//!
+//! The receiver alone decides where the copy goes. The stream's names only count below a copied directory, so a node can't
+//! write anywhere else on the user's machine.
+
+use std::ffi::{OsStr, OsString};
+use std::fs;
+use std::io::{self, BufWriter, Read, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::Path;
+use std::process::ExitCode;
+
+/// The hidden subcommand that runs in the node.
+pub const MODE: &str = "copy-stream";
+/// The maximum size of one copy in bytes.
+const MAX_BYTES: u64 = 16 << 30;
+
+/// Writes a file, or a directory with its contents. Symlinks inside a directory stay symlinks.
+///
+/// # Errors
+/// Fails if something can't be read.
+pub fn send(source: &Path, out: impl Write) -> io::Result<()> {
+    let mut archive = tar::Builder::new(BufWriter::new(out));
+    archive.follow_symlinks(false);
+    archive.sparse(false);
+    let source = source.canonicalize()?;
+    match source.metadata()?.file_type() {
+        kind if kind.is_dir() => archive.append_dir_all(".", &source)?,
+        kind if kind.is_file() => archive.append_path_with_name(&source, "file")?,
+        _ => return Err(io::Error::other("not a regular file or a directory")),
+    }
+    archive.into_inner()?.flush()
+}
+
+/// Reads what [`send`] wrote, and stores it as `cp -r` would: inside `destination` under `name` if that is a directory,
+/// and otherwise as `destination`. An existing file is replaced only by a complete copy.
+///
+/// # Errors
+/// Fails if the stream is incomplete or something can't be written.
+pub fn receive(input: impl Read, destination: &Path, name: &OsStr) -> io::Result<()> {
+    let target = if destination.is_dir() { destination.join(name) } else { destination.to_owned() };
+    let mut archive = tar::Archive::new(input.take(MAX_BYTES));
+    let mut entries = archive.entries()?;
+    let mut first = entries.next().ok_or(io::ErrorKind::UnexpectedEof)??;
+    if !first.header().entry_type().is_dir() {
+        if target.as_os_str().as_encoded_bytes().ends_with(b"/") {
+            return Err(io::Error::other("no such directory"));
+        }
+        let mut partial = tempfile::NamedTempFile::new_in(target.parent().unwrap_or(Path::new(".")))?;
+        if io::copy(&mut first, &mut partial)? != first.size() {
+            return Err(io::Error::other(format!("the copy ended early; the limit is {} GiB", MAX_BYTES >> 30)));
+        }
+        partial.as_file().set_permissions(fs::Permissions::from_mode(first.header().mode()? & 0o755))?;
+        return partial.persist(&target).map(drop).map_err(|failure| failure.error);
+    }
+    if !target.is_dir() {
+        fs::create_dir(&target)?;
+    }
+    let mut directories = Vec::new();
+    for entry in entries {
+        let mut entry = entry?;
+        entry.set_mask(0o022);
+        if entry.header().entry_type().is_dir() {
+            // A read-only directory would refuse its own contents, so wait with its mode until the end.
+            directories.push(entry);
+        } else {
+            entry.unpack_in(&target)?;
+        }
+    }
+    for mut directory in directories.into_iter().rev() {
+        directory.unpack_in(&target)?;
+    }
+    Ok(())
+}
+
+/// The entry point of `swarmlab copy-stream send PATH` and `swarmlab copy-stream receive PATH NAME`.
+pub fn main(args: &[OsString]) -> ExitCode {
+    let (path, result) = match args {
+        [verb, path] if verb == "send" => (path, send(path.as_ref(), io::stdout().lock())),
+        [verb, path, name] if verb == "receive" => {
+            let mut input = io::stdin().lock();
+            let received = receive(&mut input, path.as_ref(), name);
+            (path, received.and_then(|()| io::copy(&mut input, &mut io::sink()).map(drop)))
+        }
+        _ => {
+            eprintln!("swarmlab {MODE} is an internal command; don't run it directly");
+            return ExitCode::from(2);
+        }
+    };
+    result.inspect_err(|error| eprint!("{}: {error}", path.display())).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_stream_cannot_write_outside_its_destination() {
+        let dir = tempfile::tempdir().unwrap();
+        let mut archive = tar::Builder::new(Vec::new());
+        let mut add = |name: &str, kind, link: &Path| {
+            let mut header = tar::Header::new_old();
+            header.as_old_mut().name[..name.len()].copy_from_slice(name.as_bytes());
+            header.set_link_name_literal(link.as_os_str().as_encoded_bytes()).unwrap();
+            header.set_entry_type(kind);
+            header.set_size(0);
+            header.set_mode(0o4755);
+            header.set_mtime(0);
+            header.set_cksum();
+            archive.append(&header, io::empty()).unwrap();
+        };
+        add(".", tar::EntryType::Directory, Path::new(""));
+        add("program", tar::EntryType::Regular, Path::new(""));
+        add("../above", tar::EntryType::Regular, Path::new(""));
+        add("link", tar::EntryType::Symlink, dir.path());
+        add("link/through", tar::EntryType::Regular, Path::new(""));
+        assert!(receive(&archive.into_inner().unwrap()[..], dir.path(), "copy".as_ref()).is_err());
+        assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+        assert_eq!(dir.path().join("copy/program").metadata().unwrap().permissions().mode() & 0o7777, 0o755);
+    }
+}
