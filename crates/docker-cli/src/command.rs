@@ -251,6 +251,11 @@ pub fn resolve(root: &Command, args: &[String]) -> Result<Action> {
         }
         let Some(next) = command.find(word) else {
             let message = match command.name == root.name {
+                true if word == "compose" => {
+                    "docker: unknown command: docker compose\n\nCompose isn't available here: in a swarm, run a \
+                     Compose file with `docker stack deploy -c FILE NAME`."
+                        .to_owned()
+                }
                 true => format!("docker: unknown command: docker {word}\n\nRun 'docker --help' for more information"),
                 false => format!(
                     "docker: unknown command: {path} {word}\n\nUsage:  {path}\n\nRun '{path} --help' for more information"

@@ -1,7 +1,7 @@
 //! Loads Compose files for `docker stack`. See <https://docs.docker.com/reference/compose-file/>.
 //!
 //! ```text
-//! text --YAML--> values --shape (interpolate, expand short syntax, validate)--> File --merge--> File
+//! text --yaml--> values --shape (interpolate, expand short syntax, validate)--> File --merge--> File
 //!     --service, objects--> Engine API specs
 //! ```
 //!
@@ -11,12 +11,15 @@
 mod config;
 mod merge;
 pub mod objects;
+mod schema;
 pub mod service;
 mod shape;
 mod template;
 mod volume;
+mod yaml;
 
-pub use config::{LoadError, read, show};
+pub use config::{LoadError, read, read_named, show};
+pub use yaml::decode;
 
 use serde_json::{Map, Value};
 

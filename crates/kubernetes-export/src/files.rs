@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use docker_cli::compose::{LoadError, LoadOptions, read};
+use docker_cli::compose::{LoadError, LoadOptions, decode, read_named};
 
 use crate::{ExportError, manifests};
 
@@ -20,7 +20,9 @@ pub fn export(files: &[PathBuf]) -> Result<String, ExportError> {
     let load_context =
         LoadOptions { variable: &variable, folder: &folder, raw: false, warn: &|text| eprintln!("swarmlab: {text}") };
     let open = |path: &str| text(Path::new(path)).map_err(|error| error.to_string());
-    let file = read(&texts, &load_context, &open)
+    let names: Vec<_> = files.iter().map(|path| path.to_string_lossy()).collect();
+    let named: Vec<(&str, &str)> = names.iter().zip(&texts).map(|(name, text)| (&**name, &**text)).collect();
+    let file = read_named(&named, &load_context, &open)
         .map_err(|(LoadError::Said(text) | LoadError::Forbidden(text))| ExportError::Compose(text))?;
     file.notes.iter().for_each(|note| eprintln!("{}", note.trim_end()));
     manifests(&file, &|path| bytes(Path::new(path)))
@@ -35,5 +37,5 @@ fn bytes(path: &Path) -> Result<Vec<u8>, ExportError> {
 }
 
 fn text(path: &Path) -> Result<String, ExportError> {
-    String::from_utf8(bytes(path)?).map_err(|_| ExportError::NotText(path.into()))
+    decode(bytes(path)?).map_err(|_| ExportError::NotText(path.into()))
 }

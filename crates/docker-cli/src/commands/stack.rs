@@ -8,7 +8,7 @@ mod rm;
 mod services;
 
 use crate::command::Command;
-use crate::compose::{File, LoadError, LoadOptions, STACK, read};
+use crate::compose::{File, LoadError, LoadOptions, STACK, decode, read_named};
 use crate::context::Context;
 use crate::error::{CliError, Result};
 use docker_api::Filters;
@@ -77,7 +77,8 @@ async fn files(context: &Context, names: &[String], raw: bool) -> Result<std::re
         let bytes = host.read_file(path, MAX_FILE_SIZE).map_err(|error| format!("open {path}: {error}"))?;
         String::from_utf8(bytes).map_err(|_| format!("env file {path} contains invalid utf8 bytes"))
     };
-    Ok(read(&texts, &env, &open))
+    let files: Vec<(&str, &str)> = names.iter().zip(&texts).map(|(name, text)| (&**name, &**text)).collect();
+    Ok(read_named(&files, &env, &open))
 }
 
 async fn text(context: &Context, name: &str) -> std::result::Result<String, String> {
@@ -94,5 +95,5 @@ async fn text(context: &Context, name: &str) -> std::result::Result<String, Stri
     } else {
         context.host().read_file(name, MAX_FILE_SIZE).map_err(|error| format!("open {name}: {error}"))?
     };
-    String::from_utf8(bytes).map_err(|_| format!("{name}: yaml: invalid UTF-8"))
+    decode(bytes).map_err(|why| format!("{name}: {why}"))
 }

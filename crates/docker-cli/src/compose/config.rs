@@ -1,6 +1,8 @@
 //! Parses Compose files into a [`File`], and renders it for `docker stack config`.
 
-use super::{File, LoadOptions, is_external, shape};
+use super::shape::{Reader, interpolate};
+use super::{File, LoadOptions, is_external, yaml};
+use crate::spec::json::text;
 use crate::spec::values::env_file;
 use serde_json::{Map, Value, json};
 
@@ -75,48 +77,41 @@ pub fn read(
     env: &LoadOptions<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<File, LoadError> {
-    let parsed: Vec<Value> = texts.iter().map(|text| parse(text)).collect::<Result<_, _>>()?;
+    read_named(&texts.iter().map(|text| ("-", text.as_str())).collect::<Vec<_>>(), env, open)
+}
+
+/// Like [`read`], but takes each file's name and text. An error names its file, unless the name is `-`.
+pub fn read_named(
+    files: &[(&str, &str)],
+    env: &LoadOptions<'_>,
+    open: &dyn Fn(&str) -> Result<String, String>,
+) -> Result<File, LoadError> {
     let mut all: Option<File> = None;
-    for value in &parsed {
-        let file = load_file(value, env, open)?;
-        match &mut all {
-            None => all = Some(file),
-            Some(all) if all.version == file.version => all.merge(file),
-            Some(all) => {
-                let versions = format!("{} and {}", all.version, file.version);
-                return Err(format!("version mismatched between two composefiles : {versions}").into());
+    for (name, text) in files {
+        let mut add = || {
+            let file = load_file(&yaml::parse(text)?, env, open)?;
+            match &mut all {
+                None => all = Some(file),
+                Some(all) if all.version == file.version => all.merge(file),
+                Some(all) => {
+                    let versions = format!("{} and {}", all.version, file.version);
+                    return Err(format!("version mismatched between two composefiles : {versions}").into());
+                }
             }
-        }
+            Ok(())
+        };
+        add().map_err(|error| match error {
+            LoadError::Said(text) if *name != "-" => LoadError::Said(format!("{name}: {text}")),
+            other => other,
+        })?;
     }
     all.ok_or_else(|| "no files specified".to_owned().into())
 }
 
-fn parse(text: &str) -> Result<Value, String> {
-    let options = serde_saphyr::options! { strict_booleans: true, legacy_octal_numbers: true };
-    let value: Value = serde_saphyr::from_str_with_options(text, options).map_err(|error| yaml_error(text, &error))?;
-    if value.is_object() { Ok(value) } else { Err("top-level object must be a mapping".into()) }
-}
-
-/// Formats a YAML error. Most errors keep the YAML parser's message, which is clearer than Docker's. Errors about
-/// recursive anchors or too many aliases use Docker's message instead, because in those cases the parser's message
-/// describes its own internals.
-fn yaml_error(text: &str, error: &serde_saphyr::Error) -> String {
-    use serde_saphyr::Error;
-    let in_alias = matches!(error.without_snippet(), Error::AliasError { .. });
-    match error.original_error() {
-        Error::RecursiveReferencesRequireWeakTypes { location } => {
-            let line = text.lines().zip(1..).find(|(_, number)| *number == location.line()).unwrap_or_default().0;
-            // The column in the parser's error points at the `*` that starts the YAML alias.
-            let name = line.chars().zip(1..).filter(|(_, column)| *column > location.column()).map(|(char, _)| char);
-            let name: String = name.take_while(|char| !char.is_whitespace() && !",]}".contains(*char)).collect();
-            format!("yaml: anchor '{name}' value contains itself")
-        }
-        Error::Budget { .. } if !in_alias => format!("yaml: {error}"),
-        Error::Budget { .. } | Error::AliasReplayLimitExceeded { .. } | Error::AliasExpansionLimitExceeded { .. } => {
-            "yaml: document contains excessive aliasing".to_owned()
-        }
-        _ => format!("yaml: {error}"),
-    }
+/// Returns the file's format version. As in Docker, `"3"` means the latest.
+fn version(file: &Value) -> String {
+    let version = file.get("version").map(yaml::sprint).filter(|version| !["", "3"].contains(&version.as_str()));
+    version.unwrap_or_else(|| DEFAULT_VERSION.to_owned())
 }
 
 fn load_file(
@@ -124,13 +119,7 @@ fn load_file(
     env: &LoadOptions<'_>,
     open: &dyn Fn(&str) -> Result<String, String>,
 ) -> Result<File, LoadError> {
-    let version = match &value["version"] {
-        Value::Null => DEFAULT_VERSION.to_owned(),
-        Value::String(version) if version.is_empty() || version == "3" => DEFAULT_VERSION.to_owned(),
-        Value::String(version) => version.clone(),
-        Value::Number(number) if number.as_f64() == Some(3.0) => DEFAULT_VERSION.to_owned(),
-        other => other.to_string(),
-    };
+    let version = version(value);
     let used: Vec<&Map<String, Value>> =
         value["services"].as_object().into_iter().flat_map(Map::values).filter_map(Value::as_object).collect();
     let has = |name: &str| used.iter().any(|service| service.contains_key(name));
@@ -141,24 +130,26 @@ fn load_file(
     if let Some(forbidden) = messages(&FORBIDDEN) {
         return Err(LoadError::Forbidden(forbidden));
     }
-    let number = version.strip_prefix("3.").and_then(|minor| minor.parse::<u8>().ok());
-    if number.is_none_or(|minor| minor > 13) {
-        return Err(format!("unsupported Compose file version: {version}").into());
+    let mut filled = value.clone();
+    if !env.raw {
+        interpolate(&mut filled, "", env)?;
     }
-    let map = value.as_object().into_iter().flatten();
-    for (name, _) in map.filter(|(name, _)| !name.starts_with("x-")) {
-        if !["version", "services", "networks", "volumes", "secrets", "configs"].contains(&name.as_str()) {
-            return Err(format!("(root) Additional property {name} is not allowed").into());
-        }
-    }
-    let section = |name: &str, fields| section(value, name, fields, env);
+    let minor = (0..=13).find(|minor| version == format!("3.{minor}"));
+    let minor = minor.ok_or_else(|| format!("unsupported Compose file version: {version}"))?;
+    let mut sections = Reader { env, minor }.file(&filled, value)?;
+    let mut section = |name: &str| {
+        let Value::Object(mut section) = sections[name].take() else { return Map::new() };
+        // A key without a value, such as `front:`, is enough to define a network or volume.
+        section.values_mut().filter(|value| value.is_null()).for_each(|value| *value = json!({}));
+        section
+    };
     let mut file = File {
         version,
-        services: section("services", shape::SERVICE)?,
-        networks: section("networks", shape::NETWORK)?,
-        volumes: section("volumes", shape::NAMED_VOLUME)?,
-        secrets: section("secrets", shape::CONTENT)?,
-        configs: section("configs", shape::CONTENT)?,
+        services: section("services"),
+        networks: section("networks"),
+        volumes: section("volumes"),
+        secrets: section("secrets"),
+        configs: section("configs"),
         notes: Vec::new(),
     };
     let ignored: Vec<&str> = UNSUPPORTED.into_iter().filter(|name| has(name)).collect();
@@ -168,6 +159,10 @@ fn load_file(
     file.notes.extend(messages(&DEPRECATED).map(|messages| format!("Ignoring deprecated options:\n\n{messages}\n")));
     for service in file.services.values_mut() {
         environment(service, env, open)?;
+        // Docker 28 and 29 validate this field, and then lose it.
+        if service.as_object_mut().and_then(|fields| fields.shift_remove("oom_score_adj")).is_some() {
+            (env.warn)("ignoring oom_score_adj, as Docker does in a stack file");
+        }
     }
     for (map, what) in [(&mut file.networks, "network"), (&mut file.volumes, "volume")] {
         for (name, definition) in map.iter_mut() {
@@ -177,35 +172,17 @@ fn load_file(
     for (map, what) in [(&mut file.secrets, "secret"), (&mut file.configs, "config")] {
         for (name, definition) in map.iter_mut() {
             resolve_external(definition, name, what)?;
-            if let Some(path) = definition["file"].as_str() {
-                definition["file"] = env.absolute(path).into();
+            let [driver, path] = ["driver", "file"].map(|key| text(definition, key).to_owned());
+            if !is_external(definition) && driver.is_empty() {
+                definition["file"] = env.absolute(&path).into();
+            } else if !is_external(definition) && !path.is_empty() {
+                return Err(
+                    format!("{what} {name}: {what}.driver and {what}.file conflict; only use {what}.driver").into()
+                );
             }
         }
     }
     Ok(file)
-}
-
-fn section(
-    value: &Value,
-    name: &str,
-    fields: shape::Fields,
-    env: &LoadOptions<'_>,
-) -> Result<Map<String, Value>, String> {
-    let map = match &value[name] {
-        Value::Null => return Ok(Map::new()),
-        Value::Object(map) => map,
-        _ => return Err(format!("{name} must be a mapping")),
-    };
-    let mut out = Map::new();
-    for (key, value) in map.iter().filter(|(key, _)| !key.starts_with("x-")) {
-        // A YAML key without a value, such as `front:`, is enough to define a network. A service can't be defined this
-        // way.
-        let empty = Value::Object(Map::new());
-        let value = if value.is_null() && name != "services" { &empty } else { value };
-        out.insert(key.clone(), Value::Object(shape::known(fields, value, &format!("{name}.{key}"), env)?));
-    }
-    out.sort_keys();
-    Ok(out)
 }
 
 /// Merges a service's `env_file` entries with its `environment`, which takes precedence. A variable without a value is
@@ -221,7 +198,9 @@ fn environment(
         all.insert(name.to_owned(), inherited.map_or(value, Value::from));
     };
     for path in service["env_file"].as_array().into_iter().flatten().filter_map(Value::as_str) {
-        for line in env_file(&open(&env.absolute(path))?, env.variable)? {
+        for line in env_file(&open(&env.absolute(path))?, env.variable)
+            .map_err(|why| format!("invalid env file ({path}): {why}"))?
+        {
             let (name, value) = line.split_once('=').unwrap_or((&line, ""));
             put(name, value.into());
         }
@@ -239,23 +218,20 @@ fn environment(
 /// Validates a Compose object, such as a network or volume, that is marked `external`. If the definition has no `name`
 /// field, the name defaults to the YAML key under which the object is defined.
 fn resolve_external(definition: &mut Value, name: &str, what: &str) -> Result<(), String> {
-    let legacy_name = definition["external"]["name"].as_str().map(str::to_owned);
-    if legacy_name.is_none() && !is_external(definition) {
+    if !definition["external"].is_object() && !is_external(definition) {
         return Ok(());
     }
-    if what == "volume" {
-        for key in ["driver", "driver_opts", "labels"] {
-            if !definition[key].is_null() {
-                return Err(format!("conflicting parameters \"external\" and {key:?} specified for volume {name:?}"));
-            }
-        }
+    let is_set =
+        |key: &&str| definition[key].as_object().map_or(!text(definition, key).is_empty(), |map| !map.is_empty());
+    if let Some(key) = ["driver", "driver_opts", "labels"].into_iter().find(is_set).filter(|_| what == "volume") {
+        return Err(format!("conflicting parameters \"external\" and {key:?} specified for volume {name:?}"));
     }
-    if legacy_name.is_some() && definition["name"].is_string() {
-        return Err(format!("{what} {name}: {what}.external.name and {what}.name conflict; only use {what}.name"));
+    definition["name"] = match (text(definition, "external.name"), text(definition, "name")) {
+        ("", "") => name,
+        ("", name) | (name, "") => name,
+        _ => return Err(format!("{what} {name}: {what}.external.name and {what}.name conflict; only use {what}.name")),
     }
-    if !definition["name"].is_string() {
-        definition["name"] = legacy_name.unwrap_or_else(|| name.to_owned()).into();
-    }
+    .into();
     definition["external"] = true.into();
     Ok(())
 }
@@ -317,6 +293,10 @@ fn without_empty(value: &Value) -> Value {
                 let value = match value {
                     Value::Object(map) if PAIRS.contains(&name.as_str()) => {
                         sort_like_go(map.iter().map(|(name, value)| (name.clone(), without_empty(value))).collect())
+                    }
+                    Value::Object(update) if name.ends_with("_config") => {
+                        let fields = update.iter().filter(|(name, value)| *name == "failure_action" || *value != "0s");
+                        without_empty(&fields.map(|(name, value)| (name.clone(), value.clone())).collect())
                     }
                     value => without_empty(value),
                 };
@@ -400,7 +380,7 @@ configs: {menu: {file: menu.txt}}
         ] {
             assert_eq!(load_error(text), wanted);
         }
-        assert!(load_error("a: [").starts_with("yaml: error: line 1"));
+        assert!(load_error("a: [").starts_with("yaml: line 1: "));
     }
 
     #[test]

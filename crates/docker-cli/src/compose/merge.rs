@@ -1,23 +1,24 @@
-//! Merges Compose files. Values in a later file override those in an earlier file. Lists in a service definition are
-//! concatenated, but if two entries have the same identifying field, the later entry replaces the earlier entry.
+//! Merges Compose files as `docker stack` does, which differs from `docker compose`.
+//!
+//! Within a service, a later value replaces an earlier one unless it is empty, zero or `false`, and lists are
+//! concatenated. A network, volume, secret or config is replaced as a whole.
+
+use std::collections::BTreeMap;
 
 use super::File;
+use super::schema::{self, Fields, Shape, Shape::*};
 use serde_json::{Map, Value};
 
-/// Pairs of a list in a service definition and the field that identifies the list's entries. During a merge, an entry
-/// replaces an earlier entry that has the same value in that field.
-const KEYED: [(&str, &str); 4] =
-    [("ports", "published"), ("volumes", "target"), ("secrets", "source"), ("configs", "source")];
-/// The lists that are replaced rather than concatenated.
-const REPLACED: [&str; 2] = ["command", "entrypoint"];
+/// The numbers that a later zero does replace.
+const COUNTS: [&str; 4] = ["replicas", "parallelism", "retries", "max_attempts"];
 
 impl File {
     /// Merges `over` into this file.
     pub(super) fn merge(&mut self, over: File) {
         for (name, service) in over.services {
             match self.services.get_mut(&name) {
-                Some(Value::Object(base)) => add(base, service),
-                _ => drop(self.services.insert(name, service)),
+                Some(base) => merge_fields(schema::SERVICE, base, service),
+                None => drop(self.services.insert(name, service)),
             }
         }
         self.services.sort_keys();
@@ -27,9 +28,8 @@ impl File {
             (&mut self.secrets, over.secrets),
             (&mut self.configs, over.configs),
         ] {
-            for (name, value) in over {
-                replace(base.entry(name).or_insert(Value::Null), value);
-            }
+            base.extend(over);
+            base.sort_keys();
         }
         for note in over.notes {
             if !self.notes.contains(&note) {
@@ -39,45 +39,86 @@ impl File {
     }
 }
 
-fn add(base: &mut Map<String, Value>, over: Value) {
-    let Value::Object(over) = over else { return };
-    for (name, value) in over {
-        let key = KEYED.iter().find(|(list, _)| *list == name).map(|(_, key)| *key);
-        match (base.get_mut(&name), value) {
-            (Some(Value::Object(base)), value @ Value::Object(_)) => {
-                // If the later file selects a different log driver, the earlier file's logging options no longer apply.
-                if name == "logging" && base.get("driver") != value.get("driver") && value.get("driver").is_some() {
-                    base.clear();
-                }
-                add(base, value);
-            }
-            (Some(Value::Array(base)), Value::Array(more)) if !REPLACED.contains(&name.as_str()) => {
-                if let Some(key) = key {
-                    base.retain(|entry| !more.iter().any(|other| other[key] == entry[key]));
-                }
-                base.extend(more);
-                if let Some(key) = key {
-                    base.sort_by(|a, b| order(&a[key]).cmp(&order(&b[key])));
-                }
-            }
-            (_, Value::Null) => {}
-            (_, value) => drop(base.insert(name, value)),
+fn merge_fields(fields: Fields, base: &mut Value, mut over: Value) {
+    let mut merged = Map::new();
+    for (name, shape) in fields {
+        let [mut value, over] =
+            [&mut *base, &mut over].map(|from| from.get_mut(name).map(Value::take).unwrap_or_default());
+        match *name {
+            _ if value.is_null() => value = over,
+            "logging" => merge_logging(&mut value, over),
+            _ if COUNTS.contains(name) && !over.is_null() => value = over,
+            _ => merge(*shape, &mut value, over),
         }
+        merged.extend((!value.is_null()).then(|| ((*name).to_owned(), value)));
+    }
+    *base = merged.into();
+}
+
+fn merge(shape: Shape, base: &mut Value, over: Value) {
+    match (shape, over) {
+        (Since(_, shape) | Optional(shape) | Distinct(shape), over) => merge(*shape, base, over),
+        (Ports, over) => merge_by("published", base, over),
+        (Volumes, over) => merge_by("target", base, over),
+        (References, over) => merge_by("source", base, over),
+        (_, over) if is_zero(shape, &over) => {}
+        (Fields(fields), over) => merge_fields(fields, base, over),
+        (Build, over) => merge_fields(schema::BUILD, base, over),
+        (Words, over) => *base = over,
+        (_, Value::Array(more)) => base.as_array_mut().into_iter().for_each(|list| list.extend(more.clone())),
+        (_, Value::Object(entries)) => {
+            for (name, entry) in entries {
+                merge_entry(shape, &mut base[name], entry);
+            }
+            base.as_object_mut().into_iter().for_each(Map::sort_keys);
+        }
+        (_, over) => *base = over,
     }
 }
 
-fn order(key: &Value) -> (u64, &str) {
-    (key.as_u64().unwrap_or(0), key.as_str().unwrap_or(""))
+fn is_zero(shape: Shape, value: &Value) -> bool {
+    match (shape, value) {
+        (Duration, _) if value == "0s" => true,
+        (Bytes, _) if value == "0" => true,
+        (_, Value::Array(list)) => list.is_empty(),
+        _ => value.is_null() || value == "" || value == false || value.as_f64() == Some(0.0),
+    }
 }
 
-fn replace(base: &mut Value, over: Value) {
-    match (base, over) {
-        (Value::Object(base), Value::Object(over)) => {
-            for (name, value) in over {
-                replace(base.entry(name).or_insert(Value::Null), value);
+/// Merges one entry of a mapping whose keys the user chooses.
+fn merge_entry(shape: Shape, base: &mut Value, over: Value) {
+    match shape {
+        Networks if base.is_object() && over.is_object() => {
+            for name in ["ipv4_address", "ipv6_address"].into_iter().filter(|name| !is_zero(Text, &over[name])) {
+                base[name] = over[name].clone();
             }
+            base["aliases"] = over["aliases"].clone();
+            base.as_object_mut().into_iter().for_each(|fields| fields.retain(|_, value| !value.is_null()));
         }
-        (_, Value::Null) => {}
-        (base, over) => *base = over,
+        Pairs(true) if over == "" && base.is_string() => {}
+        _ => *base = over,
     }
+}
+
+/// Options are merged only for the same driver, and only if the earlier file has some.
+fn merge_logging(base: &mut Value, over: Value) {
+    let has_driver = |logging: &Value| !is_zero(Text, &logging["driver"]);
+    if has_driver(base) && has_driver(&over) && base["driver"] != over["driver"] {
+        *base = over;
+        return;
+    }
+    if has_driver(&over) {
+        base["driver"] = over["driver"].clone();
+    }
+    if let Some(options) = base.get_mut("options") {
+        merge(Options(true), options, over["options"].clone());
+    }
+}
+
+/// Keeps the last entry for each value of the field `key`, in the order of those values.
+fn merge_by(key: &str, base: &mut Value, over: Value) {
+    let entries = [&*base, &over].into_iter().filter_map(Value::as_array).flatten();
+    let order = |entry: &Value| (entry[key].as_u64().unwrap_or(0), entry[key].as_str().unwrap_or("").to_owned());
+    let merged: BTreeMap<_, _> = entries.map(|entry| (order(entry), entry.clone())).collect();
+    *base = merged.into_values().collect();
 }

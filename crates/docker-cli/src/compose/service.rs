@@ -57,7 +57,6 @@ pub fn spec(stack: &str, name: &str, file: &File, secrets: Vec<Value>, configs: 
         ("ReadOnly", "read_only"),
         ("Isolation", "isolation"),
         ("Sysctls", "sysctls"),
-        ("OomScoreAdj", "oom_score_adj"),
     ] {
         set(c, key, service[field].clone());
     }
@@ -71,7 +70,15 @@ pub fn spec(stack: &str, name: &str, file: &File, secrets: Vec<Value>, configs: 
         Some(value) => format!("{name}={value}"),
         None => name.clone(),
     };
-    set(c, "Env", service["environment"].as_object().into_iter().flatten().map(variable).collect());
+    // The orders and the empty `Privileges` match Docker's, because any difference restarts tasks on a redeploy.
+    let mut env: Vec<String> = service["environment"].as_object().into_iter().flatten().map(variable).collect();
+    env.sort();
+    set(c, "Env", env.into());
+    let mut credentials = json!({});
+    for (key, field) in [("Config", "config"), ("File", "file"), ("Registry", "registry")] {
+        set(&mut credentials, key, service["credential_spec"][field].clone());
+    }
+    set(&mut c["Privileges"], "CredentialSpec", credentials);
     let host = |text: String| text.split_once(':').map(|(name, ip)| format!("{ip} {name}"));
     set(c, "Hosts", strings(service, "extra_hosts").into_iter().filter_map(host).collect());
     let mut dns = json!({});
@@ -116,7 +123,9 @@ pub fn spec(stack: &str, name: &str, file: &File, secrets: Vec<Value>, configs: 
     }
     let mut endpoint = json!({});
     set(&mut endpoint, "Mode", deploy["endpoint_mode"].as_str().map_or(Value::Null, |mode| mode.to_lowercase().into()));
-    set(&mut endpoint, "Ports", service["ports"].as_array().into_iter().flatten().map(port).collect());
+    let mut ports: Vec<Value> = service["ports"].as_array().into_iter().flatten().map(port).collect();
+    ports.sort_by_key(|port| port["PublishedPort"].as_u64());
+    set(&mut endpoint, "Ports", ports.into());
     object_mut(&mut spec).insert("EndpointSpec".into(), endpoint);
     Ok(spec)
 }

@@ -1,7 +1,9 @@
-//! The Compose file schema: the fields, in Docker's output order, and the expansion of short syntax.
+//! Validates a Compose file's values against the [schema](super::schema), and expands their short syntax.
 //!
-//! Error messages match Docker's and name the field, as in `services.web.ports must be a list`.
+//! Error messages follow Docker's and name the field, as in `services.web.ports must be a list`.
 
+use super::schema::{self, Fields, Shape, Shape::*};
+use super::yaml::{TIMESTAMP, sprint};
 use super::{LoadOptions, template, volume};
 use crate::flags::parse_bytes;
 use crate::spec::ports::{bindings, configurations};
@@ -9,486 +11,312 @@ use crate::spec::values::split_words;
 use docker_api::time::{format_duration, parse_duration};
 use serde_json::{Map, Value, json};
 
-/// The fields of a YAML mapping, each with its name and its expected type ([`Shape`]).
-pub type Fields = &'static [(&'static str, Shape)];
+type Result<T = Value> = std::result::Result<T, String>;
 
-/// The expected type of a value.
-#[derive(Debug, Clone, Copy)]
-pub enum Shape {
-    /// A string.
-    Text,
-    /// An integer.
-    Integer,
-    /// Any number.
-    Number,
-    /// A boolean.
-    Boolean,
-    /// A duration such as `1m30s`.
-    Duration,
-    /// A size such as `64M`, normalized to bytes.
-    Bytes,
-    /// A list of strings or numbers.
-    Texts,
-    /// A string or a list of strings.
-    OneOrMore,
-    /// A command line or a list of arguments.
-    Words,
-    /// A health check test: a shell command or a list of arguments.
-    Test,
-    /// A mapping or a list of `NAME=VALUE` strings. The `bool` decides what a name without a value gets: null if
-    /// `true`, or an empty string if `false`.
-    Pairs(bool),
-    /// Host entries in the form `NAME:ADDRESS`. If they are written as a YAML list, their order is preserved.
-    Hosts,
-    /// Published ports.
-    Ports,
-    /// A service's mounts.
-    Volumes,
-    /// A service's secret or config references.
-    References,
-    /// A service's networks, as a list of names or a mapping.
-    Networks,
-    /// A ulimit: a single value, or soft and hard values.
-    Limit,
-    /// The `external` option: either a boolean or, in the legacy form, a mapping that holds the external object's
-    /// `name`.
-    External,
-    /// A mapping with these fields.
-    Fields(Fields),
-    /// A list whose items have this shape.
-    Each(&'static Shape),
-    /// A mapping from arbitrary names to values of this shape.
-    Named(&'static Shape),
-    /// The `build` option: a context directory or a mapping. It is parsed, but nothing is built.
-    Build,
-    /// Any value. Used for ignored options.
-    Anything,
+/// Substitutes the variables in every string, including those in extension fields. `at` is the value's path.
+pub fn interpolate(value: &mut Value, at: &str, env: &LoadOptions<'_>) -> Result<()> {
+    match value {
+        Value::String(text) => {
+            *text = template::fill(text, env.variable).map_err(|what| {
+                format!("invalid interpolation format for {at}: {what:?}; you may need to escape any $ with another $")
+            })?;
+            Ok(())
+        }
+        Value::Array(items) => items.iter_mut().try_for_each(|item| interpolate(item, &format!("{at}.[]"), env)),
+        Value::Object(map) => map.iter_mut().try_for_each(|(name, value)| interpolate(value, &child(at, name), env)),
+        _ => Ok(()),
+    }
 }
 
-use Shape::*;
+/// Reads the values of one file.
+pub struct Reader<'a> {
+    pub env: &'a LoadOptions<'a>,
+    /// The N of format 3.N.
+    pub minor: u8,
+}
 
-const UPDATE: Fields = &[
-    ("parallelism", Integer),
-    ("delay", Duration),
-    ("failure_action", Text),
-    ("monitor", Duration),
-    ("max_failure_ratio", Number),
-    ("order", Text),
-];
-
-const DISCRETE: Fields = &[("discrete_resource_spec", Fields(&[("kind", Text), ("value", Integer)]))];
-
-const DEPLOY: Fields = &[
-    ("mode", Text),
-    ("replicas", Integer),
-    ("labels", Pairs(false)),
-    ("update_config", Fields(UPDATE)),
-    ("rollback_config", Fields(UPDATE)),
-    (
-        "resources",
-        Fields(&[
-            ("limits", Fields(&[("cpus", Text), ("memory", Bytes), ("pids", Integer)])),
-            (
-                "reservations",
-                Fields(&[("cpus", Text), ("memory", Bytes), ("generic_resources", Each(&Fields(DISCRETE)))]),
-            ),
-        ]),
-    ),
-    (
-        "restart_policy",
-        Fields(&[("condition", Text), ("delay", Duration), ("max_attempts", Integer), ("window", Duration)]),
-    ),
-    (
-        "placement",
-        Fields(&[
-            ("constraints", Texts),
-            ("preferences", Each(&Fields(&[("spread", Text)]))),
-            ("max_replicas_per_node", Integer),
-        ]),
-    ),
-    ("endpoint_mode", Text),
-];
-
-const HEALTH: Fields = &[
-    ("test", Test),
-    ("timeout", Duration),
-    ("interval", Duration),
-    ("retries", Integer),
-    ("start_period", Duration),
-    ("start_interval", Duration),
-    ("disable", Boolean),
-];
-
-const PORT: Fields = &[("mode", Text), ("target", Integer), ("published", Integer), ("protocol", Text)];
-
-const VOLUME: Fields = &[
-    ("type", Text),
-    ("source", Text),
-    ("target", Text),
-    ("read_only", Boolean),
-    ("consistency", Text),
-    ("bind", Fields(&[("propagation", Text)])),
-    ("volume", Fields(&[("nocopy", Boolean), ("subpath", Text)])),
-    ("image", Fields(&[("subpath", Text)])),
-    ("tmpfs", Fields(&[("size", Integer)])),
-];
-
-const REFERENCE: Fields = &[("source", Text), ("target", Text), ("uid", Text), ("gid", Text), ("mode", Integer)];
-
-/// The `build` fields that are kept. The other fields matter only to an image builder and are dropped.
-const BUILD: Fields = &[
-    ("context", Text),
-    ("dockerfile", Text),
-    ("args", Pairs(true)),
-    ("labels", Pairs(false)),
-    ("cache_from", Texts),
-    ("extra_hosts", Hosts),
-    ("network", Text),
-    ("target", Text),
-];
-
-const ATTACHMENT: Fields =
-    &[("aliases", Texts), ("driver_opts", Pairs(false)), ("ipv4_address", Text), ("ipv6_address", Text)];
-
-/// The fields of a service.
-pub const SERVICE: Fields = &[
-    ("build", Build),
-    ("cap_add", Texts),
-    ("cap_drop", Texts),
-    ("cgroupns_mode", Text),
-    ("cgroup_parent", Text),
-    ("command", Words),
-    ("configs", References),
-    ("container_name", Text),
-    ("credential_spec", Fields(&[("config", Text), ("file", Text), ("registry", Text)])),
-    ("depends_on", Texts),
-    ("deploy", Fields(DEPLOY)),
-    ("devices", Texts),
-    ("dns", OneOrMore),
-    ("dns_search", OneOrMore),
-    ("domainname", Text),
-    ("entrypoint", Words),
-    ("environment", Pairs(true)),
-    ("env_file", OneOrMore),
-    ("expose", Texts),
-    ("external_links", Texts),
-    ("extra_hosts", Hosts),
-    ("hostname", Text),
-    ("healthcheck", Fields(HEALTH)),
-    ("image", Text),
-    ("init", Boolean),
-    ("ipc", Text),
-    ("isolation", Text),
-    ("labels", Pairs(false)),
-    ("links", Texts),
-    ("logging", Fields(&[("driver", Text), ("options", Pairs(false))])),
-    ("mac_address", Text),
-    ("network_mode", Text),
-    ("networks", Networks),
-    ("pid", Text),
-    ("ports", Ports),
-    ("privileged", Boolean),
-    ("read_only", Boolean),
-    ("restart", Text),
-    ("secrets", References),
-    ("security_opt", Texts),
-    ("shm_size", Anything),
-    ("stdin_open", Boolean),
-    ("stop_grace_period", Duration),
-    ("stop_signal", Text),
-    ("sysctls", Pairs(false)),
-    ("tmpfs", OneOrMore),
-    ("tty", Boolean),
-    ("ulimits", Named(&Limit)),
-    ("user", Text),
-    ("oom_score_adj", Integer),
-    ("userns_mode", Text),
-    ("volumes", Volumes),
-    ("working_dir", Text),
-];
-
-/// The fields of a network.
-pub const NETWORK: Fields = &[
-    ("name", Text),
-    ("driver", Text),
-    ("driver_opts", Pairs(false)),
-    ("ipam", Fields(&[("driver", Text), ("config", Each(&Fields(&[("subnet", Text)])))])),
-    ("external", External),
-    ("internal", Boolean),
-    ("attachable", Boolean),
-    ("labels", Pairs(false)),
-];
-
-/// The fields of a named volume.
-pub const NAMED_VOLUME: Fields = &[
-    ("name", Text),
-    ("driver", Text),
-    ("driver_opts", Pairs(false)),
-    ("external", External),
-    ("labels", Pairs(false)),
-];
-
-/// The fields of a secret or config.
-pub const CONTENT: Fields = &[
-    ("name", Text),
-    ("file", Text),
-    ("external", External),
-    ("labels", Pairs(false)),
-    ("driver", Text),
-    ("driver_opts", Pairs(false)),
-    ("template_driver", Text),
-];
-
-/// Validates the value at the field path `at` and expands its short syntax.
-pub fn read(shape: Shape, value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<Value, String> {
-    let must = |what: &str| Err(format!("{at} must be a {what}"));
-    let list = || value.as_array().ok_or_else(|| format!("{at} must be a list"));
-    let item = |shape: Shape, (number, value): (usize, &Value)| read(shape, value, &format!("{at}.{number}"), env);
-    let each = |shape: Shape| -> Result<Value, String> {
-        list()?.iter().enumerate().map(|entry| item(shape, entry)).collect::<Result<_, _>>().map(Value::Array)
-    };
-    Ok(match shape {
-        Text | Duration | Bytes => {
-            let Value::String(text) = value else { return must("string") };
-            let text = interpolate(text, at, env)?;
-            match shape {
-                Duration => {
-                    let nanos =
-                        parse_duration(&text).map_err(|_| format!("{at} does not match format \"duration\""))?;
-                    format_duration(nanos).into()
-                }
-                Bytes => parse_bytes(&text)?.to_string().into(),
-                _ => text.into(),
+impl Reader<'_> {
+    /// Validates the value at the field path `at`, and expands its short syntax. `written` is the same value before
+    /// interpolation.
+    fn read(&self, shape: Shape, value: &Value, written: &Value, at: &str) -> Result {
+        let must = |what: &str| format!("{at} must be a {what}");
+        let text = || match value.as_str().ok_or_else(|| must("string"))? {
+            text if text.starts_with(TIMESTAMP) => Err(format!("{at} must be a string; put the date in quotes")),
+            text => Ok(text),
+        };
+        let read = |shape| self.read(shape, value, written, at);
+        let each = |read: &dyn Fn(&Value, &Value, &str) -> Result| -> Result<Vec<Value>> {
+            let items = value.as_array().ok_or_else(|| must("list"))?.iter().enumerate();
+            items.map(|(number, item)| read(item, &written[number], &format!("{at}.{number}"))).collect()
+        };
+        let whole = |what| value.as_f64().filter(|number| number.fract() == 0.0).ok_or_else(|| must(what));
+        Ok(match shape {
+            Text => text()?.into(),
+            Choice(choices) if choices.contains(&text()?) => value.clone(),
+            Choice(choices) => {
+                let choices: Vec<String> = choices.iter().map(|choice| format!("{choice:?}")).collect();
+                return Err(format!("{at} {at} must be one of the following: {}", choices.join(", ")));
             }
-        }
-        Integer => match value {
-            Value::Number(number) if !number.is_f64() => value.clone(),
-            Value::String(text) => json!(cast::<i64>(text, at, "integer", env)?),
-            _ => return must("integer"),
-        },
-        Number => match value {
-            Value::Number(_) => value.clone(),
-            Value::String(text) => json!(cast::<f64>(text, at, "number", env)?),
-            _ => return must("number"),
-        },
-        Boolean => match value {
-            Value::Bool(_) => value.clone(),
-            Value::String(text) => match interpolate(text, at, env)?.to_lowercase().as_str() {
-                interpolated if interpolated == text => return must("boolean"),
-                "y" | "yes" | "true" | "on" => true.into(),
-                "n" | "no" | "false" | "off" => false.into(),
-                other => return Err(cast_error(at, &format!("invalid boolean: {other}"))),
-            },
-            _ => return must("boolean"),
-        },
-        Texts => list()?
-            .iter()
-            .enumerate()
-            .map(|(number, entry)| scalar(entry, &format!("{at}.{number}"), env).map(Value::from))
-            .collect::<Result<_, _>>()?,
-        OneOrMore if value.is_string() => json!([scalar(value, at, env)?]),
-        OneOrMore => read(Texts, value, at, env)?,
-        Words if value.is_string() => json!(split_words(&scalar(value, at, env)?)?),
-        Words => read(Texts, value, at, env)?,
-        Test if value.is_string() => json!(["CMD-SHELL", scalar(value, at, env)?]),
-        Test => read(Texts, value, at, env)?,
-        Pairs(bare) => Value::Object(pairs(value, at, env, bare)?),
-        Hosts => hosts(value, at, env)?,
-        Ports => {
-            let mut ports = Vec::new();
-            for (number, port) in list()?.iter().enumerate() {
-                if port.is_object() {
-                    ports.push(item(Fields(PORT), (number, port))?);
-                } else {
-                    let text = scalar(port, &format!("{at}.{number}"), env)?;
-                    let bindings = bindings(&text)?;
-                    for binding in
-                        bindings.iter().filter(|binding| !matches!(binding.host_ip.as_str(), "" | "0.0.0.0" | "::"))
-                    {
-                        let address = if binding.host_ip.contains(':') {
-                            format!("[{}]", binding.host_ip)
-                        } else {
-                            binding.host_ip.clone()
-                        };
-                        (env.warn)(&format!(
-                            "ignoring IP-address ({address}:{}:{}) service will listen on '0.0.0.0'",
-                            binding.host_port(),
-                            binding.key()
-                        ));
+            Duration => {
+                let nanos = parse_duration(text()?).map_err(|_| format!("{at} Does not match format 'duration'"))?;
+                format_duration(nanos).into()
+            }
+            Bytes => parse_bytes(text()?).map_err(|why| format!("{at}: {why}"))?.to_string().into(),
+            Integer => value.as_i64().map_or_else(|| whole("integer").map(|number| number as i64), Ok)?.into(),
+            Truncated => (value.as_f64().ok_or_else(|| must("number"))? as i64).into(),
+            Unsigned(_) if value.as_f64().is_some_and(|number| number < 0.0) => {
+                return Err(format!("{at} must not be negative"));
+            }
+            Number if value.is_number() => value.clone(),
+            Number => return Err(must("number")),
+            Boolean => value.as_bool().ok_or_else(|| must("boolean"))?.into(),
+            Scalar if value.is_string() || value.is_number() => sprint(value).into(),
+            Scalar => return Err(must("string or number")),
+            // A string such as `"3"` that has no variables isn't converted.
+            Cast(shape) if value != written && value.is_string() => {
+                self.read(*shape, &cast(*shape, text()?, at)?, written, at)?
+            }
+            Optional(_) if value.is_null() => Value::Null,
+            Cast(shape) | Unsigned(shape) | Optional(shape) | Since(_, shape) => read(*shape)?,
+            Texts => read(Each(&Text))?,
+            Each(shape) => each(&|item, written, at| self.read(*shape, item, written, at))?.into(),
+            Distinct(shape) => distinct(value, at).and_then(|()| read(*shape))?,
+            OneOrMore if value.is_string() => json!([text()?]),
+            OneOrMore => read(schema::SET)?,
+            Words if value.is_string() => json!(split_words(text()?).map_err(|why| format!("{at}: {why}"))?),
+            Test if value.is_string() => json!(["CMD-SHELL", text()?]),
+            Words | Test => read(Texts)?,
+            Pairs(bare) if value.is_array() => {
+                let pair = |text: &Value| match text.as_str().unwrap_or_default().split_once('=') {
+                    Some((name, value)) => (name.to_owned(), value.into()),
+                    None => (sprint(text), if bare { Value::Null } else { "".into() }),
+                };
+                sorted(read(schema::SET)?.as_array().into_iter().flatten().map(pair).collect())
+            }
+            Pairs(bare) if value.get("").is_none() => {
+                scalars(value, at, Some(if bare { Value::Null } else { "".into() }))?
+            }
+            Pairs(_) => return Err(format!("{at} Additional property  is not allowed")),
+            Options(is_optional) => scalars(value, at, is_optional.then(|| "".into()))?,
+            Hosts => hosts(&read(if value.is_array() { schema::SET } else { Pairs(true) })?),
+            Ports => {
+                let ports = each(&|port, written, at| match port {
+                    Value::Object(_) if self.minor >= 2 => {
+                        Ok(json!([self.read(Fields(schema::PORT), port, written, at)?]))
                     }
-                    ports.extend(configurations(bindings).iter().map(compose_port));
+                    _ if port.is_f64() => Err(format!("{at} must be a integer")),
+                    _ => self.short_ports(&sprint(&self.read(Scalar, port, written, at)?), at),
+                })?;
+                ports.iter().filter_map(Value::as_array).flatten().cloned().collect()
+            }
+            Volumes => {
+                (self.minor < 2).then(|| distinct(value, at)).transpose()?;
+                each(&|mount, written, at| self.mount(mount, written, at))?.into()
+            }
+            References => each(&|entry, written, at| match entry {
+                Value::Object(_) => self.read(Open(schema::REFERENCE), entry, written, at),
+                _ => Ok(json!({ "source": self.read(Text, entry, written, at)? })),
+            })?
+            .into(),
+            Networks if value.is_array() => sorted(
+                read(schema::SET)?.as_array().into_iter().flatten().map(|name| (sprint(name), Value::Null)).collect(),
+            ),
+            Networks if value.is_object() => read(Named(&Optional(&Fields(schema::ATTACHMENT))))?,
+            Networks => return Err(must("list")),
+            Limits => {
+                let limits = value.as_object().ok_or_else(|| must("mapping"))?.iter();
+                let limits = limits
+                    .map(|(name, limit)| Ok((name.clone(), self.limit(limit, &written[name], &child(at, name))?)));
+                sorted(limits.collect::<Result<_>>()?)
+            }
+            External if value.is_object() => {
+                let is_open = at.starts_with("secrets.") || at.starts_with("configs.");
+                read(if is_open { Open(&[("name", Text)]) } else { Fields(&[("name", Text)]) })?
+            }
+            External => read(Cast(&Boolean))?,
+            Fields(fields) => self.fields(fields, value, written, at, &|_| false)?,
+            Extensible(fields) => {
+                self.fields(fields, value, written, at, &|name| self.minor >= 7 && name.starts_with("x-"))?
+            }
+            Open(fields) => self.fields(fields, value, written, at, &|_| true)?,
+            Named(shape) => {
+                let entry = |(name, entry): (&String, &Value)| {
+                    let is_name =
+                        !name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || "._-".contains(c));
+                    // Docker's schema forgets to restrict the names of networks.
+                    if !is_name && at != "networks" {
+                        return Err(format!("{at} Additional property {name} is not allowed"));
+                    }
+                    Ok((name.clone(), self.read(*shape, entry, &written[name], &child(at, name))?))
+                };
+                sorted(value.as_object().ok_or_else(|| must("mapping"))?.iter().map(entry).collect::<Result<_>>()?)
+            }
+            Build if value.is_object() => {
+                let mut build = self.fields(schema::BUILD, value, written, at, &|_| self.minor >= 11)?;
+                if build.as_object_mut().and_then(|build| build.shift_remove("shm_size")).is_some()
+                    && value["shm_size"].is_number()
+                {
+                    self.read(Integer, &value["shm_size"], &Value::Null, &child(at, "shm_size"))?;
                 }
+                build
             }
-            Value::Array(ports)
+            Build => json!({ "context": text()? }),
+        })
+    }
+
+    /// Reads a whole file.
+    pub fn file(&self, value: &Value, written: &Value) -> Result {
+        self.fields(schema::FILE, value, written, "", &|name| self.minor >= 4 && name.starts_with("x-"))
+    }
+
+    /// Validates a mapping and returns its fields in schema order.
+    fn fields(
+        &self,
+        fields: Fields,
+        value: &Value,
+        written: &Value,
+        at: &str,
+        is_ignored: &dyn Fn(&str) -> bool,
+    ) -> Result {
+        let map = value.as_object().ok_or_else(|| format!("{at} must be a mapping"))?;
+        for name in map.keys() {
+            let refused =
+                format!("{} Additional property {name} is not allowed", if at.is_empty() { "(root)" } else { at });
+            match fields.iter().find(|(known, _)| known == name) {
+                Some((_, Since(minor, _))) if *minor > self.minor => {
+                    return Err(format!(
+                        "{refused}\nIt needs `version: \"3.{minor}\"` or later, or no `version` at all."
+                    ));
+                }
+                None if !is_ignored(name) => return Err(refused),
+                _ => {}
+            }
         }
-        Volumes => list()?.iter().enumerate().map(|entry| mount(item, entry, at, env)).collect::<Result<_, _>>()?,
-        References => list()?
-            .iter()
-            .enumerate()
-            .map(|(number, entry)| match entry {
-                Value::String(_) => Ok(json!({ "source": scalar(entry, &format!("{at}.{number}"), env)? })),
-                _ => item(Fields(REFERENCE), (number, entry)),
-            })
-            .collect::<Result<_, _>>()?,
-        Networks => match value {
-            Value::Array(names) => {
-                let names = names.iter().map(|name| Ok((scalar(name, at, env)?, Value::Null)));
-                Value::Object(names.collect::<Result<_, String>>()?)
+        let mut out = Map::new();
+        for (name, shape) in fields.iter().filter(|(name, _)| map.contains_key(*name)) {
+            let field = self.read(*shape, &value[name], &written[name], &child(at, name))?;
+            out.extend((!field.is_null()).then(|| ((*name).to_owned(), field)));
+        }
+        Ok(out.into())
+    }
+
+    fn short_ports(&self, text: &str, at: &str) -> Result {
+        let bindings = bindings(text).map_err(|why| format!("{at} Does not match format 'ports': {why}"))?;
+        for binding in bindings.iter().filter(|binding| !matches!(binding.host_ip.as_str(), "" | "0.0.0.0" | "::")) {
+            let address =
+                if binding.host_ip.contains(':') { format!("[{}]", binding.host_ip) } else { binding.host_ip.clone() };
+            let (host_port, port) = (binding.host_port(), binding.key());
+            (self.env.warn)(&format!(
+                "ignoring IP-address ({address}:{host_port}:{port}) service will listen on '0.0.0.0'"
+            ));
+        }
+        Ok(configurations(bindings).iter().map(compose_port).collect())
+    }
+
+    fn limit(&self, value: &Value, written: &Value, at: &str) -> Result {
+        const LIMIT: Shape = Cast(&Integer);
+        if [value, &value["soft"], &value["hard"]].iter().any(|number| number.is_f64()) {
+            return Err(format!("{at} must be a integer"));
+        }
+        if !value.is_object() {
+            return self.read(LIMIT, value, written, at);
+        }
+        require(value, &["soft", "hard"], at)?;
+        self.read(Fields(&[("soft", LIMIT), ("hard", LIMIT)]), value, written, at)
+    }
+
+    fn mount(&self, value: &Value, written: &Value, at: &str) -> Result {
+        let mut mount = match value {
+            Value::Object(_) if self.minor >= 2 => {
+                require(value, &["type"], at)?;
+                self.read(Fields(schema::VOLUME), value, written, at)?
             }
-            _ => named(&Fields(ATTACHMENT), value, at, env)?,
-        },
-        Limit if value.is_object() => read(Fields(&[("soft", Integer), ("hard", Integer)]), value, at, env)?,
-        Limit => read(Integer, value, at, env)?,
-        External if value.is_object() => read(Fields(&[("name", Text)]), value, at, env)?,
-        External => read(Boolean, value, at, env)?,
-        Fields(fields) => Value::Object(known(fields, value, at, env)?),
-        Each(shape) => each(*shape)?,
-        Named(shape) => named(shape, value, at, env)?,
-        Build => match value {
-            Value::String(_) => json!({ "context": scalar(value, at, env)? }),
-            Value::Object(map) => {
-                let ours = map.iter().filter(|(name, _)| BUILD.iter().any(|(known, _)| known == name));
-                let ours = ours.map(|(name, value)| (name.clone(), value.clone())).collect();
-                Value::Object(known(BUILD, &Value::Object(ours), at, env)?)
-            }
-            _ => return must("string"),
-        },
-        Anything => value.clone(),
+            _ => volume::long_form(&sprint(&self.read(Text, value, written, at)?))?,
+        };
+        if mount["type"] == "bind" {
+            let source = mount["source"].as_str().filter(|source| !source.is_empty());
+            let source = source.ok_or("invalid mount config for type \"bind\": field Source must not be empty")?;
+            let home = (self.env.variable)("HOME").filter(|_| source.starts_with('~'));
+            let source = home.map_or_else(|| source.to_owned(), |home| source.replacen('~', &home, 1));
+            mount["source"] = if volume::is_windows_path(&source) { source } else { self.env.absolute(&source) }.into();
+        }
+        Ok(mount)
+    }
+}
+
+fn child(at: &str, name: &str) -> String {
+    if at.is_empty() { name.to_owned() } else { format!("{at}.{name}") }
+}
+
+/// Docker stores such entries in a map and prints them sorted by key.
+fn sorted(mut map: Map<String, Value>) -> Value {
+    map.sort_keys();
+    map.into()
+}
+
+fn require(value: &Value, names: &[&str], at: &str) -> Result<()> {
+    names.iter().find(|name| value.get(name).is_none()).map_or(Ok(()), |name| Err(format!("{at} {name} is required")))
+}
+
+fn distinct(list: &Value, at: &str) -> Result<()> {
+    let mut seen = std::collections::BTreeMap::new();
+    for (number, item) in list.as_array().into_iter().flatten().enumerate() {
+        let mut item = item.clone();
+        item.sort_all_objects();
+        if let Some(first) = seen.insert(item.to_string(), number) {
+            return Err(format!("{at} array items[{first},{number}] must be unique"));
+        }
+    }
+    Ok(())
+}
+
+/// Parses the result of an interpolation as a number or boolean.
+fn cast(shape: Shape, text: &str, at: &str) -> Result {
+    let (what, value) = match (shape, text.to_lowercase().as_str()) {
+        (Boolean, "y" | "yes" | "true" | "on") => return Ok(true.into()),
+        (Boolean, "n" | "no" | "false" | "off") => return Ok(false.into()),
+        (Boolean, _) => ("boolean", None),
+        (Number, _) => ("number", text.parse::<f64>().ok().map(Value::from)),
+        _ => ("integer", text.parse::<i64>().ok().map(Value::from)),
+    };
+    value.ok_or_else(|| {
+        format!("error while interpolating {at}: failed to cast to expected type: invalid {what}: {text}")
     })
 }
 
-fn named(shape: &Shape, value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<Value, String> {
-    let Value::Object(map) = value else { return Err(format!("{at} must be a mapping")) };
-    let each = map.iter().map(|(name, value)| {
-        let read = |value| read(*shape, value, &format!("{at}.{name}"), env);
-        Ok((name.clone(), if value.is_null() { Value::Null } else { read(value)? }))
-    });
-    each.collect::<Result<_, String>>().map(Value::Object)
-}
-
-/// Validates a mapping and returns its fields in schema order. Extension fields (`x-*`) are ignored.
-pub fn known(fields: Fields, value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<Map<String, Value>, String> {
-    let Value::Object(map) = value else { return Err(format!("{at} must be a mapping")) };
-    let unknown = |name: &&String| !name.starts_with("x-") && !fields.iter().any(|(known, _)| known == name);
-    if let Some(name) = map.keys().find(unknown) {
-        return Err(format!("{at} Additional property {name} is not allowed"));
-    }
-    let mut out = Map::new();
-    for (name, shape) in fields {
-        if let Some(value) = map.get(*name).filter(|value| !value.is_null()) {
-            out.insert((*name).to_owned(), read(*shape, value, &format!("{at}.{name}"), env)?);
-        }
-    }
-    Ok(out)
-}
-
-fn interpolate(text: &str, at: &str, env: &LoadOptions<'_>) -> Result<String, String> {
-    if env.raw {
-        return Ok(text.to_owned());
-    }
-    template::fill(text, env.variable).map_err(|what| {
-        format!("invalid interpolation format for {at}: {what:?}; you may need to escape any $ with another $")
-    })
-}
-
-/// Interpolates the variables in a string such as `"${REPLICAS}"` and parses the result as a number. A string without
-/// variables, such as `"3"`, is rejected.
-fn cast<T: std::str::FromStr>(text: &str, at: &str, what: &str, env: &LoadOptions<'_>) -> Result<T, String> {
-    let interpolated = interpolate(text, at, env)?;
-    if interpolated == text {
-        return Err(format!("{at} must be a {what}"));
-    }
-    interpolated.parse().map_err(|_| cast_error(at, &format!("{interpolated:?} is not a valid {what}")))
-}
-
-fn cast_error(at: &str, reason: &str) -> String {
-    format!("error while interpolating {at}: failed to cast to expected type: {reason}")
-}
-
-/// Returns a string, number or boolean as a string.
-fn scalar(value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<String, String> {
-    match value {
-        Value::String(text) => interpolate(text, at, env),
-        Value::Number(_) | Value::Bool(_) => Ok(value.to_string()),
-        _ => Err(format!("{at} must be a string")),
-    }
-}
-
-fn pairs(value: &Value, at: &str, env: &LoadOptions<'_>, bare: bool) -> Result<Map<String, Value>, String> {
-    let mut out = Map::new();
-    let missing = || if bare { Value::Null } else { "".into() };
-    match value {
-        Value::Object(map) => {
-            for (name, value) in map {
-                let value = match value {
-                    Value::Null => missing(),
-                    value => scalar(value, &format!("{at}.{name}"), env)?.into(),
-                };
-                out.insert(name.clone(), value);
-            }
-        }
-        Value::Array(list) => {
-            for (number, entry) in list.iter().enumerate() {
-                let text = scalar(entry, &format!("{at}.{number}"), env)?;
-                match text.split_once('=') {
-                    Some((name, value)) => out.insert(name.to_owned(), value.into()),
-                    None => out.insert(text, missing()),
-                };
-            }
-        }
-        _ => return Err(format!("{at} must be a mapping")),
-    }
-    // Docker stores these entries in a map and prints them sorted by key.
-    out.sort_keys();
-    Ok(out)
-}
-
-fn hosts(value: &Value, at: &str, env: &LoadOptions<'_>) -> Result<Value, String> {
-    let texts: Vec<String> = match value {
-        Value::Object(map) => {
-            let mut texts = map
-                .iter()
-                .map(|(name, ip)| Ok(format!("{name}:{}", scalar(ip, at, env)?)))
-                .collect::<Result<Vec<_>, String>>()?;
-            texts.sort();
-            texts
-        }
-        Value::Array(list) => list.iter().map(|entry| scalar(entry, at, env)).collect::<Result<_, _>>()?,
-        _ => return Err(format!("{at} must be a list")),
+/// Converts a mapping's strings and numbers to strings. `missing` replaces a null, if that is allowed.
+fn scalars(value: &Value, at: &str, missing: Option<Value>) -> Result {
+    let entry = |(name, value): (&String, &Value)| match (value, &missing) {
+        (Value::String(_) | Value::Number(_), _) => Ok((name.clone(), sprint(value).into())),
+        (Value::Null, Some(missing)) => Ok((name.clone(), missing.clone())),
+        (_, Some(_)) => Err(format!("{at}.{name} must be a string, number or null")),
+        (_, None) => Err(format!("{at}.{name} must be a string or number")),
     };
-    let host = |text: &String| {
-        let (name, ip) = text.split_once('=').or_else(|| text.split_once(':'))?;
-        Some(format!("{name}:{}", ip.trim_start_matches('[').trim_end_matches(']')))
+    let map = value.as_object().ok_or_else(|| format!("{at} must be a mapping"))?;
+    Ok(sorted(map.iter().map(entry).collect::<Result<_>>()?))
+}
+
+/// Normalizes a list or mapping of hosts to `NAME:ADDRESS` entries.
+fn hosts(value: &Value) -> Value {
+    let entry = |(name, address): (&str, &str)| {
+        let inner = address.strip_prefix('[').and_then(|address| address.strip_suffix(']'));
+        format!("{name}:{}", inner.filter(|inner| !inner.is_empty()).unwrap_or(address))
     };
-    Ok(texts.iter().filter_map(host).collect())
+    let listed = value.as_array().into_iter().flatten().filter_map(Value::as_str);
+    let listed = listed.filter_map(|text| text.split_once('=').or_else(|| text.split_once(':'))).map(entry);
+    let mapped =
+        value.as_object().into_iter().flatten().filter_map(|(name, address)| Some((&**name, address.as_str()?)));
+    let mut mapped: Vec<String> = mapped.map(entry).collect();
+    mapped.sort();
+    listed.chain(mapped).collect()
 }
 
 /// Converts an Engine API port configuration to the Compose long syntax.
 fn compose_port(port: &Value) -> Value {
-    let mut out = json!({ "mode": port["PublishMode"], "target": port["TargetPort"] });
+    let mut out = json!({ "mode": port["PublishMode"], "target": port["TargetPort"].as_u64().unwrap_or(0) });
     if let Some(published) = port.get("PublishedPort") {
         out["published"] = published.clone();
     }
     out["protocol"] = port["Protocol"].clone();
     out
-}
-
-fn mount(
-    item: impl Fn(Shape, (usize, &Value)) -> Result<Value, String>,
-    (number, value): (usize, &Value),
-    at: &str,
-    env: &LoadOptions<'_>,
-) -> Result<Value, String> {
-    let mut mount = match value {
-        Value::String(_) => volume::long_form(&scalar(value, &format!("{at}.{number}"), env)?)?,
-        _ => item(Fields(VOLUME), (number, value))?,
-    };
-    if mount["type"] == "bind" {
-        let source = mount["source"].as_str().filter(|source| !source.is_empty());
-        let source = source.ok_or("invalid mount config for type \"bind\": field Source must not be empty")?;
-        let home = (env.variable)("HOME").filter(|_| source.starts_with('~'));
-        let source = home.map_or_else(|| source.to_owned(), |home| source.replacen('~', &home, 1));
-        mount["source"] = env.absolute(&source).into();
-    }
-    Ok(mount)
 }

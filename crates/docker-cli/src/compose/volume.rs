@@ -10,7 +10,7 @@ pub fn long_form(text: &str) -> Result<Value, String> {
         return Err("invalid empty volume spec".into());
     }
     let failed = |reason: &str| Err(format!("invalid spec: {text}: {reason}"));
-    let parts: Vec<&str> = text.split(':').collect();
+    let parts = if text.len() <= 2 { vec![text] } else { split(text) };
     if parts.iter().any(|part| part.is_empty()) {
         return failed("empty section between colons");
     }
@@ -20,7 +20,11 @@ pub fn long_form(text: &str) -> Result<Value, String> {
         [source, target, options] => (source, target, options),
         _ => return failed("too many colons"),
     };
-    let kind = if source.starts_with(['.', '/', '~']) { "bind" } else { "volume" };
+    let kind = if source.starts_with(['.', '/', '~']) || source.starts_with(r"\\") || has_drive(source) {
+        "bind"
+    } else {
+        "volume"
+    };
     let mut volume = json!({ "type": kind });
     if !source.is_empty() {
         volume["source"] = source.into();
@@ -29,6 +33,7 @@ pub fn long_form(text: &str) -> Result<Value, String> {
     for option in options.split(',') {
         match option {
             "ro" => volume["read_only"] = true.into(),
+            "rw" => drop(volume.as_object_mut().map(|volume| volume.shift_remove("read_only"))),
             "nocopy" => volume["volume"] = json!({ "nocopy": true }),
             option if PROPAGATIONS.contains(&option) => volume["bind"] = json!({ "propagation": option }),
             // Docker ignores unknown options.
@@ -36,6 +41,30 @@ pub fn long_form(text: &str) -> Result<Value, String> {
         }
     }
     Ok(volume)
+}
+
+/// Splits at colons, except after a single letter. Docker takes that for a Windows drive on every system.
+fn split(mut text: &str) -> Vec<&str> {
+    let mut parts = Vec::new();
+    loop {
+        let skip = if has_drive(text) { text.find(':').map_or(0, |colon| colon + 1) } else { 0 };
+        let Some(end) = text[skip..].find(':').map(|colon| skip + colon) else { break };
+        parts.push(&text[..end]);
+        text = &text[end + 1..];
+    }
+    parts.push(text);
+    parts
+}
+
+fn has_drive(text: &str) -> bool {
+    let mut chars = text.chars();
+    chars.next().is_some_and(char::is_alphabetic) && chars.next() == Some(':')
+}
+
+/// Returns whether a path is absolute on Windows, in which case it is passed on unchanged.
+pub fn is_windows_path(path: &str) -> bool {
+    path.starts_with(r"\\")
+        || (has_drive(path) && path.split_once(':').is_some_and(|(_, rest)| rest.starts_with(['/', '\\'])))
 }
 
 #[cfg(test)]
@@ -51,7 +80,7 @@ mod tests {
             json!({"type": "volume", "source": "tins", "target": "/data", "read_only": true})
         );
         assert_eq!(long_form("./a:/b:rw").unwrap(), json!({"type": "bind", "source": "./a", "target": "/b"}));
-        assert!(long_form("a:b:c:d").unwrap_err().ends_with("too many colons"));
-        assert!(long_form("a::b").unwrap_err().ends_with("empty section between colons"));
+        assert!(long_form("aa:bb:cc:dd").unwrap_err().ends_with("too many colons"));
+        assert!(long_form("aa::bb").unwrap_err().ends_with("empty section between colons"));
     }
 }
