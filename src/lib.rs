@@ -23,7 +23,7 @@ use std::process::ExitCode;
 
 #[cfg(feature = "docker")]
 use lab_cluster::engine;
-use lab_cluster::{copy, forward, netview, probe};
+use lab_cluster::{absent, copy, forward, netview, probe};
 use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
@@ -43,6 +43,7 @@ pub fn main() -> ExitCode {
             let rest = strings(args.get(1..).unwrap_or_default());
             lab_programs::main(std::iter::once(name.to_owned()).chain(rest))
         }
+        (Some(name), _) if absent::NAMES.contains(&name) => absent::main(name),
         (Some("netview"), _) => netview::main(args),
         (_, Some("docker")) => docker_cli::main(args.into_iter().skip(2)),
         (_, Some("attendant")) => daemon::main(rest),

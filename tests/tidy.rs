@@ -72,6 +72,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "registry-client",
                 "overlay-network",
                 "dockerfile",
+                "go-template",
             ],
         ),
         ("netlink", &[]),

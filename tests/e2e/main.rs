@@ -10,6 +10,7 @@ mod confinement;
 mod connections;
 mod console;
 mod container;
+mod container_settings;
 mod crashes;
 mod daemon;
 mod delivery;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Instant;
 
-use container_runtime::config::{self, MountSource, Network};
+use container_runtime::config::{self, HostSettings, MountSource, Network};
 use container_runtime::image::{Image, ImageConfig, SharedLayers};
 use container_runtime::{ContainerConfig, ContainerId, Error, Host, Kind, Result, on_host, random_id};
 use image_reference::familiar;
@@ -12,7 +12,7 @@ use swarm_types::{Mount, MountKind};
 
 use super::record::{MountPoint, Record};
 use super::request::CreateContainer;
-use super::{Attachment, Engine, Entry};
+use super::{Attachment, Engine, Entry, PREDEFINED};
 
 /// Returns a note about the likely cause of failures if the image comes from elsewhere and the node has only one user ID.
 /// The entry points of many images call `chown` or switch to another user.
@@ -24,9 +24,16 @@ pub fn single_user_note(image: &Image) -> Option<&'static str> {
 
 impl Engine {
     /// Creates a container and returns its ID and any warnings. On failure, nothing is left behind.
-    pub async fn create(
+    pub async fn create(&self, request: CreateContainer, name: Option<String>) -> Result<(ContainerId, Vec<String>)> {
+        self.create_on_host(request, HostSettings::default(), name).await
+    }
+
+    /// Like [`create`](Self::create), but with settings for the container's relation to the node. Its slave mounts are
+    /// taken from the request.
+    pub async fn create_on_host(
         &self,
         mut request: CreateContainer,
+        mut settings: HostSettings,
         name: Option<String>,
     ) -> Result<(ContainerId, Vec<String>)> {
         if request.config.image.is_empty() {
@@ -45,7 +52,9 @@ impl Engine {
         let mut warnings = self.warnings(&request);
         warnings.extend(single_user_note(&image).map(str::to_owned));
         let mut volumes = Vec::new();
-        match self.make(request, &image.config, &mut volumes).await {
+        let slaves = request.mounts.iter().filter(|mount| mount.bind_propagation.ends_with("slave"));
+        settings.slave_mounts = slaves.map(|mount| mount.target.clone()).collect();
+        match self.make(request, settings, &image.config, &mut volumes).await {
             Ok(id) => {
                 self.record_duration("create", began);
                 Ok((id, warnings))
@@ -64,6 +73,7 @@ impl Engine {
     async fn make(
         &self,
         mut request: CreateContainer,
+        settings: HostSettings,
         image: &ImageConfig,
         created_volumes: &mut Vec<String>,
     ) -> Result<ContainerId> {
@@ -87,7 +97,11 @@ impl Engine {
             network: request.network,
             attachments: Some(match request.swarm.is_empty() {
                 true => request.attachments,
-                false => request.swarm.iter().map(Attachment::to_swarm).collect(),
+                false => {
+                    let bridges =
+                        request.attachments.into_iter().filter(|one| !PREDEFINED.contains(&one.network.as_str()));
+                    request.swarm.iter().map(Attachment::to_swarm).chain(bridges).collect()
+                }
             }),
             swarm: request.swarm,
             ports: request.ports,
@@ -100,7 +114,7 @@ impl Engine {
             task: request.task,
             ..Record::default()
         };
-        Ok(self.inner.runtime.create_with(request.config, Arc::new(Entry::new(record))).await?.id)
+        Ok(self.inner.runtime.create_on_host(request.config, settings, Arc::new(Entry::new(record))).await?.id)
     }
 
     /// Validates the network mode and the requested network attachments. A missing network isn't an error until the
@@ -232,8 +246,9 @@ fn bind(host: Option<Host>, mount: &Mount, point: &mut MountPoint) -> Result<Mou
             ),
         ));
     }
-    if !["", "rprivate", "private"].contains(&mount.bind_propagation.as_str()) {
-        return Err(unsupported(&format!("bind propagation {}", mount.bind_propagation)));
+    if !["", "rprivate", "private", "rslave", "slave"].contains(&mount.bind_propagation.as_str()) {
+        let what = format!("bind propagation {} (from a container to its node; rslave works)", mount.bind_propagation);
+        return Err(unsupported(&what));
     }
     let path = std::path::PathBuf::from(&mount.source);
     if mount.bind_create_mountpoint {

@@ -15,6 +15,7 @@ mod create;
 mod draft;
 mod events;
 mod lifecycle;
+pub mod logging;
 mod machine;
 mod mounted;
 mod network;
@@ -226,6 +227,7 @@ impl Engine {
         engine.adopt_records(&state_dir.join("engine"));
         engine.adopt_endpoints().await;
         tokio::spawn(engine.clone().watch_exits(events));
+        engine.resume_log_forwarding().await;
         engine.restart_after_boot().await;
         Ok(engine)
     }

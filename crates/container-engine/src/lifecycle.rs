@@ -57,6 +57,7 @@ impl Engine {
                 let attached = self.inner.runtime.attach(id, client.stdin, client.stdout, client.stderr).await?;
                 let _ = client.ready.send(attached);
             }
+            self.forward_log(id, entry).await?;
             self.inner.runtime.start(id).await
         };
         let result = started.await;

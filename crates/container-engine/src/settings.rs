@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::Duration;
 
+use crate::logging;
 use container_runtime::config::{HostEntry, LogLimits};
 use container_runtime::{Error, Healthcheck, Kind, Result};
 use swarm_types::{HealthConfig, Ulimit};
@@ -43,13 +44,25 @@ pub fn extra_host(name: &str, address: &str) -> Result<HostEntry> {
 /// Validates a log driver's options and converts them to log size limits. Whichever driver is chosen, the container
 /// runtime stores the logs itself.
 pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<LogLimits> {
-    if !["", "json-file", "local"].contains(&driver) {
+    if !driver.is_empty() && !logging::DRIVERS.contains(&driver) {
         return Err(invalid(format!("logger: no log driver named '{driver}' is registered")));
     }
+    if driver == "none" {
+        // The shim always writes a log. Nobody can read this one.
+        return Ok(LogLimits { max_size: 4096, max_files: 1 });
+    }
+    let is_remote = logging::Destination::read(driver, options)?.is_some();
     let mut limits = LogLimits::default();
     for (key, value) in options {
         let invalid_value = || invalid(format!("invalid value for log opt {key}: {value:?}"));
-        match key.as_str() {
+        // A driver that sends the log elsewhere keeps a local copy, whose options have a prefix.
+        let name = match key.strip_prefix("cache-").filter(|_| is_remote) {
+            Some(name) => name,
+            None if is_remote && logging::is_option_of(driver, key) => continue,
+            None if is_remote && ["max-size", "max-file", "compress"].contains(&key.as_str()) => "",
+            None => key,
+        };
+        match name {
             "max-size" => {
                 let size = bytes(value).and_then(|size| u64::try_from(size).ok());
                 limits.max_size = size.filter(|size| *size >= 4096).ok_or_else(invalid_value)?;
@@ -66,7 +79,10 @@ pub fn log_limits(driver: &str, options: &BTreeMap<String, String>) -> Result<Lo
             // These options don't affect the log limits. They control compression and the per-line attributes that
             // `docker logs --details` shows.
             "compress" | "env" | "env-regex" | "labels" | "labels-regex" | "tag" => {}
-            other => return Err(invalid(format!("unknown log opt '{other}' for json-file log driver"))),
+            _ => {
+                let driver = if driver.is_empty() { "json-file" } else { driver };
+                return Err(invalid(format!("unknown log opt '{key}' for {driver} log driver")));
+            }
         }
     }
     Ok(limits)

@@ -11,6 +11,22 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
 
+/// How a container relates to its node, in addition to its [`ContainerConfig`].
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[serde(default)]
+#[non_exhaustive]
+pub struct HostSettings {
+    /// Whether the container runs in the node's PID namespace instead of its own.
+    pub shares_pids: bool,
+    /// The targets of the bind mounts that also show what the node mounts below their source later.
+    pub slave_mounts: Vec<String>,
+    /// The swap allowed in addition to the memory limit, in bytes, or -1 for no limit. It has no effect without a memory
+    /// limit, or if the kernel doesn't account for swap.
+    pub swap_bytes: Option<i64>,
+    /// The swappiness, from 0 to 100. Only cgroup v1 has this setting.
+    pub swappiness: Option<i64>,
+}
+
 /// The requested configuration of a container. Fields that are `None` or empty are inherited from the image.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(default)]

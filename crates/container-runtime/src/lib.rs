@@ -42,6 +42,7 @@ mod host;
 mod id;
 pub mod image;
 mod log;
+mod members;
 pub mod memory;
 mod mounts;
 mod plan;

@@ -86,6 +86,8 @@ impl From<Tree> for OwnedFd {
 
 /// `MS_PRIVATE`, redefined because libc's constant has a different type on 32-bit targets.
 const PRIVATE: u64 = 1 << 18;
+/// `MS_SLAVE`, for the same reason.
+const SLAVE: u64 = 1 << 19;
 
 /// The mounts that a restriction applies to.
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -93,6 +95,8 @@ pub(crate) enum Reach {
     /// The mount and all its submounts. They are also made private, so mounts made elsewhere no longer propagate to
     /// them.
     Below,
+    /// The mount and all its submounts. Mounts made elsewhere still propagate to them, but none propagate from them.
+    BelowAsSlave,
     /// Only the mount at the path.
     Here,
 }
@@ -101,6 +105,7 @@ pub(crate) enum Reach {
 pub(crate) fn restrict(path: impl AsFd, attributes: u64, reach: Reach) -> nix::Result<()> {
     let (flags, propagation) = match reach {
         Reach::Below => (libc::AT_EMPTY_PATH | libc::AT_RECURSIVE, PRIVATE),
+        Reach::BelowAsSlave => (libc::AT_EMPTY_PATH | libc::AT_RECURSIVE, SLAVE),
         Reach::Here => (libc::AT_EMPTY_PATH, 0),
     };
     let change = libc::mount_attr { attr_set: attributes, attr_clr: 0, propagation, userns_fd: 0 };

@@ -20,8 +20,9 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 
 use crate::caps::Caps;
-use crate::config::{LogLimits, Mount, Network, Resources, Ulimit};
+use crate::config::{HostSettings, LogLimits, Mount, Network, Resources, Ulimit};
 use crate::host::Host;
+use crate::mounts::Reach;
 use crate::privilege::Privilege;
 
 /// Everything that a shim needs to run a container.
@@ -71,8 +72,21 @@ pub(crate) struct Plan {
     /// namespaces.
     #[serde(default)]
     pub host: Option<Host>,
+    #[serde(default)]
+    pub host_settings: HostSettings,
     pub log: LogLimits,
     pub shm_size: u64,
+}
+
+impl Plan {
+    /// Returns how to restrict the bind mount at `target`.
+    pub fn reach_of(&self, target: &str) -> Reach {
+        if self.host_settings.slave_mounts.iter().any(|slave| slave == target) {
+            Reach::BelowAsSlave
+        } else {
+            Reach::Below
+        }
+    }
 }
 
 /// The state of a running container. The shim writes it once the container's namespaces exist.

@@ -19,7 +19,7 @@ use nix::sys::stat::{Mode, mkdirat};
 use crate::config::MountSource;
 use crate::confined;
 use crate::error::{Context, Error, Kind, Result};
-use crate::mounts::Tree;
+use crate::mounts::{Reach, Tree, restrict};
 use crate::plan::{Paths, Plan};
 use crate::privilege::Privilege;
 
@@ -81,18 +81,23 @@ pub(crate) fn no_such_source(path: &Path) -> Error {
 /// the original paths in its own namespace, because a symlink could lead to the daemon's files.
 pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     let Some(host) = plan.host else { return Ok(()) };
-    let paths = plan.mounts.iter_mut().filter_map(|mount| match &mut mount.source {
-        MountSource::Bind(path) | MountSource::Volume { path, .. } => Some(path),
+    let reaches: Vec<Reach> = plan.mounts.iter().map(|mount| plan.reach_of(&mount.target)).collect();
+    let paths = plan.mounts.iter_mut().zip(reaches).filter_map(|(mount, reach)| match &mut mount.source {
+        MountSource::Bind(path) | MountSource::Volume { path, .. } => Some((path, reach)),
         MountSource::Own(_) | MountSource::Tmpfs { .. } => None,
     });
-    let mut paths: Vec<&mut PathBuf> = paths.collect();
+    let mut paths: Vec<(&mut PathBuf, Reach)> = paths.collect();
     if paths.is_empty() {
         return Ok(());
     }
-    let trees = host.on(|| paths.iter().map(|path| Tree::copy(path)).collect::<Vec<_>>())?;
+    // The node's mounts are shared, and no mount of the shim's may propagate to them.
+    let copy = |(path, reach): &(&mut PathBuf, Reach)| {
+        Tree::copy(path).and_then(|tree| restrict(&tree, 0, *reach).map(|()| tree))
+    };
+    let trees = host.on(|| paths.iter().map(copy).collect::<Vec<_>>())?;
     let shown = dir.join("host");
     let _ = fs::remove_dir_all(&shown);
-    for (number, (path, tree)) in paths.iter_mut().zip(trees).enumerate() {
+    for (number, ((path, _), tree)) in paths.iter_mut().zip(trees).enumerate() {
         let what = || format!("failed to mount {} from the host", path.display());
         let tree = match tree {
             Err(Errno::ENOENT) => return Err(no_such_source(path)),

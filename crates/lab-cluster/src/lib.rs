@@ -2,6 +2,7 @@
 //!
 //! This crate knows nothing about chapters or steps.
 
+pub mod absent;
 pub mod background;
 pub mod copy;
 pub mod engine;

@@ -102,6 +102,13 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
     for hidden in [STATE, SHARED] {
         umount2(hidden, MntFlags::MNT_DETACH).map_err(io_error(format!("hide {hidden}")))?;
     }
+    if part == Part::Host {
+        // As systemd does. A container's bind mount with `rslave` can then follow what the node's users mount.
+        change_mount(Path::new("/"), MsFlags::MS_REC | MsFlags::MS_SHARED)?;
+        // Monitoring stacks mount Docker's directories. Only the volumes have any contents here.
+        make_dir(&spec.data_at.join("containers"))?;
+        link_at(&spec.data_at, Path::new("/var/lib/docker"))?;
+    }
     Ok(())
 }
 

@@ -149,7 +149,9 @@ impl<'a> MergedService<'a> {
         let backends: Vec<IpAddr> = backends.into_iter().collect();
         // As in Docker, a reverse DNS lookup never returns a service name. For a task's address it returns the task's
         // name, and for a virtual IP it returns nothing.
-        let addresses = if binding.virtual_ips.is_empty() { backends.clone() } else { binding.virtual_ips.clone() };
+        // A service without a healthy task has no name, which is why nginx fails to start before its upstream does.
+        let by_task = binding.virtual_ips.is_empty() || backends.is_empty();
+        let addresses = if by_task { backends.clone() } else { binding.virtual_ips.clone() };
         view.names.push(NameView { names, addresses, reverse: None });
         view.names.push(NameView { names: tasks, addresses: backends.clone(), reverse: None });
         view.names.retain(|entry| !entry.addresses.is_empty());
@@ -251,9 +253,10 @@ mod tests {
     }
 
     #[test]
-    fn without_a_serving_task_the_virtual_address_stays_and_has_no_backends() {
+    fn without_a_serving_task_the_virtual_address_stays_but_has_no_name_or_backends() {
         let seen = view(&[(node(2), task('a', "10.0.1.3", false, &["10.0.1.2"]))]);
-        assert_eq!(addresses_of(&seen, "web"), [ip("10.0.1.2")]);
+        assert!(addresses_of(&seen, "web").is_empty());
+        assert_eq!(seen.services[0].virtual_ips, [ip("10.0.1.2")]);
         assert!(addresses_of(&seen, "tasks.web").is_empty());
         assert!(seen.services[0].backends.is_empty());
     }

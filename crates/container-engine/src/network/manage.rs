@@ -25,6 +25,11 @@ impl Engine {
     /// Creates a bridge network and returns its ID. Other drivers are rejected. Overlay networks are created by the
     /// managers.
     pub async fn create_network(&self, spec: NetworkSpec) -> Result<String> {
+        self.create_network_with_id(spec, random_id()?).await
+    }
+
+    /// Like [`create_network`](Self::create_network), for this node's instance of a swarm-scoped bridge network.
+    pub async fn create_network_with_id(&self, spec: NetworkSpec, id: String) -> Result<String> {
         let name = spec.annotations.name.clone();
         if PREDEFINED.contains(&name.as_str()) || name == "default" {
             return Err(forbidden(format!("operation is not permitted on predefined {name} network")));
@@ -40,7 +45,7 @@ impl Engine {
             other => return Err(Error::new(Kind::NotFound, format!("plugin \"{other}\" not found"))),
         }
         let requested = spec.ipam.as_ref().map(|ipam| ipam.configs.clone()).unwrap_or_default();
-        let definition = Definition::read(spec, random_id()?)?;
+        let definition = Definition::read(spec, id)?;
         Ok(self.inner.networks.make(definition, &name, &requested).await?.id)
     }
 

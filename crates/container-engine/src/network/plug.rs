@@ -89,9 +89,12 @@ impl Engine {
         let (v4, v6) = (attachment.wish.ipv4, attachment.wish.ipv6);
         let addresses = v4.iter().map(ToString::to_string).chain(v6.iter().map(ToString::to_string)).collect();
         let mut found = self.swarm_attachment(id, entry, attachment.key(), addresses).await?;
-        let new: Vec<String> =
-            attachment.aliases.iter().filter(|alias| !found.aliases.contains(alias)).cloned().collect();
-        found.aliases.extend(new);
+        let hostname = self.inner.runtime.inspect(id)?.config.hostname.filter(|_| !found.ingress);
+        for alias in attachment.aliases.iter().cloned().chain(hostname) {
+            if !found.aliases.contains(&alias) {
+                found.aliases.push(alias);
+            }
+        }
         Ok(ResolvedNetwork::Swarm(found))
     }
 

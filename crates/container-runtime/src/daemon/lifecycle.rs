@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 use super::events::EventKind;
 use super::record::{Inspect, Record, State, Status};
 use super::{ContainerMetadata, Entry, Runtime, client, names};
-use crate::config::{ContainerConfig, HostEntry, MountSource, Network};
+use crate::config::{ContainerConfig, HostEntry, HostSettings, MountSource, Network};
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};
 use crate::host::on_host;
@@ -27,15 +27,30 @@ use crate::shim::wire::Request;
 impl<K: ContainerMetadata> Runtime<K> {
     /// Creates a container without starting it. Everything that can be validated before the start is validated here.
     pub async fn create(&self, config: ContainerConfig) -> Result<Inspect> {
-        self.record_container(config, None).await
+        self.record_container(config, HostSettings::default(), None).await
     }
 
     /// Like [`create`](Self::create), but also stores the caller's metadata with the container.
     pub async fn create_with(&self, config: ContainerConfig, metadata: K) -> Result<Inspect> {
-        self.record_container(config, Some(metadata)).await
+        self.create_on_host(config, HostSettings::default(), metadata).await
     }
 
-    async fn record_container(&self, config: ContainerConfig, metadata: Option<K>) -> Result<Inspect> {
+    /// Like [`create_with`](Self::create_with), but with settings for the container's relation to the node.
+    pub async fn create_on_host(
+        &self,
+        config: ContainerConfig,
+        settings: HostSettings,
+        metadata: K,
+    ) -> Result<Inspect> {
+        self.record_container(config, settings, Some(metadata)).await
+    }
+
+    async fn record_container(
+        &self,
+        config: ContainerConfig,
+        host_settings: HostSettings,
+        metadata: Option<K>,
+    ) -> Result<Inspect> {
         config.validate()?;
         let binds = config.mounts.iter().filter_map(|m| match &m.source {
             MountSource::Bind(path) => Some(path),
@@ -65,7 +80,7 @@ impl<K: ContainerMetadata> Runtime<K> {
                      remove (or rename) that container to be able to reuse that name."
                 )));
             }
-            let record = Record::new(config, name, id.clone(), &image)?;
+            let record = Record { host_settings, ..Record::new(config, name, id.clone(), &image)? };
             let dir = self.inner.setup.containers_dir.join(&id);
             std::fs::create_dir(&dir).context(|| format!("failed to create {}", dir.display()))?;
             let entry = Entry::new(dir, record, metadata);

@@ -42,8 +42,8 @@ impl<K: ContainerMetadata> Runtime<K> {
                         probing = prober::spawn(&this, &entry);
                     }
                     Notice::ExecDied { id, code } => {
-                        // Health probes also run as exec processes, but they aren't in the `execs` table, so they don't
-                        // produce events.
+                        // Health probes also run as exec processes, but they aren't in the `execs` table, so the prober
+                        // reports them instead.
                         if let Some(exec) = crate::lock(&this.inner.execs).get(&id) {
                             exec.died(code);
                             this.emit(&entry, durable::now_nanos(), EventKind::ExecDied { exec: id, code });

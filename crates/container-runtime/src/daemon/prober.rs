@@ -16,6 +16,7 @@ use super::stream::{Input, Output, attach};
 use super::{ContainerMetadata, Entry, Runtime, client};
 use crate::config::Healthcheck;
 use crate::durable;
+use crate::id::random_id;
 use crate::program::ExecSpec;
 use crate::shim::wire::Request;
 
@@ -47,7 +48,7 @@ async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check
             continue;
         }
         let in_start_period = Instant::now() < start_period;
-        let probe = probe(entry, check, timeout).await;
+        let probe = probe(runtime, entry, check, timeout).await;
         let [all, failed] = &runtime.inner.probes;
         all.fetch_add(1, Ordering::Relaxed);
         failed.fetch_add(u64::from(probe.exit_code != 0), Ordering::Relaxed);
@@ -66,7 +67,12 @@ async fn run<K: ContainerMetadata>(runtime: &Runtime<K>, entry: &Entry<K>, check
     }
 }
 
-async fn probe<K: ContainerMetadata>(entry: &Entry<K>, check: &Healthcheck, timeout: Duration) -> Probe {
+async fn probe<K: ContainerMetadata>(
+    runtime: &Runtime<K>,
+    entry: &Entry<K>,
+    check: &Healthcheck,
+    timeout: Duration,
+) -> Probe {
     let start = durable::now_nanos();
     let args: Vec<String> = match check.test.first().map(String::as_str) {
         Some("CMD") => check.test[1..].to_vec(),
@@ -76,6 +82,10 @@ async fn probe<K: ContainerMetadata>(entry: &Entry<K>, check: &Healthcheck, time
         _ => check.test.clone(),
     };
     let (mut exit_code, mut output) = (-1, Vec::new());
+    // As in Docker, a probe has the same events as `docker exec`.
+    let (exec, command) = (random_id().unwrap_or_default(), args.join(" "));
+    runtime.emit(entry, start, EventKind::ExecCreated { exec: exec.clone(), command: command.clone() });
+    runtime.emit(entry, start, EventKind::ExecStarted { exec: exec.clone(), command });
     let spec = ExecSpec { id: "health".into(), args, ..Default::default() };
     match client::stream(&entry.dir, &Request::Exec(spec)).await {
         Err(e) => output = e.message.into_bytes(),
@@ -105,5 +115,7 @@ async fn probe<K: ContainerMetadata>(entry: &Entry<K>, check: &Healthcheck, time
             }
         }
     }
-    Probe { start, end: durable::now_nanos(), exit_code, output: String::from_utf8_lossy(&output).into_owned() }
+    let end = durable::now_nanos();
+    runtime.emit(entry, end, EventKind::ExecDied { exec, code: exit_code });
+    Probe { start, end, exit_code, output: String::from_utf8_lossy(&output).into_owned() }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::health::Health;
-use crate::config::{ContainerConfig, Healthcheck, Network};
+use crate::config::{ContainerConfig, Healthcheck, HostSettings, Network};
 use crate::durable;
 use crate::environment;
 use crate::error::{Error, Result};
@@ -79,6 +79,8 @@ pub(crate) struct Record {
     pub name: String,
     pub created_at: i64,
     pub config: ContainerConfig,
+    #[serde(default)]
+    pub host_settings: HostSettings,
     pub image_id: String,
     /// The layer directories, topmost first. They are recorded here so that the container keeps its layers even if its
     /// image is removed by force.
@@ -190,6 +192,7 @@ impl Record {
             stop_grace: config.stop_grace.unwrap_or(Duration::from_secs(10)),
             health: merge_health(config.healthcheck.as_ref(), ic.healthcheck.as_ref()),
             start_error: None,
+            host_settings: HostSettings::default(),
             id: ContainerId::new(id),
             name,
             config,
@@ -244,6 +247,7 @@ impl Record {
             network_path: None,
             privilege: setup.privilege,
             host: setup.host,
+            host_settings: self.host_settings.clone(),
             log: c.log.clone(),
             shm_size: c.shm_size.unwrap_or(64 << 20),
         })

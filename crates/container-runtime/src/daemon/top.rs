@@ -107,13 +107,9 @@ impl<K: ContainerMetadata> Runtime<K> {
     }
 }
 
-/// Returns the PIDs in the PID namespace of `init`: `init` first, then the rest in ascending order.
+/// Returns the PIDs of the container whose first process is `init`: that one first, then the rest in ascending order.
 pub(super) fn members(init: i32) -> Vec<i32> {
-    let namespace_of = |pid: i32| fs::read_link(format!("/proc/{pid}/ns/pid")).ok();
-    let Some(init_namespace) = namespace_of(init) else { return Vec::new() };
-    let numbers = fs::read_dir("/proc").into_iter().flatten().flatten();
-    let numbers = numbers.filter_map(|entry| entry.file_name().to_str()?.parse().ok());
-    let mut all: Vec<i32> = numbers.filter(|pid| namespace_of(*pid).as_ref() == Some(&init_namespace)).collect();
+    let mut all = crate::members::Members::of(init).map(|members| members.pids()).unwrap_or_default();
     all.sort_by_key(|pid| (*pid != init, *pid));
     all
 }

@@ -130,7 +130,9 @@ fn mounts(plan: &Plan, dir: &Path) -> Result<Vec<(String, Tree)>> {
         MountSource::Own(_) | MountSource::Tmpfs { .. } => None,
     });
     let shown: Vec<_> = shown.collect();
-    let trees = on_host(plan.host, || shown.iter().map(|(_, path)| Tree::copy(path)).collect::<Vec<_>>())?;
+    // The copies are made private, so that mounting one inside another doesn't propagate to the node.
+    let copy = |path| Tree::copy(path).and_then(|tree| restrict(&tree, 0, Reach::Below).map(|()| tree));
+    let trees = on_host(plan.host, || shown.iter().map(|(_, path)| copy(path)).collect::<Vec<_>>())?;
     for ((mount, path), tree) in shown.into_iter().zip(trees) {
         let what = || format!("bind-mounting {}", path.display());
         let tree = match tree {

@@ -94,6 +94,13 @@ impl Image {
     pub fn size(&self) -> u64 {
         self.layers.iter().map(|l| l.size).sum()
     }
+
+    /// Returns the size to show to users, in bytes. For the built-in images it includes their program, which is this binary
+    /// and so isn't in any layer.
+    pub fn shown_size(&self) -> u64 {
+        let program = || std::fs::metadata("/proc/self/exe").map_or(0, |file| file.len());
+        self.size() + if self.machine_userland { program() } else { 0 }
+    }
 }
 
 /// An image together with its names.

@@ -8,7 +8,7 @@ use std::io::{ErrorKind, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use crate::config::Resources;
+use crate::config::{HostSettings, Resources};
 use crate::error::{Context, Error, Kind, Result};
 
 const ROOT: &str = "/sys/fs/cgroup";
@@ -142,6 +142,26 @@ pub(crate) fn limit(path: &str, resources: &Resources) -> Result<()> {
     }
     if let Some([one, two]) = positive(resources.pids).map(both) {
         set("processes", [("pids.max", one), ("pids.max", two)])?;
+    }
+    Ok(())
+}
+
+/// Applies the swap settings. Like Docker, this discards those that the kernel lacks.
+pub(crate) fn limit_swap(path: &str, memory: Option<i64>, settings: &HostSettings) -> Result<()> {
+    let [total, swap] = match memory.zip(settings.swap_bytes) {
+        Some((_, ..0)) => [Some("-1".to_owned()), Some("max".to_owned())],
+        Some((memory, swap)) => [memory.saturating_add(swap), swap].map(|bytes| Some(bytes.to_string())),
+        None => [None, None],
+    };
+    let swappiness = settings.swappiness.map(|percent| percent.to_string());
+    for (name, value) in
+        [("memory.memsw.limit_in_bytes", total), ("memory.swap.max", swap), ("memory.swappiness", swappiness)]
+    {
+        let file = directories(path).into_iter().map(|dir| dir.join(name)).find(|file| file.exists());
+        if let Some((file, value)) = file.zip(value) {
+            fs::write(&file, &value)
+                .context(|| format!("failed to limit swap by writing {value} to {}", file.display()))?;
+        }
     }
     Ok(())
 }

@@ -24,7 +24,7 @@ use crate::host::{Host, open_process};
 use crate::plan::Plan;
 use crate::program::Program;
 
-/// The namespaces that are created for every container.
+/// The namespaces that a container has to itself by default.
 const OWN: CloneFlags = CloneFlags::CLONE_NEWPID
     .union(CloneFlags::CLONE_NEWNS)
     .union(CloneFlags::CLONE_NEWIPC)
@@ -34,6 +34,7 @@ const OWN: CloneFlags = CloneFlags::CLONE_NEWPID
 pub(super) fn create(plan: &Plan, dir: &Path, program: &Program, streams: Streams) -> Result<ToChild> {
     let mut spaces = OWN;
     spaces.set(CloneFlags::CLONE_NEWNET, plan.network == Network::New);
+    spaces.set(CloneFlags::CLONE_NEWPID, !plan.host_settings.shares_pids);
     fork_and_run(plan, |shim, groups| {
         let what = || "failed to create the container's namespaces".to_owned();
         if let Some(host) = plan.host {

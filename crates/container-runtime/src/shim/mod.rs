@@ -32,6 +32,7 @@ use nix::unistd::{dup2_stdin, dup2_stdout, pipe2, setsid};
 use crate::durable;
 use crate::error::{Context, Error, Result};
 use crate::log::LogWriter;
+use crate::members::Members;
 use crate::plan::{Paths, Plan, ProcessId, RunState};
 use crate::program::Program;
 use crate::rootfs;
@@ -84,6 +85,8 @@ struct Created {
     child_link: ToChild,
     listener: UnixListener,
     log: LogWriter,
+    /// The processes to kill when the first one exits, if the container has no PID namespace that would do so.
+    members: Option<Members>,
 }
 
 fn create(dir: &Path) -> Result<Created> {
@@ -103,7 +106,10 @@ fn create(dir: &Path) -> Result<Created> {
     };
     let mut init = Process::default();
     match start_init(&plan, dir, &program, &mut init) {
-        Ok((child_link, listener, run)) => Ok(Created { plan, init, run, child_link, listener, log }),
+        Ok((child_link, listener, run)) => {
+            let members = plan.host_settings.shares_pids.then(|| Members::of(init.pid)).flatten();
+            Ok(Created { plan, init, run, child_link, listener, log, members })
+        }
         Err(e) => {
             if init.pid > 0 {
                 let pid = nix::unistd::Pid::from_raw(init.pid);
@@ -127,6 +133,7 @@ fn start_init(
     if let Some(group) = &plan.cgroup {
         cgroup::create(group)?;
         cgroup::limit(group, &plan.resources)?;
+        cgroup::limit_swap(group, plan.resources.memory, &plan.host_settings)?;
     }
     let (ours, theirs) = streams(plan.tty, plan.open_stdin)?;
     *init = ours;

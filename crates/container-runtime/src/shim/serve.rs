@@ -21,6 +21,7 @@ use super::{Created, cgroup};
 use crate::durable;
 use crate::error::{Context, Error, Result};
 use crate::log::{LogWriter, Stream};
+use crate::members::Members;
 use crate::plan::{ExitState, Paths, Plan, RunState};
 use crate::program::{ExecSpec, Program};
 use crate::{memory, rootfs};
@@ -37,6 +38,7 @@ pub(super) struct Shim {
     /// The connection to the init process. Set until the container is started.
     child_link: Option<ToChild>,
     log: LogWriter,
+    members: Option<Members>,
     listener: UnixListener,
     signals: SignalFd,
     conns: BTreeMap<u64, Conn>,
@@ -72,7 +74,7 @@ enum Token {
 
 impl Shim {
     pub(super) fn new(dir: &Path, created: Created, signals: SignalFd) -> Shim {
-        let Created { plan, init, run, child_link, listener, log } = created;
+        let Created { plan, init, run, child_link, listener, log, members } = created;
         let _ = listener.set_nonblocking(true);
         Shim {
             dir: dir.into(),
@@ -81,6 +83,7 @@ impl Shim {
             init,
             child_link: Some(child_link),
             log,
+            members,
             listener,
             signals,
             conns: BTreeMap::new(),
@@ -266,6 +269,7 @@ impl Shim {
             }
         }
         if let (Some(code), None) = (self.reaped.get(&self.init.pid).copied(), self.ended) {
+            self.members.take().iter().for_each(Members::kill);
             self.init_ended(code);
         }
         // Discard the exit codes of intermediate child processes. Keep them while an exec process is still starting,
@@ -460,7 +464,12 @@ impl Shim {
         }
         let user = {
             let root = rootfs::Root::open(&self.dir.join(Paths::ROOTFS))?;
-            rootfs::resolve_user(&root, exec.user.as_deref().unwrap_or(&self.plan.user), &[], self.plan.privilege)?
+            rootfs::resolve_user(
+                &root,
+                exec.user.as_deref().unwrap_or(&self.plan.user),
+                &self.plan.groups,
+                self.plan.privilege,
+            )?
         };
         let program = Program::for_exec(&self.plan, &exec, user)?;
         let (process, theirs) = super::streams(exec.tty, exec.stdin)?;

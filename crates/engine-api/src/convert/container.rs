@@ -5,7 +5,7 @@ use std::time::Duration;
 use container_engine::settings::{bytes, extra_host, healthcheck, log_limits, ulimit};
 use container_engine::{Attachment, CreateContainer, Record, RestartPolicy, Update};
 use container_runtime::ContainerConfig;
-use container_runtime::config::{Dns, HostEntry, Resources};
+use container_runtime::config::{Dns, HostEntry, HostSettings, Resources};
 use network_plan::Mac;
 use serde_json::{Map, Value, json};
 use swarm_types::{Driver, Mount, MountKind};
@@ -91,12 +91,11 @@ pub fn grace_of(seconds: i64) -> Duration {
     Duration::from_secs(u64::try_from(seconds).unwrap_or(10 * 365 * 24 * 3600))
 }
 
-const UNSUPPORTED: [&str; 30] = [
+const UNSUPPORTED: [&str; 28] = [
     "VolumesFrom",
     "Devices",
     "DeviceRequests",
     "DeviceCgroupRules",
-    "PidMode",
     "UTSMode",
     "UsernsMode",
     "StorageOpt",
@@ -111,7 +110,6 @@ const UNSUPPORTED: [&str; 30] = [
     "CpuRealtimePeriod",
     "CpuRealtimeRuntime",
     "CpusetMems",
-    "MemorySwap",
     "OomKillDisable",
     "KernelMemory",
     "KernelMemoryTCP",
@@ -132,9 +130,6 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
     check_allowed(host, "Runtime", &["", "runc"])?;
     check_allowed(host, "Isolation", &["", "default"])?;
     check_allowed(host, "VolumeDriver", &["", "local"])?;
-    if host.opt_int::<i64>("MemorySwappiness")?.is_some_and(|v| v != -1) {
-        host.refuse("MemorySwappiness", "")?;
-    }
     request.network = host.string("NetworkMode")?;
     request.auto_remove = host.boolean("AutoRemove")?;
     request.restart = read_restart(host, request.auto_remove)?;
@@ -185,6 +180,32 @@ fn read_host_config(host: &Fields<'_>, request: &mut CreateContainer) -> Result<
         config.log = log_limits(&request.log.name, &request.log.options).map_err(invalid_field)?;
     }
     Ok(())
+}
+
+/// Parses the parts of a request to create a container that concern its relation to the node.
+pub fn read_host_settings(body: &Value) -> Result<HostSettings> {
+    let mut settings = HostSettings::default();
+    let Some(host) = Fields::new(body, "ContainerCreateConfig")?.object("HostConfig")? else { return Ok(settings) };
+    let invalid = |why: &str| Err(InvalidField::Value(why.into()));
+    check_allowed(&host, "PidMode", &["", "host"])?;
+    settings.shares_pids = host.string("PidMode")? == "host";
+    // `MemorySwap` includes the memory.
+    settings.swap_bytes = match (host.int::<i64>("Memory")?, host.int::<i64>("MemorySwap")?) {
+        (_, 0) => None,
+        (_, ..0) => Some(-1),
+        (0, _) => return invalid("You should always set the Memory limit when using Memoryswap limit, see usage"),
+        (memory, total) if total < memory => {
+            return invalid("Minimum memoryswap limit should be larger than memory limit, see usage");
+        }
+        (memory, total) => Some(total.saturating_sub(memory)),
+    };
+    settings.swappiness = host.opt_int("MemorySwappiness")?.filter(|percent| *percent != -1);
+    match settings.swappiness {
+        Some(percent @ (..0 | 101..)) => {
+            invalid(&format!("invalid value: {percent}, valid memory swappiness range is 0-100"))
+        }
+        _ => Ok(settings),
+    }
 }
 
 fn check_allowed(host: &Fields<'_>, key: &str, allowed: &[&str]) -> Result<()> {
@@ -295,7 +316,9 @@ fn read_bind(text: &str) -> Result<Mount> {
             // `z` and `Z` are SELinux options, which have no effect here.
             "rw" | "z" | "Z" => {}
             "nocopy" => mount.volume_no_copy = true,
-            "rprivate" | "private" => mount.bind_propagation = option.into(),
+            "rprivate" | "private" | "rslave" | "slave" | "rshared" | "shared" => {
+                mount.bind_propagation = option.into()
+            }
             "cached" | "delegated" | "consistent" => mount.consistency = option.into(),
             _ => return Err(InvalidField::Value(format!("invalid mode: {options}"))),
         }

@@ -14,7 +14,6 @@ pub mod container;
 pub mod container_inspect;
 pub mod container_spec;
 pub mod json;
-pub mod log_notes;
 pub mod mount;
 pub mod network;
 pub mod network_inspect;

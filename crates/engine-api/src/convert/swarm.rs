@@ -199,7 +199,12 @@ pub fn read_unlock(body: &Value) -> Result<SecretString> {
 }
 
 fn listen_addr(fields: &Fields<'_>) -> Result<String> {
-    fields.string("ListenAddr")
+    match fields.string("ListenAddr")? {
+        address if address.is_empty() => {
+            Err(InvalidField::Value("invalid ListenAddr \"\": invalid empty address".into()))
+        }
+        address => Ok(address),
+    }
 }
 
 fn opt_availability(fields: &Fields<'_>) -> Result<NodeAvailability> {

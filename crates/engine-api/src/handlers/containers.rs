@@ -12,9 +12,9 @@ use futures_util::StreamExt;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::filters::PruneFilter;
+use super::filters::{Patterns, PruneFilter};
 use crate::call::{Call, blocking};
-use crate::convert::container::{grace_of, read_create, read_update};
+use crate::convert::container::{grace_of, read_create, read_host_settings, read_update};
 use crate::convert::container_inspect::{Shown, stamp};
 use crate::convert::ports::read_port;
 use crate::reply::{self, ApiError, Result};
@@ -30,7 +30,7 @@ pub(crate) async fn create(mut call: Call) -> Result {
         )));
     }
     let request = read_create(&body)?;
-    let (id, warnings) = call.api.engine.create(request, Some(name)).await?;
+    let (id, warnings) = call.api.engine.create_on_host(request, read_host_settings(&body)?, Some(name)).await?;
     Ok(reply::json_with(StatusCode::CREATED, json!({"Id": id.as_str(), "Warnings": warnings})))
 }
 
@@ -250,16 +250,13 @@ fn list_filtered(call: &Call, query: &ListContainers) -> Result {
     let now = now_nanos();
     let ancestors = ancestors(engine, &query.filters);
     let all = query.all || query.limit.is_some_and(|n| n > 0) || query.filters.contains("status") || !exited.is_empty();
-    let mut lines = Vec::new();
+    let (names, mut lines) = (Patterns::of(&query.filters, "name"), Vec::new());
     for (inspect, record, restarting) in engine.list() {
         let shown = Shown { inspect: &inspect, record: &record, restarting, size: None, image: &inspect.config.image };
         let state = shown.state();
         let health = inspect.state.health.as_ref().map_or("none", |health| health.status.as_str());
         let filters = &query.filters;
-        let named = filters.matches_part("name", &inspect.name)
-            || filters
-                .get("name")
-                .any(|name| name.trim_start_matches(['^', '/']).trim_end_matches('$') == inspect.name);
+        let named = names.matches(&inspect.name) || names.matches(&format!("/{}", inspect.name));
         let mounted =
             || filters.get("volume").any(|wanted| record.mounts.iter().any(|m| m.name == wanted || m.target == wanted));
         let networked = filters.get("network").any(|wanted| shown.is_on(wanted));

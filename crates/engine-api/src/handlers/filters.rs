@@ -1,12 +1,32 @@
-//! The filters that all `prune` endpoints share. `docker images` also uses the `until` filter.
+//! The filters that several endpoints share.
 
 use container_runtime::now_nanos;
 use docker_api::Filters;
 use docker_api::query::ListFiltered;
 use docker_api::time::{UnixTime, parse_since};
+use regex::{Regex, RegexBuilder};
 
 use crate::call::Call;
 use crate::reply::{ApiError, Result};
+
+/// The values of a filter that Docker treats as regular expressions.
+pub(crate) struct Patterns(Vec<(String, Option<Regex>)>);
+
+impl Patterns {
+    /// Compiles the values of the filter `key`. An invalid expression matches only itself.
+    pub fn of(filters: &Filters, key: &str) -> Self {
+        let compile = |text: &str| RegexBuilder::new(text).size_limit(1 << 20).build().ok();
+        Self(filters.get(key).map(|text| (text.to_owned(), compile(text))).collect())
+    }
+
+    /// Returns whether the filter is absent, or one of its values matches part of `text`.
+    pub fn matches(&self, text: &str) -> bool {
+        let matches = |(value, pattern): &(String, Option<Regex>)| {
+            value == text || pattern.as_ref().is_some_and(|it| it.is_match(text))
+        };
+        self.0.is_empty() || self.0.iter().any(matches)
+    }
+}
 
 /// The filters that select which unused objects are pruned.
 pub(crate) struct PruneFilter {

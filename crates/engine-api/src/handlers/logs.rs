@@ -1,18 +1,21 @@
 //! Handlers for container, task and service logs. Each line is one frame, optionally prefixed with a timestamp and
 //! details.
 
+use std::collections::BTreeMap;
+
 use bytes::Bytes;
 use container_engine::Engine;
+use container_engine::logging::{Origin, attributes};
 use container_runtime::{ContainerId, LogLine, LogOptions};
 use docker_api::frame::{Stream, encode};
 use docker_api::query::{Logs, encode as escape};
 use docker_api::time::{UnixTime, format_fixed, parse_param};
-use futures_util::StreamExt;
 use swarm_manager::control_api::{ControlRequest, ControlResponse};
-use swarm_types::{LogMessage, LogRequest, LogSource, Object, Timestamp};
+use swarm_manager::task_template::TaskContext;
+use swarm_types::{LogMessage, LogRequest, LogSource, Object, Task, Timestamp};
 
+use crate::Api;
 use crate::call::{Call, unexpected};
-use crate::convert::log_notes::notes;
 use crate::reply::{self, ApiError, Result};
 
 /// The query parameters of a logs request, after the `since`, `until` and `tail` values have been parsed.
@@ -45,6 +48,9 @@ pub(crate) async fn container(call: &Call, id: &str) -> Result {
     let id = engine.resolve(id)?;
     let log_query = log_query(call)?;
     let (inspect, record, _) = engine.inspect(&id)?;
+    if record.log.name == "none" {
+        return Err(ApiError::unsupported("configured logging driver does not support reading"));
+    }
     let tty = inspect.config.tty;
     let options = LogOptions {
         follow: log_query.query.follow,
@@ -57,14 +63,7 @@ pub(crate) async fn container(call: &Call, id: &str) -> Result {
     let lines = engine.runtime().logs(&id, options).await?;
     let timestamps = log_query.query.timestamps;
     let details = match log_query.query.details {
-        true => {
-            let notes = notes(&record.log_options(), &inspect);
-            // Docker encodes spaces as `+`, as in HTML forms.
-            let escape = |text: &str| escape(text).replace("%20", "+");
-            let notes: Vec<String> =
-                notes.iter().map(|(key, value)| format!("{}={}", escape(key), escape(value))).collect();
-            format!("{} ", notes.join(","))
-        }
+        true => format!("{} ", encode_attributes(&attributes(&record.log_options(), (&inspect).into()))),
         false => String::new(),
     };
     let body =
@@ -75,6 +74,12 @@ pub(crate) async fn container(call: &Call, id: &str) -> Result {
             Some((bytes, (lines, partial, details)))
         });
     Ok(reply::stream(call.stream_content_type(tty), body))
+}
+
+fn encode_attributes(attributes: &BTreeMap<String, String>) -> String {
+    // Docker encodes spaces as `+`, as in HTML forms.
+    let escape = |text: &str| escape(text).replace("%20", "+");
+    attributes.iter().map(|(key, value)| format!("{}={}", escape(key), escape(value))).collect::<Vec<_>>().join(",")
 }
 
 fn framed(line: container_runtime::Result<LogLine>, timestamp: bool, details: &str, tty: bool) -> Bytes {
@@ -164,31 +169,63 @@ async fn swarm(call: &Call, log_query: LogQuery, tty: bool, request: LogRequest)
     };
     let lines = call.api.swarm.logs(LogRequest { options, ..request }).await?;
     let (timestamps, details) = (log_query.query.timestamps, log_query.query.details);
-    let body = futures_util::stream::unfold(lines, |mut lines| async move { Some((lines.recv().await?, lines)) })
-        .map(move |message| swarm_line(&message, timestamps, details, tty));
+    let state = (lines, call.api.clone(), BTreeMap::new());
+    let body = futures_util::stream::unfold(state, move |(mut lines, api, mut by_task)| async move {
+        let message = lines.recv().await?;
+        if details && !by_task.contains_key(&message.task) {
+            by_task.insert(message.task, task_details(&api, &message).await);
+        }
+        let line = swarm_line(&message, timestamps, by_task.get(&message.task).map_or("", String::as_str), tty);
+        Some((line, (lines, api, by_task)))
+    });
     Ok(reply::stream(call.stream_content_type(tty), body))
 }
 
-/// Encodes one line of a task's log. If `details` is set, the line starts with the node, service and task IDs. The
-/// client uses these IDs to build a prefix such as `web.1.<id>@worker1`.
-fn swarm_line(message: &LogMessage, timestamps: bool, details: bool, tty: bool) -> Bytes {
-    let details = match details {
-        true => format!(
-            "{}={},{}={},{}={} ",
-            escape("com.docker.swarm.node.id"),
-            message.node,
-            escape("com.docker.swarm.service.id"),
-            message.service,
-            escape("com.docker.swarm.task.id"),
-            message.task,
-        ),
-        false => String::new(),
+/// Returns the prefix of a task's lines: the attributes that its log options select, and the node, service and task IDs.
+/// The client uses these IDs to build a prefix such as `web.1.<id>@worker1`.
+async fn task_details(api: &Api, message: &LogMessage) -> String {
+    let mut all = match api.swarm.control(ControlRequest::GetTask(message.task.to_string())).await {
+        Ok(ControlResponse::Object(Object::Task(task))) => task_attributes(api, &task).await,
+        _ => BTreeMap::new(),
     };
+    for (kind, id) in [
+        ("node", message.node.to_string()),
+        ("service", message.service.to_string()),
+        ("task", message.task.to_string()),
+    ] {
+        all.insert(format!("com.docker.swarm.{kind}.id"), id);
+    }
+    format!("{} ", encode_attributes(&all))
+}
+
+/// Derives a task's log attributes from its spec. The image's own variables and labels aren't known on a manager.
+async fn task_attributes(api: &Api, task: &Task) -> BTreeMap<String, String> {
+    let Some(driver) = task.spec.log_driver.as_ref().filter(|driver| !driver.options.is_empty()) else {
+        return BTreeMap::new();
+    };
+    let node = match api
+        .swarm
+        .control(ControlRequest::GetNode(task.node_id.map(|id| id.to_string()).unwrap_or_default()))
+        .await
+    {
+        Ok(ControlResponse::Object(Object::Node(node))) => node.description.clone().unwrap_or_default(),
+        _ => Default::default(),
+    };
+    let (context, spec) = (TaskContext::of(task, &node.hostname, &node.architecture), &task.spec.container);
+    let env: Vec<String> = spec.env.iter().filter_map(|entry| context.expand_variable(entry).ok()).collect();
+    let id = task.status.container.as_ref().map_or("", |container| &container.container_id);
+    let origin =
+        Origin { id, name: &task.name(), image: &spec.image, image_id: "", env: &env, labels: Some(&spec.labels) };
+    attributes(&serde_json::json!(driver.options), origin)
+}
+
+/// Encodes one line of a task's log.
+fn swarm_line(message: &LogMessage, timestamps: bool, details: &str, tty: bool) -> Bytes {
     let stream = match message.source {
         LogSource::Stdout => Stream::Stdout,
         LogSource::Stderr => Stream::Stderr,
     };
-    let mut text = prefix(timestamps.then(|| message.timestamp.as_nanos()), &details);
+    let mut text = prefix(timestamps.then(|| message.timestamp.as_nanos()), details);
     text.extend_from_slice(&message.data);
     let mut out = Vec::new();
     write_line(stream, &text, tty, &mut out);

@@ -9,9 +9,9 @@ use docker_api::time::UnixTime;
 use http::StatusCode;
 use serde_json::{Map, Value, json};
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ObjectFilters};
-use swarm_types::{IpamConfig, Labels, Network, Object};
+use swarm_types::{IpamConfig, Labels, Network, NetworkId, Object};
 
-use super::filters::PruneFilter;
+use super::filters::{Patterns, PruneFilter};
 use crate::call::Call;
 use crate::convert::container::read_endpoint;
 use crate::convert::network::{network, read_network_create};
@@ -28,8 +28,11 @@ pub(crate) async fn list(call: &Call) -> Result {
         return Err(ApiError::bad_request(format!("invalid filter: 'type'='{bad}'")));
     }
     let dangling = read_dangling(&filters)?;
-    let mut all = swarm(call).await;
-    all.extend(call.api.engine.networks().iter().map(|network| local(network, Map::new())));
+    let mut all = with_local(call, swarm(call).await);
+    for (key, field) in [("name", "Name"), ("id", "Id")] {
+        let patterns = Patterns::of(&filters, key);
+        all.retain(|network| patterns.matches(network[field].as_str().unwrap_or("")));
+    }
     all.retain(|network| matches(call, &filters, network, &kinds, dangling));
     Ok(reply::json(all))
 }
@@ -50,9 +53,7 @@ fn read_dangling(filters: &Filters) -> Result<Option<bool>> {
 fn matches(call: &Call, filters: &Filters, network: &Value, kinds: &[&str], dangling: Option<bool>) -> bool {
     let text = |key: &str| network[key].as_str().unwrap_or("");
     let builtin = PREDEFINED.contains(&text("Name"));
-    filters.matches_part("name", text("Name"))
-        && filters.matches_prefix("id", text("Id"))
-        && filters.matches_exactly("driver", text("Driver"))
+    filters.matches_exactly("driver", text("Driver"))
         && filters.matches_exactly("scope", text("Scope"))
         && filters.matches_labels("label", |key| network["Labels"][key].as_str())
         && (kinds.is_empty() || kinds.contains(&if builtin { "builtin" } else { "custom" }))
@@ -67,6 +68,16 @@ fn matches(call: &Call, filters: &Filters, network: &Value, kinds: &[&str], dang
 /// names. Those two swarm networks exist only so that services can refer to them.
 async fn swarm(call: &Call) -> Vec<Value> {
     known_swarm_networks(call).await.iter().filter(|entry| !entry.is_predefined()).map(|entry| network(entry)).collect()
+}
+
+/// Adds this node's own networks, except for its instances of swarm-scoped bridge networks that are already listed.
+fn with_local(call: &Call, mut all: Vec<Value>) -> Vec<Value> {
+    for network in call.api.engine.networks() {
+        if all.iter().all(|listed| listed["Id"] != network.id) {
+            all.push(local(&network, Map::new()));
+        }
+    }
+    all
 }
 
 /// Returns whether the swarm has a network with this name, including its predefined `bridge` and `host`.
@@ -112,7 +123,7 @@ fn local(network: &LocalNetwork, containers: Map<String, Value>) -> Value {
         "Name": network.name,
         "Id": network.id,
         "Created": UnixTime::from_nanos(i128::from(network.created)).to_string(),
-        "Scope": "local",
+        "Scope": if network.id.parse::<NetworkId>().is_ok() { "swarm" } else { "local" },
         "Driver": network.driver,
         "EnableIPv4": true,
         "EnableIPv6": network.ipv6,
@@ -135,7 +146,7 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
     let engine = &call.api.engine;
     let id = found["Id"].as_str().unwrap_or("").to_owned();
     let members = engine.network_members(&id).await;
-    if found["Scope"] == "local" {
+    if found["Driver"] != "overlay" {
         found["Containers"] = Value::Object(containers(members));
     } else if let Ok(id) = id.parse()
         && let Some(status) = call.api.swarm.network(id).await
@@ -146,13 +157,12 @@ pub(crate) async fn inspect(call: &Call, id: &str) -> Result {
 }
 
 async fn find(call: &Call, id: &str, scope: &str) -> Result<Value> {
-    let mut all = Vec::new();
-    if scope != "swarm" && scope != "global" {
-        all.extend(call.api.engine.networks().iter().map(|network| local(network, Map::new())));
-    }
-    if scope != "local" {
-        all.extend(swarm(call).await);
-    }
+    let all = match scope {
+        "local" => with_local(call, Vec::new()),
+        // This is how clients find the swarm's own `host` and `bridge` for a service.
+        "swarm" | "global" => known_swarm_networks(call).await.iter().map(|entry| network(entry)).collect(),
+        _ => with_local(call, swarm(call).await),
+    };
     let matching = |test: &dyn Fn(&Value) -> bool| all.iter().filter(|network| test(network)).collect::<Vec<_>>();
     if let [network, ..] = matching(&|network| network["Id"] == *id)[..] {
         return Ok(network.clone());
@@ -172,10 +182,13 @@ async fn find(call: &Call, id: &str, scope: &str) -> Result<Value> {
     }
 }
 
-/// `POST /networks/create`. The managers create overlay networks, and the local engine creates bridges.
+/// `POST /networks/create`. The managers create swarm-scoped networks, and the local engine creates the others.
 pub(crate) async fn create(mut call: Call) -> Result {
     let body = call.json().await?;
-    let spec = read_network_create(&body)?;
+    let mut spec = read_network_create(&body)?;
+    if spec.scope == "swarm" && !spec.ingress && spec.driver.as_ref().is_none_or(|driver| driver.name.is_empty()) {
+        spec.driver.get_or_insert_default().name = "bridge".into();
+    }
     if Fields::new(&body, "NetworkCreate")?.opt_bool("EnableIPv4")? == Some(false) {
         return Err(ApiError::unsupported("networks without IPv4 are not supported by this engine"));
     }
@@ -185,7 +198,7 @@ pub(crate) async fn create(mut call: Call) -> Result {
     if has_name(&call, &name).await {
         return Err(taken(&name));
     }
-    if driver == "overlay" || spec.ingress {
+    if driver == "overlay" || spec.ingress || spec.scope == "swarm" {
         if PREDEFINED.contains(&name.as_str()) {
             return Err(ApiError::new(
                 StatusCode::FORBIDDEN,
@@ -202,12 +215,6 @@ pub(crate) async fn create(mut call: Call) -> Result {
         let (id, warnings) = call.create(ControlRequest::CreateNetwork(Box::new(spec))).await?;
         return Ok(reply::json_with(StatusCode::CREATED, json!({"Id": id, "Warning": warnings.join("\n")})));
     }
-    if spec.scope == "swarm" {
-        return Err(ApiError::unsupported(format!(
-            "swarm-scoped networks with driver {driver:?} are not supported by this engine: use the overlay \
-             driver, or omit the scope"
-        )));
-    }
     let id = call.api.engine.create_network(spec).await?;
     Ok(reply::json_with(StatusCode::CREATED, json!({"Id": id, "Warning": ""})))
 }
@@ -216,7 +223,7 @@ pub(crate) async fn create(mut call: Call) -> Result {
 pub(crate) async fn remove(call: &Call, id: &str) -> Result {
     let found = find(call, id, "").await?;
     let id = found["Id"].as_str().unwrap_or(id);
-    match call.api.engine.find_network(id)? {
+    match call.api.engine.find_network(id)?.filter(|_| found["Scope"] == "local") {
         Some(network) => call.api.engine.remove_network(&network).await?,
         None => drop(call.control(ControlRequest::RemoveNetwork(id.to_owned())).await?),
     }

@@ -99,7 +99,7 @@ pub(crate) async fn info(call: &Call) -> Result {
         "DriverStatus": [["Backing Filesystem", "overlayfs"], ["Userxattr", engine.runtime().is_confined().to_string()]],
         "Plugins": {
             "Volume": ["local"], "Network": ["bridge", "host", "null", "overlay"], "Authorization": null,
-            "Log": ["json-file", "local"],
+            "Log": ["gelf", "json-file", "local", "syslog"],
         },
         "MemoryLimit": engine.runtime().enforces_memory_limits(), "SwapLimit": false, "CpuCfsPeriod": limits, "CpuCfsQuota": limits,
         "CPUShares": limits, "CPUSet": limits, "PidsLimit": limits,

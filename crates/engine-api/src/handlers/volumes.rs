@@ -6,7 +6,7 @@ use docker_api::time::UnixTime;
 use http::StatusCode;
 use serde_json::{Value, json};
 
-use super::filters::PruneFilter;
+use super::filters::{Patterns, PruneFilter};
 use crate::call::{Call, blocking};
 use crate::convert::Fields;
 use crate::reply::{self, ApiError, Result};
@@ -42,10 +42,10 @@ pub(crate) fn list(call: &Call) -> Result {
     let ListFiltered { filters } = call.query()?;
     filters.validate(&["dangling", "name", "driver", "label"])?;
     let dangling = filters.contains("dangling").then(|| filters.boolean("dangling", false)).transpose()?;
-    let mut all = summaries(call, false);
+    let (names, mut all) = (Patterns::of(&filters, "name"), summaries(call, false));
     all.retain(|volume| {
         let name = volume["Name"].as_str().unwrap_or("");
-        filters.matches_part("name", name)
+        names.matches(name)
             && filters.matches_exactly("driver", "local")
             && filters.matches_labels("label", |key| volume["Labels"][key].as_str())
             && dangling.is_none_or(|wanted| wanted == call.api.engine.volume_users(name).is_empty())

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use container_engine::settings::{extra_host, healthcheck, log_limits, ulimit};
 use container_engine::{Attachment, CreateContainer, DesiredPort, DesiredPorts, Port};
 use container_runtime::ContainerConfig;
-use container_runtime::config::{Dns, HostEntry, Resources};
+use container_runtime::config::{Dns, HostEntry, HostSettings, Resources};
 use serde_json::Value;
 use swarm_manager::task_template::TaskContext;
 use swarm_node::networking::TaskNetworks;
@@ -21,6 +21,7 @@ pub(super) fn container(
     task: &Task,
     context: &TaskContext,
     networks: TaskNetworks,
+    bridges: Vec<Attachment>,
     lab_node: Option<&str>,
 ) -> Result<CreateContainer, RunnerError> {
     let spec = &task.spec.container;
@@ -79,7 +80,7 @@ pub(super) fn container(
         mounts,
         task: Some(task.id.to_string()),
         swarm: networks.swarm,
-        attachments: vec![Attachment::to(&network)],
+        attachments: if bridges.is_empty() { vec![Attachment::to(&network)] } else { bridges },
         network,
         ports: DesiredPorts { publish: host_ports(task), ..DesiredPorts::default() },
         log,
@@ -142,6 +143,14 @@ fn labels(task: &Task) -> BTreeMap<String, String> {
         labels.insert(format!("com.docker.swarm.{key}"), value);
     }
     labels
+}
+
+/// Returns the task's swap settings.
+pub(super) fn host_settings(task: &Task) -> HostSettings {
+    let (mut settings, resources) = (HostSettings::default(), task.spec.resources.as_ref());
+    settings.swap_bytes = resources.and_then(|resources| resources.swap_bytes);
+    settings.swappiness = resources.and_then(|resources| resources.memory_swappiness).filter(|percent| *percent >= 0);
+    settings
 }
 
 fn resources(task: &Task) -> Resources {

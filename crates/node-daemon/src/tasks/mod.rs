@@ -4,6 +4,7 @@
 //! the task ID, so that the container can be found after a daemon restart. The agent decides when a task runs.
 
 mod attachments;
+mod bridges;
 pub mod checkpoint;
 mod container;
 mod files;
@@ -48,6 +49,8 @@ pub struct EngineTasks {
     hostname: String,
     /// The directory for the tasks' secrets and configs.
     files: Option<PathBuf>,
+    /// Held while swarm-scoped bridges are created or removed, so that none is removed before its first container exists.
+    bridges: Arc<tokio::sync::Mutex<()>>,
 }
 
 impl EngineTasks {
@@ -69,7 +72,7 @@ impl EngineTasks {
             Attachments::new(Networking::start(folders, Arc::new(LocalNetworks(local.clone())), local.dns().clone()));
         let engine = Engine::open(state_dir, runtime, local, networks.clone()).await?;
         let files = files::folder(state_dir);
-        Ok(Self { engine, networks, hostname: hostname.into(), files })
+        Ok(Self { engine, networks, hostname: hostname.into(), files, bridges: Arc::default() })
     }
 
     /// Returns the container engine.
@@ -105,9 +108,13 @@ impl EngineTasks {
         let own_image = found.map_err(|_| refused(format!("No such image: {}", familiar(image))))?.machine_userland;
         let networks = task_networks(task, &inputs.networks).map_err(refused)?;
         let context = TaskContext::of(task, &self.hostname, ARCHITECTURE);
-        let mut request = container::container(task, &context, networks, own_image.then_some(self.hostname.as_str()))?;
+        let wanted = bridges::of(task, inputs);
+        let _bridges = if wanted.is_empty() { None } else { Some(self.bridges.lock().await) };
+        let bridges = bridges::create(&self.engine, &wanted).await.map_err(failed)?;
+        let mut request =
+            container::container(task, &context, networks, bridges, own_image.then_some(self.hostname.as_str()))?;
         request.config.mounts.extend(files::write(task, inputs, &context, self.files.as_deref())?);
-        match self.engine.create(request, Some(task.name())).await {
+        match self.engine.create_on_host(request, container::host_settings(task), Some(task.name())).await {
             Ok((id, _)) => Ok(id.to_string()),
             Err(error) => {
                 files::remove(self.files.as_deref(), task.id);
@@ -209,10 +216,12 @@ impl TaskRunner for EngineTasks {
     fn remove(&self, task: TaskId) -> RunnerFuture<'_, Result<(), RunnerError>> {
         Box::pin(async move {
             files::remove(self.files.as_deref(), task);
-            match self.container(task) {
-                Some(id) => self.engine.remove(&id, true, true).await.map_err(failed),
-                None => Ok(()),
+            if let Some(id) = self.container(task) {
+                self.engine.remove(&id, true, true).await.map_err(failed)?;
             }
+            let _bridges = self.bridges.lock().await;
+            bridges::remove_unused(&self.engine).await;
+            Ok(())
         })
     }
 
@@ -303,7 +312,11 @@ impl TaskRunner for EngineTasks {
     }
 
     fn logs(&self, request: &TaskLogRequest, node: NodeId) -> LogStream {
-        let Some(id) = self.container(request.task) else { return Box::pin(futures_util::stream::empty()) };
+        let keeps_log =
+            |id: &ContainerId| self.engine.inspect(id).is_ok_and(|(_, record, _)| record.log.name != "none");
+        let Some(id) = self.container(request.task).filter(keeps_log) else {
+            return Box::pin(futures_util::stream::empty());
+        };
         let (task, service, wanted) = (request.task, request.service, request.options.clone());
         let options = container_runtime::LogOptions {
             follow: wanted.follow,
@@ -348,8 +361,10 @@ impl TaskRunner for EngineTasks {
 
     fn description(&self) -> NodeDescription {
         let plugins = [
+            ("Log", "gelf"),
             ("Log", "json-file"),
             ("Log", "local"),
+            ("Log", "syslog"),
             ("Network", "bridge"),
             ("Network", "host"),
             ("Network", "null"),

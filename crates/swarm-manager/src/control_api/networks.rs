@@ -105,6 +105,10 @@ const VXLAN_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 fn check_driver(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     let Some(driver) = spec.driver.as_ref() else { return Ok(()) };
     let name: String = driver.name.chars().take(64).collect();
+    // Each node creates its own instance of a bridge network when a task needs it.
+    if driver.name == "bridge" && !spec.ingress {
+        return Ok(());
+    }
     if !matches!(driver.name.as_str(), "" | "overlay") {
         return Err(match driver.name.as_str() {
             "bridge" | "host" | "ipvlan" | "macvlan" if spec.ingress => {

@@ -164,7 +164,7 @@ fn bind(plan: &Plan, root: &Root, target: &str, source: &Path, read_only: bool) 
     if read_only {
         attributes |= MOUNT_ATTR_RDONLY;
     }
-    restrict(&tree, attributes, Reach::Below).context(what)?;
+    restrict(&tree, attributes, plan.reach_of(target)).context(what)?;
     put(root, target, Ok(tree))
 }
 

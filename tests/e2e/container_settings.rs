@@ -1,0 +1,182 @@
+//! Tests the settings that monitoring and logging stacks rely on, and how names resolve, against Docker's behavior.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::os::unix::net::UnixDatagram;
+use std::time::Duration;
+
+use crate::clients::docker_client;
+use crate::support::{Cluster, eventually, users};
+
+const TOOLS: &str = "swarmlab/tools:1.0";
+
+/// Creates a service of one task, waits until it runs, and returns its container's ID.
+fn service(c: &Cluster, name: &str, flags: &str, command: &str) -> String {
+    c.ok(&format!("manager1 service create -d --name {name} {flags} {TOOLS} {command}"));
+    c.until(&format!("manager1 ps -q -f name=^{name}\\."), |out| !out.is_empty())
+}
+
+#[test]
+fn a_container_can_watch_its_node() {
+    for c in Cluster::each(1, 0) {
+        c.ok("manager1 volume create data");
+        c.user.sh("manager1", "mkdir -p /srv/later && echo tea >/var/lib/docker/volumes/data/_data/file");
+        let mounts = "--mount type=bind,src=/,dst=/host,ro,bind-propagation=rslave \
+                      --mount type=bind,src=/srv,dst=/private --mount type=bind,src=/var/lib/docker/volumes,dst=/volumes";
+        let id = service(&c, "monitor", mounts, "sleep 1001");
+        assert_eq!(c.ok(&format!("manager1 exec {id} cat /volumes/data/_data/file")), "tea");
+        c.user.sh("manager1", "mount -t tmpfs none /srv/later && touch /srv/later/new");
+        assert_eq!(c.ok(&format!("manager1 exec {id} find /host/srv /private -name new")), "/host/srv/later/new");
+
+        let commands = "sh -c 'cat /proc/[0-9]*/cmdline 2>/dev/null; true'";
+        let seen = c.ok(&format!("manager1 run --rm --pid host {TOOLS} {commands}"));
+        assert!(seen.contains("1001") && !seen.contains("node-daemon"), "{seen:?}");
+        assert!(!c.ok(&format!("manager1 run --rm {TOOLS} {commands}")).contains("1001"));
+        // Without a PID namespace of its own, a container still takes its children with it.
+        c.ok(&format!("manager1 run --rm --pid host {TOOLS} sh -c 'sleep 1002 >/dev/null 2>&1 &'"));
+        assert!(!c.ok(&format!("manager1 run --rm --pid host {TOOLS} {commands}")).contains("1002"));
+        c.refused(&format!("manager1 run --rm -v /srv:/srv:rshared {TOOLS} true"), 125, "rshared");
+    }
+}
+
+#[test]
+fn an_exec_gets_the_containers_groups_and_a_health_probe_is_an_exec() {
+    let c = Cluster::one(1, 0);
+    c.ok(&format!("manager1 run -d --name one --health-cmd true --health-interval 200ms {TOOLS} sleep 1000"));
+    c.until("manager1 inspect -f {{.State.Health.Status}} one", |out| out == "healthy");
+    let events = c.until("manager1 events --since 1h --until 0s -f container=one --format {{.Action}}", |out| {
+        out.contains("health_status: healthy")
+    });
+    for action in ["exec_create: /bin/sh -c true", "exec_start: /bin/sh -c true", "exec_die"] {
+        assert!(events.lines().any(|line| line == action), "{action} in {events}");
+    }
+    // An ordinary user without subordinate IDs has only one group.
+    let c = Cluster::each(1, 0).next().unwrap();
+    if c.user.sh("manager1", "cat /proc/self/gid_map").contains("65536") {
+        c.ok(&format!("manager1 run -d --name two --group-add 4321 {TOOLS} sleep 1000"));
+        assert!(c.ok("manager1 exec two id -G").contains("4321"));
+    }
+}
+
+#[test]
+fn log_drivers_keep_or_send_the_output() {
+    let c = Cluster { user: users().pop().unwrap() };
+    let shared = c.user.folder("shared");
+    let collector = UnixDatagram::bind(shared.join("log")).unwrap();
+    fs::set_permissions(shared.join("log"), fs::Permissions::from_mode(0o666)).unwrap();
+    collector.set_read_timeout(Some(Duration::from_secs(60))).unwrap();
+    c.user.ok(&["cluster", "up", "c", "--workers", "0", "--share", shared.to_str().unwrap()]);
+    let talk = "sh -c 'echo hello; sleep 1000'";
+
+    let options = "--log-opt syslog-address=unixgram:///shared/log --log-opt syslog-facility=local0 --log-opt tag=shop";
+    service(&c, "syslog", &format!("--log-driver syslog {options}"), talk);
+    let mut message = [0; 200];
+    let length = collector.recv(&mut message).unwrap();
+    let message = String::from_utf8_lossy(&message[..length]);
+    assert!(message.starts_with("<134>") && message.contains(" shop[") && message.ends_with("]: hello\n"), "{message}");
+    c.until("manager1 service logs --raw syslog", |out| out == "hello");
+
+    let options = "--log-opt gelf-address=udp://127.0.0.1:12201 --log-opt gelf-compression-type=none";
+    let watch = format!(
+        "timeout 60 tcpdump -i lo -c 1 -A udp port 12201 & docker run -d --log-driver gelf {options} {TOOLS} sh -c 'while sleep 0.2; do echo hello; done'; wait"
+    );
+    let captured = c.user.sh("manager1", &watch);
+    assert!(captured.contains(r#""short_message":"hello""#), "{captured}");
+    c.refused(&format!("manager1 run --log-driver gelf {TOOLS} true"), 125, "gelf-address is a required parameter");
+
+    let id = service(&c, "none", "--log-driver none", talk);
+    c.refused(&format!("manager1 logs {id}"), 1, "configured logging driver does not support reading");
+    service(&c, "local", "--log-driver local --log-opt env=TEA -e TEA=assam", talk);
+    c.until("manager1 service logs --details local", |out| out.contains("TEA=assam hello"));
+}
+
+#[test]
+fn a_name_resolves_once_a_task_is_healthy() {
+    let c = Cluster::one(1, 1);
+    c.ok("manager1 network create -d overlay --attachable net");
+    c.ok(&format!("manager1 run -d --name client --network net {TOOLS} sleep 1000"));
+    let flags = "--network net --hostname db-{{.Task.Slot}} --constraint node.role==manager \
+                 --health-cmd 'test -e /tmp/ready' --health-interval 200ms --health-start-period 1h";
+    let id = service(&c, "db", flags, "sleep 1000");
+    assert_ne!(c.docker("manager1 exec client nslookup db.").code, Some(0));
+    c.ok(&format!("manager1 exec {id} touch /tmp/ready"));
+    c.ok(&format!("worker1 run -d --name far --network net {TOOLS} sleep 1000"));
+    for name in ["db.", "db-1."] {
+        for client in ["manager1 exec client", "worker1 exec far"] {
+            c.until(&format!("{client} nslookup {name}"), |out| out.contains("Address: 10.0."));
+        }
+    }
+}
+
+#[test]
+fn services_run_on_the_nodes_own_networks() {
+    let c = Cluster::one(1, 0);
+    c.ok("manager1 network create -d bridge --scope swarm --subnet 172.30.0.0/24 own");
+    for (network, address) in [("host", "10.77.0.11"), ("bridge", "172.17.0."), ("own", "172.30.0.")] {
+        let id = service(&c, &format!("on-{network}"), &format!("--network {network}"), "sleep 1000");
+        let addresses = c.ok(&format!("manager1 exec {id} cat /proc/net/fib_trie"));
+        assert!(addresses.contains(address), "{network}: {addresses}");
+    }
+    c.ok("manager1 service rm on-own");
+    eventually("the network can be removed", || {
+        let removed = c.docker("manager1 network rm own");
+        if removed.code == Some(0) { Ok(()) } else { Err(removed.err) }
+    });
+    c.until("manager1 network ls -q -f name=^own$", str::is_empty);
+}
+
+#[test]
+fn name_filters_are_regular_expressions() {
+    let c = Cluster::plain(1);
+    let node = |line: &str| c.ok(&format!("node1 {line}"));
+    for name in ["web1", "myweb", "api"] {
+        node(&format!("create --name {name} {TOOLS} true"));
+        node(&format!("network create {name}"));
+        node(&format!("volume create {name}"));
+    }
+    for list in ["ps -a --format {{.Names}}", "network ls --format {{.Name}}", "volume ls -q"] {
+        assert_eq!(node(&format!("{list} -f name=^web")), "web1");
+        assert_eq!(node(&format!("{list} -f name=api|web$")).lines().count(), 2);
+        assert_eq!(node(&format!("{list} -f name=(")), "");
+    }
+}
+
+#[test]
+fn missing_programs_say_what_to_use_instead() {
+    let c = Cluster::one(1, 0);
+    for (line, advice) in [
+        ("docker compose up", "docker stack deploy"),
+        ("docker-compose up", "docker stack deploy"),
+        ("apt-get install vim", "install the package there"),
+    ] {
+        assert!(c.user.sh("manager1", &format!("! {line} 2>&1")).contains(advice), "{line}");
+    }
+    assert!(!c.ok("manager1 images --format {{.Size}}").lines().any(|size| size == "0B"));
+}
+
+#[test]
+fn redeploying_with_the_other_client_restarts_nothing() {
+    if !test_skip::require_docker_cli() {
+        return;
+    }
+    let c = Cluster::one(1, 0);
+    let file = c.user.folder("stack").join("stack.yml");
+    let stack = "services:\n  web:\n    image: swarmlab/web:1.0\n    ports: ['8080:80', '53:53/udp']\n    \
+        environment: {B: 1, B1: 2, A: ''}\n    labels: [tier=front]\n    networks: {front: {aliases: [shop]}, back: }\n    \
+        volumes: ['data:/data', '/tmp:/node:ro']\n    extra_hosts: {b: 10.0.0.2, a: 10.0.0.1}\n    dns: 10.0.0.3\n    \
+        cap_drop: [net_raw, CHOWN]\n    ulimits: {nofile: 1000}\n    stop_grace_period: 1s\n    logging: {driver: local}\n    \
+        healthcheck: {test: 'true', interval: 200ms}\n    deploy: {restart_policy: {delay: 1s}}\n  \
+        plain: {image: 'swarmlab/web:2.0'}\nnetworks: {front: , back: }\nvolumes: {data: }\n";
+    fs::write(&file, stack).unwrap();
+    let deploy = format!("stack deploy --detach=true -c {} shop", file.display());
+    let template = || c.ok("manager1 service inspect -f '{{json .Spec}}' shop_web shop_plain");
+    c.ok(&format!("manager1 {deploy}"));
+    c.until("manager1 service ls --format {{.Replicas}}", |out| out == "1/1\n1/1");
+    let before = (template(), c.ok("manager1 stack ps -q shop"));
+    let theirs = docker_client(&c, &deploy);
+    assert_eq!(theirs.code, Some(0), "{theirs:?}");
+    assert_eq!(template(), before.0);
+    c.ok(&format!("manager1 {deploy}"));
+    assert_eq!((template(), c.ok("manager1 stack ps -q shop")), before);
+}
