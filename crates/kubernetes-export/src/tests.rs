@@ -16,7 +16,7 @@ fn export(compose: &str) -> (Vec<String>, Map<String, Value>) {
         let name = object["metadata"]["name"].as_str().unwrap();
         (format!("{}/{name}", object["kind"].as_str().unwrap()), object)
     });
-    (notes.lines().map(|line| line.trim_start_matches("# ").to_owned()).collect(), objects.collect())
+    (notes.lines().map(|line| line.strip_prefix("# ").unwrap().to_owned()).collect(), objects.collect())
 }
 
 #[test]
@@ -25,14 +25,19 @@ fn a_service_becomes_a_deployment_and_a_service() {
         "services:\n  web:\n    image: shop:2\n    ports: ['8080:80']\n    environment: {A: '1'}\n    deploy:\n      replicas: 3\n\
          \x20     update_config: {parallelism: 2, order: start-first}\n  back_end:\n    image: b\n",
     );
-    assert_eq!(notes, Vec::<String>::new());
+    let no_probes = "no probes; Kubernetes ignores an image's HEALTHCHECK, so add healthcheck.test";
+    let renamed = "service back_end: other pods must use the name back-end instead of back_end";
+    assert_eq!(notes, [&format!("service back_end: {no_probes}"), renamed, &format!("service web: {no_probes}")]);
     let spec = &all["Deployment/web"]["spec"];
     assert_eq!(spec["replicas"], 3);
     assert_eq!(spec["strategy"]["rollingUpdate"], json!({ "maxSurge": 2, "maxUnavailable": 0 }));
     let container = &spec["template"]["spec"]["containers"][0];
     assert_eq!(container["env"], json!([{ "name": "A", "value": "1" }]));
     assert_eq!(spec["selector"]["matchLabels"], spec["template"]["metadata"]["labels"]);
-    assert_eq!(all["Service/web"]["spec"]["ports"][0]["targetPort"], 80);
+    for (name, port) in [("Service/web", 80), ("Service/web-published", 8080)] {
+        let wanted = json!([{ "name": format!("tcp-{port}"), "protocol": "TCP", "port": port, "targetPort": 80 }]);
+        assert_eq!(all[name]["spec"]["ports"], wanted);
+    }
     assert_eq!(all["Service/back-end"]["spec"]["clusterIP"], "None");
 }
 
@@ -54,8 +59,8 @@ fn secrets_are_named_and_never_shown() {
          secrets: {db_key: {file: ./key}}\nconfigs: {menu: {file: ./menu}}\n",
     );
     assert_eq!(
-        notes,
-        ["secret db_key: create it with `kubectl create secret generic db-key --from-file=db-key=/lab/key`"]
+        notes[0],
+        "secret db_key: create it with `kubectl create secret generic db-key --from-file=db-key=/lab/key`"
     );
     assert_eq!(all["ConfigMap/menu"]["data"]["menu"], "content of /lab/menu");
     assert!(!all.contains_key("Secret/db-key"));
@@ -89,10 +94,64 @@ fn health_resources_and_times_are_carried_over() {
     let pod = &all["Deployment/a"]["spec"]["template"]["spec"];
     assert_eq!(pod["terminationGracePeriodSeconds"], 90);
     let container = &pod["containers"][0];
-    let probe = json!({ "exec": { "command": ["ok"] }, "periodSeconds": 1, "failureThreshold": 2 });
+    let probe =
+        json!({ "exec": { "command": ["ok"] }, "periodSeconds": 1, "timeoutSeconds": 30, "failureThreshold": 2 });
     assert_eq!(container["readinessProbe"], probe);
     assert_eq!(
         container["resources"],
         json!({ "requests": { "memory": "1000" }, "limits": { "cpu": "0.5", "memory": "64Mi" } })
     );
+}
+
+#[test]
+fn every_setting_is_converted_or_named() {
+    let (notes, all) = export(include_str!("../tests/everything.yml"));
+    let template = &all["Deployment/web"]["spec"]["template"];
+    let (pod, container) = (&template["spec"], &template["spec"]["containers"][0]);
+    assert_eq!(template["metadata"]["annotations"], json!({ "tier": "front" }));
+    assert_eq!(container["args"][2], "echo $$(date) $$$$");
+    assert_eq!(container["securityContext"]["capabilities"]["add"], json!(["NET_ADMIN"]));
+    let servers = ["10.0.0.1", "10.0.0.2", "10.0.0.3"];
+    assert_eq!(pod["dnsConfig"], json!({ "nameservers": servers, "searches": ["example.com"] }));
+    assert_eq!(pod["hostAliases"][0], json!({ "ip": "10.0.0.9", "hostnames": ["db.example.com"] }));
+    assert_eq!(pod["hostname"], Value::Null);
+    let mounts: Vec<String> =
+        list(container, "volumeMounts").map(|mount| format!("{} {}", mount["name"], mount["mountPath"])).collect();
+    assert_eq!(
+        mounts.join(", ").replace('"', ""),
+        "volume-1 /data, volume-1 /backup, volume-3 /host, volume-4 /cache, volume-5 /run, tmpfs-2 /tmp, \
+         config-menu /a, config-menu-2 /b, secret-db-key /run/secrets/db_key, secret-db-key-2 /run/secrets/again, \
+         secret-db-key-2-2 /run/secrets/db-key"
+    );
+    for (name, app) in
+        [("www", "web"), ("back-end", "back-end"), ("back-end-2", "back-end-2"), ("web-published-2", "web")]
+    {
+        assert_eq!(all[&format!("Service/{name}")]["spec"]["selector"]["app"], app);
+    }
+    assert_eq!(all["Deployment/back-end"]["spec"]["template"]["spec"]["hostname"], "back");
+    assert_eq!(all["Job/migrate"]["spec"]["backoffLimit"], 0);
+    assert_eq!(all["Job/retry"]["spec"]["backoffLimit"], 3);
+    for part in [
+        "the hostname {{.Node.Hostname}}-web",
+        "the hostname back.example.com",
+        "10.0.0.4",
+        "gateway:host-gateway",
+        "the label two lines",
+        "redirectscheme.permanent",
+        "the alias back_end",
+        "service-1st instead of 1st",
+        "web: init was",
+        "healthcheck.start_interval was",
+        "networks.back.ipv4_address was",
+        "secrets.1.uid was",
+        "deploy.restart_policy was",
+        "deploy.restart_policy.delay was",
+        "deploy.rollback_config was",
+        "deploy.resources.limits.pids was",
+        "volume data: driver_opts was",
+        "network back: driver_opts was",
+        "fast ssd",
+    ] {
+        assert!(notes.iter().any(|note| note.contains(part)), "{part} in {notes:#?}");
+    }
 }
