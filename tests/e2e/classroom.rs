@@ -225,7 +225,9 @@ fn all_forty_students_get_their_expected_grades_twice() {
     let students = forty::students();
     let ids: Vec<&str> = students.iter().map(|student| student.id.as_str()).collect();
     // If the tests run as root, the submissions are graded once as root and once as an ordinary user.
-    let [first, again] = [users().into_iter().next(), users().pop()].map(Option::unwrap).map(|user| {
+    let [first, again] = [users().into_iter().next(), users().pop()].map(Option::unwrap).map(|mut user| {
+        // Reports state the time limits, which otherwise follow the load on the machine during each run.
+        user.env.push(("SWARMLAB_SLOWDOWN", "2".into()));
         let grades = grade(&user, &class(&user, &ids), &[]);
         assert_expected_grades(&grades, &ids);
         without_varying_fields(grades)
