@@ -350,3 +350,96 @@ fn images_are_imported_from_the_users_own_docker() {
     let error = m.c.until("manager1 service ps fails --no-trunc --format {{.Error}}", |out| out.contains("exit (1)"));
     assert_eq!(error.contains("Install the package uidmap"), expects_advice, "{error}");
 }
+
+#[test]
+fn grading_uses_exactly_the_images_that_the_assignment_lists() {
+    let (hub, digest) = hub_with_nginx();
+    hub.publish("library/redis:latest", "amd64", &[&layer(&program(WAIT))]);
+    let m = Machine::one(&hub);
+    for folder in ["class", "class/exercises", "class/exercises/own", "class/submissions"] {
+        m.c.user.folder(&format!("home/{folder}"));
+    }
+    let assignment = |image: &str| {
+        format!(
+            "format_version = 1\nid = \"week\"\ntitle = \"Week\"\ndue = \"2999-01-01\"\ntime_zone = \"UTC\"\nimages = [\"{image}\"]\n\
+             [[exercise]]\nid = \"web\"\nfrom = \"own/web\"\npoints = 1\n"
+        )
+    };
+    m.write("class/roster.csv", "id,name\nada,Ada\nbob,Bob\n");
+    m.write("class/secret.txt", "0123456789abcdef0123456789abcdef\n");
+    m.write("class/exercises/own/chapter.md", "# Own\n\n```exercise {step=web}\nRun a web server.\n```\n");
+    m.write(
+        "class/exercises/own/lab.toml",
+        "format_version = 1\ntitle = \"Own\"\n[cluster]\nmanagers = 1\n[[step]]\nid = \"web\"\ntitle = \"Web\"\nkind = \"exercise\"\n\
+         node = \"manager1\"\nhints = [\"docker run\"]\nsolution = [\"manager1$ docker run -d --name web nginx\"]\n\
+         reset = [\"manager1$ docker rm -f web\"]\n[[step.check]]\nkind = \"api\"\npath = \"/containers/web/json\"\n\
+         select = \"/State/Status\"\nexpect = \"running\"\nwords = \"It runs.\"\n",
+    );
+    for (student, image) in [("ada", "nginx"), ("bob", "redis")] {
+        let sheet = format!(
+            "- Assignment: `week`\n- Student: `{student}`\n\n```console {{step=web}}\n\
+             manager1$ docker run -d --name web {image}\n```\n"
+        );
+        m.write(&format!("class/submissions/{student}.md"), sheet);
+    }
+    let grade = "grade class/submissions --trusted --format json";
+    m.write("class/assignment.toml", assignment("nginx"));
+    m.says(grade, 2, "NAME:TAG@sha256:DIGEST");
+    m.write("class/assignment.toml", assignment(&format!("nginx:latest@{digest}")));
+    m.says(grade, 2, &format!("swarmlab image pull nginx:latest@{digest}"));
+    m.says(&format!("image pull nginx:latest@{digest} redis"), 0, "");
+    // The tag moves on to an image that exits at once.
+    hub.publish("library/nginx:latest", "amd64", &[&layer(&program(FAIL))]);
+    hub.take_requests();
+    m.says(grade, 0, "");
+    let grades: serde_json::Value =
+        serde_json::from_slice(&fs::read(m.home.join("class/grades/grades.json")).unwrap()).unwrap();
+    assert_eq!(
+        [0, 1].map(|student| grades["grades"][student]["points"].as_f64()),
+        [Some(1.0), Some(0.0)],
+        "{grades:#}"
+    );
+    assert_eq!(hub.take_requests(), [] as [&str; 0]);
+}
+
+#[test]
+fn the_first_format_of_the_cache_and_of_its_archives_still_works() {
+    let hub = Hub::start();
+    let [cached, loaded] = [(); 2].map(|()| Machine::one(&hub));
+    cached.write("cache.tar.gz", include_bytes!("../fixtures/images-1/cache.tar.gz"));
+    let uid = cached.c.user.uid().unwrap_or(nix::unistd::geteuid().as_raw());
+    let unpack = format!("tar -xzf cache.tar.gz -C swarmlab && chown -R {uid} swarmlab/images");
+    assert!(Command::new("sh").args(["-c", &unpack]).current_dir(&cached.home).status().unwrap().success());
+    loaded.write("images.tar.gz", include_bytes!("../fixtures/images-1/archive.tar.gz"));
+    loaded.says("image load images.tar.gz", 0, "Loaded waits:1");
+    for m in [cached, loaded] {
+        m.configure(include_str!("../fixtures/images-1/images.toml"));
+        assert_eq!(m.names(), ["waits:1"]);
+        m.says("cluster up c --workers 0", 0, "");
+        m.c.ok("manager1 run -d waits:1");
+    }
+}
+
+#[test]
+fn a_full_disk_is_reported_and_leaves_the_cache_valid() {
+    let (hub, _) = hub_with_nginx();
+    hub.publish("library/big:latest", "amd64", &[&data("big", 3 << 20)]);
+    let m = Machine::one(&hub);
+    // The disk is a tmpfs in a mount namespace that ends with the script.
+    let script = "mkdir -p swarmlab/images && mount -t tmpfs -o size=1m none swarmlab/images && \
+                  ! ../swarmlab image pull big >&2 && ls -A swarmlab/images/tmp && ../swarmlab image pull nginx >/dev/null && \
+                  ../swarmlab image ls";
+    let swarmlab = m.c.user.command(&[]);
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "sh", "-c", script]).current_dir(&m.home);
+    command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
+    if let Some(uid) = m.c.user.uid() {
+        std::os::unix::process::CommandExt::uid(&mut command, uid);
+    }
+    let done = CommandResult::of(command.output().unwrap());
+    assert!(done.code == Some(0) && done.err.contains("No space left on device"), "{done:?}");
+    assert!(
+        done.out.starts_with("IMAGE") && done.out.contains("nginx:latest") && !done.out.contains("big"),
+        "{done:?}"
+    );
+}
