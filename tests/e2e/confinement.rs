@@ -48,9 +48,14 @@ fn node_root_cannot_reach_the_daemon() {
             2,
             "the binary on a node contains no solutions"
         );
-        for find in ["ls /var/lib/swarmlab".to_owned(), privileged("ls /host/var/lib/swarmlab")] {
-            assert_eq!(root(&c.user, "manager1", &find).trim(), "volumes");
+        // `containers` is an empty directory for monitoring stacks to mount, even while a container exists.
+        let list = "-mindepth 1 -maxdepth 2 -printf '%P\\n' | sort";
+        for find in
+            [format!("find /var/lib/swarmlab {list}"), privileged(&format!("find /host/var/lib/swarmlab {list}"))]
+        {
+            assert_eq!(root(&c.user, "manager1", &find).trim(), "containers\nvolumes");
         }
+        assert_eq!(root(&c.user, "manager1", "find /run -name images.sock"), "", "only the daemon may pull");
         let take = "rm -f /run/swarmlab/docker.sock; mount -o remount,bind,rw /run/swarmlab; \
                     touch /run/swarmlab/mine /run/docker/netns/mine; ls /run/swarmlab /run/docker/netns";
         let left = root(&c.user, "manager1", take);

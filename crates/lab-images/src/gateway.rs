@@ -40,12 +40,12 @@ const LEASE: Duration = Duration::from_secs(600);
 
 /// Returns the setting that makes a node's daemon use its lab's gateway. `lab_network` is in CIDR notation.
 pub fn node_setting(lab_network: &str) -> Outside {
-    let socket = Path::new(lab_sandbox::NODE_STATE).join(SOCKET);
+    let socket = Path::new(lab_sandbox::DAEMON_STATE).join(SOCKET);
     let gateway = |lab_network| Gateway { socket, layers: lab_sandbox::IMAGE_LAYERS.into(), lab_network };
     lab_network.parse().map(gateway).map(Outside::Gateway).unwrap_or_default()
 }
 
-/// Creates the gateway's socket and makes it visible in the nodes.
+/// Creates the gateway's socket and makes it visible to the nodes' daemons.
 ///
 /// # Errors
 /// Fails if the sandbox's directory isn't writable.
@@ -55,7 +55,7 @@ pub fn listen<'a>(sandbox: &Sandbox, nodes: impl IntoIterator<Item = &'a str>) -
     // A node's root user may be any ID on this machine. The directories keep others out.
     fs::set_permissions(&path, fs::Permissions::from_mode(0o666))?;
     for node in nodes {
-        fs::hard_link(&path, sandbox.node_dir(node).join(state::INSIDE).join(SOCKET))?;
+        fs::hard_link(&path, sandbox.node_dir(node).join(state::DAEMON_ONLY).join(SOCKET))?;
     }
     Ok(listener)
 }

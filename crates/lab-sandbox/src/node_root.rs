@@ -16,7 +16,8 @@ use crate::mounts::{
     pivot,
 };
 use crate::root::{
-    CGROUP, HOST_DIR, IMAGE_LAYERS, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev, mount_cgroups, mount_devpts,
+    CGROUP, DAEMON_STATE, HOST_DIR, IMAGE_LAYERS, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev,
+    mount_cgroups, mount_devpts,
 };
 use crate::{NodeSpec, SandboxError, SandboxSpec, internet, io_error, state};
 
@@ -83,6 +84,11 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
     let inside = if part == Part::Host { shared } else { &*state };
     bind(&inside.join(state::INSIDE), Path::new(NODE_STATE), MsFlags::empty())?;
     link(&format!("{NODE_STATE}/docker.sock"), "/run/docker.sock")?;
+    if part != Part::Host {
+        make_dir(&state.join(state::DAEMON_ONLY))?;
+        make_dir(Path::new(DAEMON_STATE))?;
+        bind_read_only(&state.join(state::DAEMON_ONLY), Path::new(DAEMON_STATE))?;
+    }
     mount_data(spec, &state.join("data"), part)?;
     if part != Part::Whole {
         make_dir(Path::new(NAMESPACES))?;

@@ -28,8 +28,10 @@ pub fn doors() -> std::path::PathBuf {
 pub const SHARED: &str = "/.handed";
 /// The first directory of `PATH`. It holds the swarmlab binary and the engine's tools.
 pub const TOOLS: &str = "/swarmlab/bin";
-/// The mount point, inside a node, of the only subdirectory of the node's state directory that the node may access.
+/// The mount point, inside a node, of the only subdirectory of the node's state directory that its users may access.
 pub const NODE_STATE: &str = "/run/swarmlab";
+/// The mount point of the sockets that a node's daemon may use, but its shells and containers may not.
+pub const DAEMON_STATE: &str = "/run/swarmlab-daemon";
 /// The mount point of the image layers that all of a user's labs share. Only the nodes' daemons see it.
 pub const IMAGE_LAYERS: &str = "/swarmlab/layers";
 /// The mount point of the directory that the user shares with the nodes.

@@ -30,6 +30,8 @@ pub const DISKS: [&str; 2] = ["data", "home"];
 /// sockets are stored outside this subdirectory. The node therefore can't tamper with them, and processes outside the
 /// sandbox can safely open them.
 pub const INSIDE: &str = "inside";
+/// The subdirectory that only a node's daemon sees, read-only, at [`DAEMON_STATE`](super::DAEMON_STATE).
+pub const DAEMON_ONLY: &str = "daemon-only";
 /// The name prefix of directories that are being removed.
 pub const REMOVING_PREFIX: &str = ".going-";
 
