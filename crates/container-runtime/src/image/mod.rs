@@ -44,8 +44,8 @@ pub(crate) use layer::{ExtractOptions, unpack_files};
 pub use load::ChannelReader;
 pub use platform::architecture;
 pub use remove::Removed;
-pub use save::Saving;
-pub use shared::{ArchivedImage, SharedLayers};
+pub use save::{ArchivedImage, Saving};
+pub use shared::SharedLayers;
 
 use crate::durable;
 use crate::error::{Context, Error, Kind, Result};

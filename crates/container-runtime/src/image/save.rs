@@ -7,12 +7,22 @@ use std::io::{Read, Write};
 use std::sync::Arc;
 
 use image_reference::ImageReference;
+use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 
-use super::{Archive, ArchivedImage, Image, ImageConfig, Store, find};
+use super::{Archive, Image, ImageConfig, Store, find};
 use crate::error::{Context, Error, Result};
 use crate::lock;
+
+/// An image in an archive.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ArchivedImage {
+    /// The image's configuration.
+    pub config_json: String,
+    /// The image's normalised `repository:tag` names.
+    pub names: BTreeSet<String>,
+}
 
 /// A set of resolved images that is ready to be written to an archive.
 pub struct Saving<'a> {

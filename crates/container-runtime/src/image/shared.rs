@@ -9,16 +9,14 @@
 //! A layer appears with a single rename and never changes, so any number of processes may add and read layers. Layers are
 //! extracted for overlayfs in a user namespace.
 
-use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{Read, Write};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-use serde::{Deserialize, Serialize};
 
 use super::import::StagedLayer;
-use super::{Archive, ImageImport, Layer, Limits, check_digest, layer_dir, load, save};
+use super::{Archive, ArchivedImage, ImageImport, Layer, Limits, check_digest, layer_dir, load, save};
 use crate::error::{Context, Error, Result};
 use crate::privilege::Privilege;
 
@@ -32,15 +30,6 @@ const ATTACHMENT: &str = "swarmlab.json";
 #[derive(Debug, Clone)]
 pub struct SharedLayers {
     dir: PathBuf,
-}
-
-/// An image in an archive.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct ArchivedImage {
-    /// The image's configuration.
-    pub config_json: String,
-    /// The image's normalised `repository:tag` names.
-    pub names: BTreeSet<String>,
 }
 
 impl SharedLayers {
