@@ -131,10 +131,10 @@ async fn unsupported_features_are_rejected_by_name() {
     let node = Node::start().await;
     for host in [
         json!({"Links": ["db:db"]}),
-        json!({"PidMode": "host"}),
+        json!({"PidMode": "container:db"}),
         json!({"Devices": [{"PathOnHost": "/dev/null"}]}),
         json!({"SecurityOpt": ["seccomp=/x.json"]}),
-        json!({"LogConfig": {"Type": "syslog"}}),
+        json!({"LogConfig": {"Type": "fluentd"}}),
     ] {
         let mut body = tools();
         body["HostConfig"] = host.clone();

@@ -112,7 +112,7 @@ fn drivers_and_options_are_checked() {
         leader.refused(&with_driver(driver("weave", &[]))),
         "rpc error: code = InvalidArgument desc = error during lookup of plugin weave"
     );
-    assert_eq!(leader.ask(&with_driver(driver("bridge", &[]))).unwrap_err().kind, ControlErrorKind::Unimplemented);
+    assert_eq!(leader.ask(&with_driver(driver("macvlan", &[]))).unwrap_err().kind, ControlErrorKind::Unimplemented);
     let vxlan = "com.docker.network.driver.overlay.vxlanid_list";
     for bad in ["x", "-1", "16777216", "1,x"] {
         assert!(
