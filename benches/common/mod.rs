@@ -3,6 +3,7 @@
 #![allow(dead_code)]
 
 pub mod book;
+pub mod layers;
 pub mod report;
 
 use std::error::Error;
