@@ -14,7 +14,6 @@ use std::io::{Read, Write};
 use std::os::unix::fs::symlink;
 use std::path::{Path, PathBuf};
 
-
 use super::import::StagedLayer;
 use super::{Archive, ArchivedImage, ImageImport, Layer, Limits, check_digest, layer_dir, load, save};
 use crate::error::{Context, Error, Result};
