@@ -80,7 +80,7 @@ pub fn read(
     read_named(&texts.iter().map(|text| ("-", text.as_str())).collect::<Vec<_>>(), env, open)
 }
 
-/// Like [`read`], but takes each file's name and text. An error names its file, unless the name is `-`.
+/// Like [`read`], but takes each file's name and text. An error in a file names it, unless the name is `-`.
 pub fn read_named(
     files: &[(&str, &str)],
     env: &LoadOptions<'_>,
@@ -101,6 +101,8 @@ pub fn read_named(
             Ok(())
         };
         add().map_err(|error| match error {
+            // A missing variable is the caller's mistake, not the file's, and labs record Docker's message for it.
+            LoadError::Said(text) if files.len() == 1 && text.contains("\"required variable ") => LoadError::Said(text),
             LoadError::Said(text) if *name != "-" => LoadError::Said(format!("{name}: {text}")),
             other => other,
         })?;
