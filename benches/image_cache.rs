@@ -79,7 +79,8 @@ struct Home(PathBuf);
 impl Home {
     fn swarmlab(&self, line: &str) -> BenchResult<Vec<u8>> {
         let mut command = Command::new(&*SWARMLAB);
-        command.envs(["XDG_CACHE_HOME", "XDG_CONFIG_HOME", "SWARMLAB_STATE_DIR"].map(|name| (name, &self.0)));
+        command.envs(["XDG_CACHE_HOME", "XDG_CONFIG_HOME"].map(|name| (name, &self.0)));
+        command.env("SWARMLAB_STATE_DIR", self.0.join("state"));
         output(command.env_remove("SWARMLAB_OFFLINE").args(line.split_whitespace()))
     }
 }
@@ -120,7 +121,7 @@ fn main() -> BenchResult<()> {
         // The image has only data, so its tasks run the node's `sleep`.
         let programs = ["/usr", "/lib", "/lib64"].into_iter().filter(|path| Path::new(path).exists());
         let mounts: String = programs.map(|path| format!("--mount type=bind,src={path},dst={path},ro ")).collect();
-        let docker = "cluster docker bench manager1";
+        let docker = "cluster exec bench manager1 docker";
         let began = Instant::now();
         home.swarmlab(&format!("{docker} service create -d --mode global {mounts} bench /usr/bin/sleep 1000"))?;
         while home.swarmlab(&format!("{docker} service ls --format {{{{.Replicas}}}}"))? != b"5/5\n" {
