@@ -144,6 +144,12 @@ pub fn create_locked(base: &Path, name: &str) -> Result<(PathBuf, File), Sandbox
     match fs::DirBuilder::new().mode(0o700).create(&dir) {
         Ok(()) => {}
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && is_kept(&dir) => keep_only_disks(&dir)?,
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists && !is_ours(&dir) => {
+            return Err(SandboxError::Refused(format!(
+                "{} exists and isn't a cluster: use another name, or set SWARMLAB_STATE_DIR to an empty directory",
+                dir.display()
+            )));
+        }
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             return Err(SandboxError::Refused(format!(
                 "a cluster named {name:?} is already running: stop it with `swarmlab cluster down {name}` or use another name"
@@ -257,6 +263,16 @@ pub fn folders(base: &Path) -> Vec<String> {
         .collect()
 }
 
+/// Returns `true` if [`create_locked`] made this directory. `SWARMLAB_STATE_DIR` may hold the user's own files too.
+fn is_ours(dir: &Path) -> bool {
+    let Ok(lock) = fs::symlink_metadata(dir.join("lock")) else {
+        // A process may have been killed before it created the lock file.
+        let is_private = fs::symlink_metadata(dir).is_ok_and(|meta| meta.mode() & 0o777 == 0o700);
+        return is_private && fs::read_dir(dir).is_ok_and(|mut entries| entries.next().is_none());
+    };
+    lock.is_file() && lock.len() == 0 && lock.mode() & 0o777 == 0o600
+}
+
 /// Removes the state of sandboxes that exited without cleaning up. Returns each name with its result.
 pub fn reap(base: &Path) -> Vec<(String, Result<(), SandboxError>)> {
     let Ok(_serial) = serialize(base) else {
@@ -264,6 +280,7 @@ pub fn reap(base: &Path) -> Vec<(String, Result<(), SandboxError>)> {
     };
     folders(base)
         .into_iter()
+        .filter(|name| name.starts_with(REMOVING_PREFIX) || is_ours(&base.join(name)))
         .filter(|name| is_free(&base.join(name)) && (name.starts_with(REMOVING_PREFIX) || !is_kept(&base.join(name))))
         .map(|name| {
             let result = remove(&base.join(&name));
@@ -429,5 +446,20 @@ mod tests {
         drop(lock);
         assert_eq!(reap(base).len(), 1);
         assert_eq!(folders(base), [] as [&str; 0]);
+    }
+
+    #[test]
+    fn the_users_own_directories_are_never_reaped() {
+        let base = tempfile::tempdir().unwrap();
+        let base = base.path();
+        let files = ["thesis/chapter.tex", "locked/lock"].map(|name| base.join(name));
+        for file in &files {
+            fs::create_dir(file.parent().unwrap()).unwrap();
+            fs::write(file, "mine").unwrap();
+        }
+        drop(create_locked(base, "dead").unwrap());
+        assert_eq!(reap(base).iter().map(|(name, _)| name).collect::<Vec<_>>(), ["dead"]);
+        assert!(create_locked(base, "thesis").unwrap_err().to_string().contains("isn't a cluster"));
+        assert!(files.iter().all(|file| file.exists()));
     }
 }
