@@ -99,7 +99,7 @@ async fn invalid_networks_fail_with_dockers_messages() {
         assert_eq!(node.create_error(body.clone()).await, (status, message.to_owned()), "{body}");
     }
     let (status, message) = node.create_error(json!({"Name": "x", "Scope": "swarm"})).await;
-    assert_eq!((status, message.contains("not a swarm manager")), (503, true), "{message}");
+    assert_eq!((status, message.as_str()), (503, "not in a swarm"), "the request goes to the managers");
     let existing_interface = json!({"Name": "x", "Options": {"com.docker.network.bridge.name": "lo"}});
     assert_eq!(node.create_error(existing_interface).await.0, 403, "an unrelated interface is not taken over");
     for name in ["bridge", "host", "none"] {
