@@ -6,6 +6,7 @@
 //! [`crate::store`]) and doesn't define the wire or disk formats.
 
 mod confirm;
+mod contact;
 mod log;
 mod recovery;
 
@@ -238,6 +239,8 @@ pub struct Consensus {
     // A locally created snapshot to include in the next write.
     local_snapshot: Option<PersistedSnapshot>,
     confirmation: Option<Confirmation>,
+    // On the leader, the number of ticks since each other member's last message.
+    silent_ticks: BTreeMap<u64, u32>,
 }
 
 /// The maximum size of a Raft message, which limits how many entries are batched.
@@ -337,6 +340,7 @@ impl Consensus {
             snapshot_unwritten: None,
             local_snapshot: None,
             confirmation: None,
+            silent_ticks: BTreeMap::new(),
         };
         consensus.advance()?;
         Ok(consensus)
@@ -394,6 +398,7 @@ impl Consensus {
     /// Advances time by one tick, which is one second on a real node.
     pub fn tick(&mut self) -> Result<(), ConsensusError> {
         self.raw.tick();
+        self.count_silence();
         self.campaign_early()?;
         self.retry_lost_snapshots();
         self.resend_confirmation();
@@ -440,6 +445,7 @@ impl Consensus {
             return Err(ConsensusError::Forgotten { last, committed: message.commit });
         }
         self.record_confirmation(&message);
+        self.silent_ticks.remove(&message.from);
         match self.raw.step(message) {
             Ok(()) | Err(raft::Error::StepPeerNotFound | raft::Error::ProposalDropped) => {}
             Err(error) => return Err(raft_error(error)),

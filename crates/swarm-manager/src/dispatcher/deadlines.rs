@@ -34,8 +34,17 @@ impl Deadlines {
         }
     }
 
+    /// Moves every earlier deadline to `earliest`.
+    pub fn postpone_to(&mut self, earliest: Timestamp) {
+        self.move_all(|at| at.max(earliest));
+    }
+
     pub fn clock_set(&mut self, offset_nanos: i64) {
-        self.by_node.values_mut().for_each(|(at, _)| *at = at.moved(offset_nanos));
+        self.move_all(|at| at.moved(offset_nanos));
+    }
+
+    fn move_all(&mut self, moved: impl Fn(Timestamp) -> Timestamp) {
+        self.by_node.values_mut().for_each(|(at, _)| *at = moved(*at));
         self.by_time = self.by_node.iter().map(|(node, (at, _))| (*at, *node)).collect();
     }
 

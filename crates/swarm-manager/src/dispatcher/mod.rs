@@ -166,6 +166,17 @@ impl Dispatcher {
         self.deadlines.nodes_with(DeadlineKind::Unknown)
     }
 
+    /// Restarts the nodes' heartbeat timeouts if the leader has been without a quorum for longer than a heartbeat period.
+    ///
+    /// The leader itself is then probably cut off. If it marked nodes down, the entry would wait in its log and could be
+    /// committed after the partition has healed, which would replace healthy tasks.
+    pub(crate) fn allow_for_isolation(&mut self, now: Timestamp, isolated_for: Duration, store: &Store) {
+        let period = heartbeat_period(store);
+        if isolated_for > period {
+            self.deadlines.postpone_to(now.plus(period * SILENT_PERIODS));
+        }
+    }
+
     fn open(
         &mut self,
         now: Timestamp,

@@ -14,6 +14,8 @@ mod in_flight;
 mod initial_networks;
 mod keys;
 mod members;
+#[cfg(test)]
+mod partition_tests;
 mod requests;
 mod roles;
 #[cfg(test)]
@@ -295,6 +297,8 @@ impl Manager {
     pub fn tick(&mut self, now: Timestamp) -> Result<(), ConsensusError> {
         while self.next_tick <= now {
             self.consensus.tick()?;
+            let isolated_for = self.tick * self.consensus.ticks_without_quorum();
+            self.components.dispatcher.allow_for_isolation(now, isolated_for, &self.store);
             // Skip the ticks missed during a long pause, for example while a laptop was suspended. Running all of them
             // now would trigger an election even though no member was down.
             self.next_tick = self.next_tick.plus(self.tick).max(now);

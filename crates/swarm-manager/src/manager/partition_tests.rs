@@ -1,0 +1,96 @@
+//! Tests what a leader concludes about a silent worker, with and without a quorum.
+#![allow(clippy::unwrap_used)]
+
+use super::*;
+
+/// Two managers with instant disks, and a worker whose session has just opened.
+struct Swarm {
+    managers: Vec<Manager>,
+    worker: NodeId,
+    now: Timestamp,
+    is_partitioned: bool,
+}
+
+impl Swarm {
+    /// The worker connects `age` seconds after the first election.
+    fn new(age: u32) -> Self {
+        let now = Timestamp::from_secs(1_000);
+        let [first, second, worker] = [1, 2, 3].map(NodeId::from_bits);
+        let config = |raft_id, node_id| ManagerConfig { raft_id, node_id, raft: RaftSpec::default(), seed: raft_id };
+        let (cluster, node) = (Cluster::new(Id::from_bits(9)), Node::new(first, NodeRole::Manager));
+        let state = Manager::bootstrap_state(now, &config(1, first), "first".to_owned(), cluster, node).unwrap();
+        let managers = vec![Manager::new(now, config(1, first), state).unwrap()];
+        let mut swarm = Self { managers, worker, now, is_partitioned: false };
+        swarm.deliver();
+
+        let nodes = [Node::new(second, NodeRole::Manager), Node::new(worker, NodeRole::Worker)];
+        swarm.managers[0].write(now, nodes.map(|node| StoreAction::Create(Object::Node(node.into()))).into()).unwrap();
+        swarm.managers[0].add_member(now, second, "second".to_owned()).unwrap();
+        swarm.deliver();
+        let raft_id = swarm.managers[0].manager_statuses()[&second].raft_id;
+        swarm.managers.push(Manager::new(now, config(raft_id, second), PersistedState::default()).unwrap());
+        swarm.wait(age);
+
+        let agent = AgentNode { node_id: worker, role: NodeRole::Worker, addr: String::new() };
+        let open = AgentMessage::Session { session: None, description: Box::default() };
+        swarm.managers[0].handle_agent(swarm.now, &agent, open).unwrap();
+        swarm.deliver();
+        assert_eq!(swarm.worker_state(), NodeState::Ready);
+        swarm
+    }
+
+    fn deliver(&mut self) {
+        while let Some((from, output)) =
+            self.managers.iter_mut().enumerate().find_map(|(index, manager)| Some((index, manager.poll_output()?)))
+        {
+            match output {
+                Output::Persist(persist) => self.managers[from].persisted(self.now, persist.number).unwrap(),
+                Output::SendRaft { bytes, .. } if !self.is_partitioned && self.managers.len() == 2 => {
+                    self.managers[1 - from].handle_raft(self.now, &bytes).unwrap();
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn wait(&mut self, seconds: u32) {
+        for _ in 0..seconds {
+            self.now = self.now.plus(TICK);
+            self.managers.iter_mut().for_each(|manager| manager.tick(self.now).unwrap());
+            self.deliver();
+        }
+    }
+
+    fn worker_state(&self) -> NodeState {
+        self.managers[0].store().nodes().get(self.worker).unwrap().status.state
+    }
+}
+
+#[test]
+fn a_leader_with_a_quorum_marks_a_worker_down_after_three_heartbeat_periods() {
+    let mut swarm = Swarm::new(40);
+    swarm.wait(14);
+    assert_eq!(swarm.worker_state(), NodeState::Ready);
+    swarm.wait(1);
+    assert_eq!(swarm.worker_state(), NodeState::Down);
+}
+
+#[test]
+fn a_worker_has_time_to_reconnect_after_the_leader_was_cut_off() {
+    // The leader checks its quorum every 10 s, so the age decides whether it steps down before the session expires.
+    for (age, length) in (40..50).flat_map(|age| [(age, 16), (age, 60)]) {
+        let mut swarm = Swarm::new(age);
+        swarm.is_partitioned = true;
+        swarm.wait(length);
+        swarm.is_partitioned = false;
+        let elected = (0..120).any(|_| {
+            swarm.wait(1);
+            swarm.managers.iter().any(Manager::is_leader)
+        });
+        assert!(elected);
+        swarm.wait(10);
+        assert_ne!(swarm.worker_state(), NodeState::Down, "cut off after {age} s, for {length} s");
+        swarm.wait(20);
+        assert_eq!(swarm.worker_state(), NodeState::Down, "a worker that stays silent is down");
+    }
+}
