@@ -3,7 +3,7 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use toml::de::{DeTable, DeValue};
+use toml::de::DeValue;
 
 use crate::chapter::{ID_EXPECTED, is_id};
 use crate::command_file::commands;
@@ -89,14 +89,7 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         );
         return None;
     }
-    let document = match DeTable::parse(text) {
-        Ok(document) => document,
-        Err(error) => {
-            let line = error.span().map_or(1, |s| sink.lines.at(s.start));
-            sink.report(line, format!("invalid TOML: {}", error.message()), crate::table::expected_syntax(text, line));
-            return None;
-        }
-    };
+    let document = sink.parse(text)?;
     let top = Table::new("lab.toml", 1, document.get_ref());
     top.only(TOP_KEYS, &mut sink);
     if !top.has("format_version") {

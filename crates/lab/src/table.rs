@@ -35,6 +35,16 @@ impl<'a> Sink<'a> {
         Self { file, lines: Lines::new(text), found }
     }
 
+    /// Parses `text`, which must be the text that this sink was created for. Reports a syntax error and returns `None` if
+    /// it isn't valid TOML.
+    pub fn parse<'t>(&mut self, text: &'t str) -> Option<Spanned<DeTable<'t>>> {
+        let report = |error: toml::de::Error| {
+            let line = error.span().map_or(1, |span| self.line(span.start));
+            self.report(line, format!("invalid TOML: {}", error.message()), expected_syntax(text, line));
+        };
+        DeTable::parse(text).map_err(report).ok()
+    }
+
     /// Returns the 1-based line that contains the byte at `offset`.
     pub fn line(&self, offset: usize) -> usize {
         self.lines.at(offset)
@@ -54,7 +64,7 @@ impl<'a> Sink<'a> {
 
 /// Returns what was expected instead of a TOML syntax error on the 1-based `line` of `text`. It names the usual results of
 /// pasting from a web page or a word processor, which are hard to see.
-pub fn expected_syntax(text: &str, line: usize) -> &'static str {
+fn expected_syntax(text: &str, line: usize) -> &'static str {
     let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
     if line.contains(|c: char| c.is_whitespace() && !c.is_ascii() || c == '\u{200b}') {
         "ordinary spaces; this line has a non-breaking or other special space"

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use image_reference::ImageReference;
 use lab::table::{Sink, Table, cut, describe};
 use lab::{Diagnostic, ID_EXPECTED, Source, StepKind, is_id};
-use toml::de::{DeTable, DeValue};
+use toml::de::DeValue;
 
 use super::exceptions::{FILE, points};
 use super::{Assignment, Exceptions, FORMAT_VERSION, Keep, Plan};
@@ -78,14 +78,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
     };
     let toml = text::decode(FILE, bytes).map_err(|error| found.push(error)).ok()?;
     let mut sink = Sink::new(FILE, &toml, found);
-    let document = match DeTable::parse(&toml) {
-        Ok(document) => document,
-        Err(error) => {
-            let line = error.span().map_or(1, |span| sink.line(span.start));
-            sink.report(line, format!("invalid TOML: {}", error.message()), lab::table::expected_syntax(&toml, line));
-            return None;
-        }
-    };
+    let document = sink.parse(&toml)?;
     let top = Table::new(FILE, 1, document.get_ref());
     top.only(keys::TOP, &mut sink);
     let handed_out = top.flag("handout", &mut sink).unwrap_or(false);
