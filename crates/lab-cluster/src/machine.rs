@@ -351,8 +351,11 @@ fn users() -> Finding {
     let platform = Platform::detect();
     let (missing, remedy) = match (ranges, helper("newuidmap") && helper("newgidmap")) {
         (true, true) => return Finding::ok("user-ids", "containers can run as non-root users"),
-        (_, false) => ("newuidmap is not installed", platform.install_uidmap()),
-        (false, true) => ("no subordinate ID range in /etc/subuid and /etc/subgid", platform.add_id_ranges()),
+        (_, false) => ("newuidmap is not installed", platform.install_uidmap().to_owned()),
+        (false, true) => {
+            let taken = ["/etc/subuid", "/etc/subgid"].map(|file| read(file).unwrap_or_default());
+            ("no subordinate ID range in /etc/subuid and /etc/subgid", platform.add_id_ranges(&taken.join("\n")))
+        }
     };
     Finding::note(
         "user-ids",

@@ -93,11 +93,17 @@ impl Platform {
         }
     }
 
-    /// Says how to give the user subordinate IDs.
-    pub fn add_id_ranges(self) -> &'static str {
+    /// Says how to give the user subordinate IDs. `taken` has the lines of `/etc/subuid` and `/etc/subgid`, because users who
+    /// share a range can read each other's containers.
+    pub fn add_id_ranges(self, taken: &str) -> String {
+        let end = |line: &str| {
+            line.split(':').skip(1).map(|field| field.trim().parse::<u32>().ok().map(u64::from)).sum::<Option<u64>>()
+        };
+        let first = taken.lines().filter_map(end).fold(100_000, u64::max);
+        let range = format!("{first}-{}", first + 65_535);
         match self.distribution {
-            Distribution::NixOs => "set `users.users.NAME.autoSubUidGidRange = true` in configuration.nix",
-            _ => "sudo usermod --add-subuids 100000-165535 --add-subgids 100000-165535 $USER",
+            Distribution::NixOs => "set `users.users.NAME.autoSubUidGidRange = true` in configuration.nix".into(),
+            _ => format!("sudo usermod --add-subuids {range} --add-subgids {range} $USER"),
         }
     }
 }
@@ -105,6 +111,15 @@ impl Platform {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_suggested_id_range_belongs_to_nobody_else() {
+        let platform = Platform { distribution: Distribution::Debian, kernel: Kernel::Own };
+        assert!(platform.add_id_ranges("").contains("--add-subuids 100000-165535 "));
+        assert!(
+            platform.add_id_ranges("bob:165536:65536\n\nada:100000:65536").contains("--add-subuids 231072-296607 ")
+        );
+    }
 
     #[test]
     fn a_derivative_gets_the_remedies_of_its_closest_ancestor() {
