@@ -82,7 +82,8 @@ fn start(args: &Args, node: &str, job: &[&OsStr]) -> Result<Child, CliError> {
     let name = match &args.cluster {
         Some(name) => name.clone(),
         None => {
-            let lab = ActiveLab::open(args.labs.path())?;
+            let lab = ActiveLab::open(args.labs.path())
+                .inspect_err(|_| eprintln!("To copy to or from a playground, pass --cluster NAME."))?;
             lab.cluster()?;
             cluster_name(&lab.lab.id)
         }

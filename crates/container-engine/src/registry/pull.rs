@@ -57,7 +57,13 @@ impl Engine {
     /// Pulls all tags of a repository. For an outside repository, a lab's node pulls only `latest`.
     pub async fn pull_all(&self, image: &ImageReference, login: Option<Login>, progress: &Progress) -> Result<()> {
         if matches!(self.registries().route_to(image).await, Route::None | Route::Gateway(_)) {
-            return self.pull(image, login, "", progress).await;
+            self.pull(image, login, "", progress).await?;
+            progress
+                .status(
+                    "Only the tag latest was pulled: a lab's node can't list an outside repository's tags".to_owned(),
+                )
+                .await;
+            return Ok(());
         }
         let platform = read_platform("")?;
         let repository = self.repository(image, login).await?;

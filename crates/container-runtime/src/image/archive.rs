@@ -54,7 +54,12 @@ impl Contents {
         let mut tar = tar::Archive::new(plain);
         let bad = |e: std::io::Error| Error::invalid(format!("invalid tar archive: {e}"));
         for (n, entry) in tar.entries().map_err(bad)?.enumerate() {
-            let mut entry = entry.map_err(bad)?;
+            let mut entry = entry.map_err(|error| match (n, error.kind()) {
+                (0, std::io::ErrorKind::Other) => {
+                    Error::invalid("invalid tar archive: expected a file from `docker save` or `swarmlab image save`")
+                }
+                _ => bad(error),
+            })?;
             if n >= limits.archive_entries {
                 return Err(Error::invalid(format!("the archive has more than {} entries", limits.archive_entries)));
             }

@@ -50,7 +50,9 @@ pub(crate) async fn push(call: &Call, name: &str) -> Result {
     }
     let image = ImageReference::tagged(&if tag.is_empty() { name.to_owned() } else { format!("{name}:{tag}") })?;
     if image.domain == DOCKER_HUB && !call.api.engine.reaches_docker_hub() {
-        return Err(ApiError::unsupported("this engine has no registry access: push is not supported"));
+        return Err(ApiError::unsupported(
+            "push to Docker Hub is not supported from a lab; run swarmlab/registry:1.0 as a service and push to that",
+        ));
     }
     let all = tag.is_empty() && !name.rsplit('/').next().unwrap_or_default().contains(':');
     let (engine, login) = (call.api.engine.clone(), login(call));
