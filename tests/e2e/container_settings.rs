@@ -299,3 +299,25 @@ fn every_node_has_an_editor_that_shows_how_to_leave_it() {
     assert_eq!(c.user.sh("manager1", "cat shop.yml").trim_end(), "tea: 녹차");
     assert!(c.user.sh("manager1", "edit shop.yml 2>&1 || true").contains("needs a terminal"));
 }
+
+#[test]
+fn a_container_finds_what_public_images_expect() {
+    for c in Cluster::each(1, 0) {
+        // The first and the last `COPY` create the same layer.
+        let steps =
+            "COPY a /file\nCOPY b /file\nCOPY a /file\nRUN mkdir /data && touch -d @1000 /data/old /data\nVOLUME /data";
+        c.user.sh("manager1", &format!("mkdir /tmp/i && cd /tmp/i && echo a >a && echo b >b && echo 'FROM {TOOLS}\n{steps}' >Dockerfile && docker build -t own ."));
+        let layers = c.ok("manager1 inspect -f '{{range .RootFS.Layers}}{{.}} {{end}}' own");
+        let layers: Vec<&str> = layers.split_whitespace().rev().collect();
+        assert_eq!(layers[1], layers[3]);
+        assert_eq!(c.ok("manager1 run --name one own cat /file /.dockerenv"), "a");
+        assert!(!c.ok("manager1 diff one").contains("dockerenv"));
+        assert_eq!(c.ok("manager1 run --rm own stat -c %Y /data /data/old"), "1000\n1000");
+        c.ok("manager1 run --rm -v /var/run:/host/run own test -S /host/run/docker.sock");
+        c.refused("manager1 run --rm --ulimit nofile=-1 own true", 125, "lower or remove this ulimit");
+
+        let status = "grep -E ^(NoNewPrivs|Seccomp): /proc/self/status";
+        let allowed = c.ok(&format!("manager1 run --rm --security-opt no-new-privileges=false own {status}"));
+        assert_eq!(allowed, "NoNewPrivs:\t0\nSeccomp:\t2");
+    }
+}

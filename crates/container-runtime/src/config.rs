@@ -78,7 +78,8 @@ pub struct ContainerConfig {
     pub cap_drop: Vec<String>,
     /// Grant all capabilities, and don't hide sensitive kernel paths from the container.
     pub privileged: bool,
-    /// Whether to set `no_new_privs`. Defaults to `true` unless the container is privileged.
+    /// Whether to set `no_new_privs`. By default, it's set only for an unprivileged container of a built-in image,
+    /// because those images include the machine's setuid programs.
     pub no_new_privileges: Option<bool>,
     /// Disable the default seccomp filter.
     pub seccomp_unconfined: bool,

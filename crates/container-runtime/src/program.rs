@@ -21,6 +21,8 @@ pub(crate) struct Program {
     pub user: User,
     pub caps: Caps,
     pub no_new_privileges: bool,
+    /// Whether to install the default seccomp filter.
+    pub seccomp: bool,
     /// Whether to allocate a terminal.
     pub tty: bool,
     /// The terminal size, as rows and columns.
@@ -51,6 +53,7 @@ impl Program {
             user,
             caps: plan.caps,
             no_new_privileges: plan.no_new_privileges,
+            seccomp: !(plan.seccomp_unconfined || plan.privileged),
             tty: plan.tty,
             size: plan.console_size,
         }
@@ -67,6 +70,7 @@ impl Program {
             user,
             caps: if exec.privileged { caps::resolve(&[], &[], true)? } else { plan.caps },
             no_new_privileges: plan.no_new_privileges && !exec.privileged,
+            seccomp: !(plan.seccomp_unconfined || plan.privileged || exec.privileged),
             tty: exec.tty,
             size: exec.size,
         })

@@ -329,7 +329,8 @@ fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
     if depth > 256 {
         return Err(std::io::Error::other("directories are nested more than 256 levels deep"));
     }
-    copy_owner(&fs::metadata(from)?, to)?;
+    let directory = fs::metadata(from)?;
+    copy_owner(&directory, to)?;
     let target_dir = PathBuf::from(format!("/proc/self/fd/{}", to.as_raw_fd()));
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -340,14 +341,16 @@ fn copy_tree(from: &Path, to: &File, depth: usize) -> std::io::Result<()> {
             copy_tree(&entry.path(), &File::options().read(true).custom_flags(flags).open(&target)?, depth + 1)?;
         } else if meta.is_symlink() {
             std::os::unix::fs::symlink(fs::read_link(entry.path())?, &target)?;
+            let _ = std::os::unix::fs::lchown(&target, Some(meta.uid()), Some(meta.gid()));
         } else if meta.is_file() {
             let mut copy = File::create_new(&target)?;
             std::io::copy(&mut File::open(entry.path())?, &mut copy)?;
             copy_owner(&meta, &copy)?;
+            copy.set_modified(meta.modified()?)?;
         }
         // Sockets, FIFOs and devices are not copied.
     }
-    Ok(())
+    to.set_modified(directory.modified()?)
 }
 
 fn copy_owner(meta: &fs::Metadata, to: &File) -> std::io::Result<()> {

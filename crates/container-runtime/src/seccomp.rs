@@ -84,13 +84,18 @@ const NAMESPACES: [i32; 7] = [
     libc::CLONE_NEWUTS,
 ];
 
-/// Installs the filter for this process and its descendants. Call this last, because the filter also blocks system
-/// calls that are needed to set up the container.
-///
-/// Without `CAP_SYS_ADMIN`, installing a filter requires the `no_new_privs` flag. Privileged containers and those with
-/// `no-new-privileges=false` don't have that flag, so they run without a filter.
+/// Installs the filter for this process and its descendants. Call this after setting up the container, which needs some
+/// of the blocked system calls, but before dropping `CAP_SYS_ADMIN`.
 pub(crate) fn confine(caps: Caps) -> Result<(), Error> {
-    filters(caps)?.iter().try_for_each(|filter| seccompiler::apply_filter(filter))
+    // `seccompiler::apply_filter` would also set `no_new_privs`, which disables setuid programs such as `sudo`.
+    for mut filter in filters(caps)? {
+        let program = libc::sock_fprog { len: filter.len() as u16, filter: filter.as_mut_ptr().cast() };
+        // SAFETY: `program` points to `len` instructions in the kernel's layout, and both outlive the call.
+        if unsafe { libc::syscall(libc::SYS_seccomp, libc::SECCOMP_SET_MODE_FILTER, 0, &raw const program) } != 0 {
+            return Err(Error::Seccomp(std::io::Error::last_os_error()));
+        }
+    }
+    Ok(())
 }
 
 fn filters(caps: Caps) -> Result<Vec<BpfProgram>, Error> {

@@ -83,7 +83,8 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
     make_dir(Path::new(NODE_STATE))?;
     let inside = if part == Part::Host { shared } else { &*state };
     bind(&inside.join(state::INSIDE), Path::new(NODE_STATE), MsFlags::empty())?;
-    link(&format!("{NODE_STATE}/docker.sock"), "/run/docker.sock")?;
+    // A relative link also works in a container that mounts all of `/run`.
+    link(&format!("{}/docker.sock", NODE_STATE.trim_start_matches("/run/")), "/run/docker.sock")?;
     if part != Part::Host {
         make_dir(&state.join(state::DAEMON_ONLY))?;
         make_dir(Path::new(DAEMON_STATE))?;

@@ -1,6 +1,6 @@
 //! A container's persistent record, its current state, and the combined view that `inspect` returns.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -202,7 +202,9 @@ impl Record {
     pub(crate) fn plan(&self, setup: &super::Setup) -> Result<Plan> {
         let c = &self.config;
         let needs_exe = self.machine_userland || c.init;
-        let mut layers = self.layers.clone();
+        // An image may repeat a layer, but overlayfs refuses to. The topmost copy, which comes first, hides the others.
+        let mut seen = BTreeSet::new();
+        let mut layers: Vec<String> = self.layers.iter().filter(|layer| seen.insert(*layer)).cloned().collect();
         // Overlayfs needs at least one lower layer, even for an image that has none.
         layers.push(crate::image::EMPTY_LAYER.into());
         Ok(Plan {
@@ -236,7 +238,7 @@ impl Record {
             caps: caps::resolve(&c.cap_add, &c.cap_drop, c.privileged)?,
             privileged: c.privileged,
             seccomp_unconfined: c.seccomp_unconfined,
-            no_new_privileges: c.no_new_privileges.unwrap_or(!c.privileged),
+            no_new_privileges: c.no_new_privileges.unwrap_or(self.machine_userland && !c.privileged),
             read_only: c.read_only,
             sysctls: sysctls(c, setup.privilege),
             ulimits: c.ulimits.clone(),

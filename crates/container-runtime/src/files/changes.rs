@@ -74,10 +74,11 @@ pub(super) fn pack<W: Write>(upper: &Root, changes: &[Change], packer: &mut Pack
     Ok(())
 }
 
-/// Returns whether `path` is one of the engine's own mount points, such as `/proc`. If the image lacks such a path, the
-/// engine creates it in the writable layer.
+/// Returns whether `path` is one of the engine's own files or mount points, such as `/proc`. If the image lacks such a
+/// path, the engine creates it in the writable layer.
 fn is_engine_mount_point(path: &Path) -> bool {
-    const MOUNT_POINTS: [&str; 6] = ["/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"];
+    const MOUNT_POINTS: [&str; 7] =
+        ["/.dockerenv", "/dev", "/proc", "/sys", "/etc/hosts", "/etc/hostname", "/etc/resolv.conf"];
     MOUNT_POINTS.iter().any(|mount_point| path == Path::new(mount_point)) || path.starts_with(builtin::OWN)
 }
 

@@ -15,7 +15,7 @@ use nix::errno::Errno;
 use nix::libc;
 use nix::sched::{CloneFlags, setns};
 use nix::sys::prctl;
-use nix::sys::resource::{Resource, setrlimit};
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use nix::sys::signal::Signal;
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, socket};
 use nix::sys::stat::{Mode, fstat, umask};
@@ -69,7 +69,7 @@ pub(super) fn run_init(
     root::enter(plan, root)?;
     let path = prepare_exec(plan, program, streams, terminal, shim)?;
     shim.wait_for_start()?;
-    start_program::exec_program(plan, program, &path)
+    start_program::exec_program(program, &path)
 }
 
 /// Runs in an exec process, which has already joined the container's namespaces.
@@ -80,7 +80,7 @@ pub(super) fn run_exec(plan: &Plan, program: &Program, streams: Streams, shim: &
         false => None,
     };
     let path = prepare_exec(plan, program, streams, terminal, shim)?;
-    start_program::exec_program(plan, program, &path)
+    start_program::exec_program(program, &path)
 }
 
 /// Detaches the forked process from the shim's descriptors and session, and applies the umask and ulimits.
@@ -143,8 +143,15 @@ fn limit(wanted: &Ulimit) -> Result<()> {
         other => return Err(Error::invalid(format!("invalid ulimit type: {other}"))),
     };
     let value = |limit: i64| libc::rlim_t::try_from(limit).unwrap_or(libc::RLIM_INFINITY);
-    setrlimit(resource, value(wanted.soft), value(wanted.hard))
-        .context(|| format!("failed to set the limit {} to {}:{}", wanted.name, wanted.soft, wanted.hard))
+    let what = || format!("failed to set the limit {} to {}:{}", wanted.name, wanted.soft, wanted.hard);
+    match setrlimit(resource, value(wanted.soft), value(wanted.hard)) {
+        Err(Errno::EPERM) => {
+            let (_, allowed) = getrlimit(resource).context(what)?;
+            let why = format!("this node can't exceed {allowed}, the hard limit that swarmlab was started with");
+            Err(Error::new(Kind::Unsupported, format!("{}: {why}; lower or remove this ulimit", what())))
+        }
+        result => result.context(what),
+    }
 }
 
 /// Connects the streams, switches to the program's user, and reports readiness to the shim. Returns the program's path.
@@ -184,6 +191,10 @@ fn prepare_exec(
     };
     drop(streams);
     let chdir_result = chdir(&*program.cwd);
+    if program.seccomp {
+        crate::seccomp::confine(program.caps)
+            .map_err(|error| Error::internal(format!("failed to install the container's seccomp filter: {error}")))?;
+    }
     become_user(plan, program)?;
     // If `chdir` failed for the root user, try again as the program's user, who may have access to a directory that the
     // root user can't enter.

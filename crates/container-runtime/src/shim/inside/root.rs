@@ -67,6 +67,8 @@ pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
     tree.attach(File::open(&mount_point).context(what)?).context(what)?;
     let root = Root::at(tree.into());
 
+    // Scripts look for this file to find out whether they run in a container.
+    root.mount_point("/.dockerenv", false)?;
     kernel_file_systems(plan, &root)?;
     devices(&root)?;
     builtin_mounts(plan, &root)?;

@@ -12,22 +12,15 @@ use nix::sys::signal::SigSet;
 use nix::unistd::execve;
 
 use crate::error::{Error, Kind, Result};
-use crate::plan::Plan;
 use crate::program::Program;
-use crate::seccomp;
 
 /// Replaces the current process with the program. Returns only on failure.
-pub(super) fn exec_program(plan: &Plan, program: &Program, path: &CString) -> Result<Infallible> {
+pub(super) fn exec_program(program: &Program, path: &CString) -> Result<Infallible> {
     super::die_with_shim();
     // Reset the signal state, so that the program doesn't inherit the shim's blocked signals, Rust's ignored SIGPIPE,
     // or anything that the daemon inherited.
     let _ = SigSet::all().thread_unblock();
     default_signals();
-    // Without `CAP_SYS_ADMIN`, installing a seccomp filter requires `no_new_privs`.
-    if program.no_new_privileges && !plan.seccomp_unconfined {
-        seccomp::confine(program.caps)
-            .map_err(|error| Error::internal(format!("failed to install the container's seccomp filter: {error}")))?;
-    }
     let texts = |all: &[String]| -> Vec<CString> { all.iter().filter_map(|text| CString::new(&**text).ok()).collect() };
     let Err(errno) = execve(path, &texts(&program.args), &texts(&program.env));
     Err(exec_error(program.args.first().map_or("", |name| name), errno))
