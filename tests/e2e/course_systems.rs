@@ -393,6 +393,7 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
          commit hw-bobn wrong.md sheet.md 05; commit hw-bobn right.md sheet.md 06; commit hw-bobn wrong.md README.md 20",
     );
     assert_eq!(made.code, Some(0), "{made:?}");
+    teacher.run("class fetch hw-{} --out local", 0);
     teacher.run("class ci --for github --shards 2", 0);
     assert!(teacher.read("github/.github/workflows/grade.yml").contains("shard: [1, 2]"));
     // As in a fresh checkout, the program has to be downloaded, and must be the pinned build.
@@ -459,4 +460,114 @@ fn nothing_in_an_untidy_download_is_lost_or_overwritten() {
     teacher.write("all.zip", zip(&files));
     let printed = teacher.run("grade all.zip --trusted", 1);
     assert!(printed.contains("`Robert Ng` is also listed") && printed.contains("the sheet names `1077`"), "{printed}");
+}
+
+const CLASS: &str = "id,name,email\nada,Ada Quill,ada@example.edu\nbob,Bob Ng,bob@example.edu\ncy,Cy Reed,cy@example.edu\n\
+                     dee,Dee Moss,dee@example.edu\neli,Eli Hale,eli@example.edu\n123456,Fay Lund,fay@example.edu\n";
+
+#[test]
+fn a_blank_sheet_never_hides_other_work() {
+    let teacher = Teacher::new("");
+    teacher.write("roster.csv", CLASS);
+    let blank = "# Homework\n\n## 1\n\n```console {step=label}\nmanager1$ \n```\n";
+    teacher.write("in/ada.zip", zip(&[("sheet.md", blank.into()), ("sheet-ada.md", right())]));
+    teacher.write("in/bob.zip", zip(&[("sheet.md", blank.into()), ("answers.pdf", b"%PDF".into())]));
+    teacher.write("in/cy.md", format!("{blank}manager1$ docker node ls\n"));
+    for (name, content) in [("1", blank.into()), ("2", right()), ("3", blank.into())] {
+        teacher.write(&format!("in/dee/sheet-{name}.md"), content);
+    }
+    teacher.write("in/eli.zip", zip(&[("sheet.md", blank.into()), ("README.md", b"# Homework".into())]));
+    teacher.write("in/answers.txt", "Student: 00123456\nmanager1$ docker node ls\n");
+    for setting in ["attempts = 1", "keep = \"last\""] {
+        teacher.write("assignment.toml", format!("{setting}\n{ASSIGNMENT}"));
+        let printed = teacher.run("grade in --trusted", 0);
+        assert!(printed.contains("answers in `answers.pdf` can't be read"), "{printed}");
+        assert_eq!(teacher.column("grades/grades.csv", 0, 3), "ada=5 bob= cy= dee=5 eli=0 123456=", "{setting}");
+    }
+}
+
+#[test]
+fn partners_get_their_mark_however_they_are_listed() {
+    let teacher = Teacher::new("");
+    teacher.write("roster.csv", CLASS);
+    let plural = String::from_utf8(sheet("ada, bob", "green")).unwrap().replace("Student", "Students");
+    teacher.write("in/ada.md", &plural);
+    teacher.write("in/cy.md", sheet("Reed, Cy; Moss, Dee", "green"));
+    let same = zip(&[("sheet.md", sheet("eli\n- Student 2: Fay Lund", "green"))]);
+    teacher.write("in/eli.zip", &same);
+    teacher.write("in/123456.zip", &same);
+    teacher.write("submitted.csv", "eli,2026-10-05 09:00\n123456,2026-10-06 09:00\n");
+    teacher.run("grade in --trusted", 0);
+    assert_eq!(teacher.column("grades/grades.csv", 0, 3), "ada=5 bob=5 cy=5 dee=5 eli=5 123456=5");
+
+    teacher
+        .write("roster.csv", "Student,ID,SIS Login ID,Section,Homework (9)\nAda Quill,51,ada,A,\nBob Ng,52,bob,A,\n");
+    teacher.write("canvas/team1_51_801_sheet.md", right());
+    let printed = teacher.run("grade canvas --trusted", 1);
+    assert!(printed.contains("`team1` seems to be a group") && printed.contains("has no maximum"), "{printed}");
+    assert_eq!(teacher.column("grades/canvas.csv", 2, 4), "ada=5");
+    teacher.write("assignment.toml", format!("groups = [[\"ada\", \"bob\"]]\n{ASSIGNMENT}"));
+    teacher.run("grade canvas --trusted", 0);
+    assert_eq!(teacher.column("grades/canvas.csv", 2, 4), "ada=5 bob=5");
+}
+
+#[test]
+fn the_teachers_times_take_precedence_and_typing_errors_are_reported() {
+    let teacher = Teacher::new("");
+    teacher.write("roster.csv", CLASS);
+    let index = "submission_1:\n  :submitters:\n  - :name: Ada Quill\n  :created_at: 2026-10-06 01:00:00.0 Z\n";
+    teacher.write("in/submission_metadata.yml", index);
+    teacher.write("in/submission_1/sheet.md", right());
+    teacher.write("in/bob/sheet.md", right());
+    teacher.write("in/submitted.csv", "bob,2026-10-06T01:00:00Z,bob\n");
+    teacher.write("in/final.md", sheet("cy", "green"));
+    let times = "ada,2026-10-05 09:00\nbob,2026-10-05 09:00\ncy,2026-10-06 09:00\ndee,2026-10-06 09:00\n";
+    teacher.write("submitted.csv", times);
+    teacher.configure("[[adjustment]]\nstudent = \"eli\"\npoints = 45\n");
+    let printed = teacher.run("grade in --trusted", 0);
+    assert_eq!(teacher.column("grades/grades.csv", 0, 3), "ada=5 bob=5 cy=4 dee=0 eli=45 123456=0");
+    assert!(printed.contains("lists `dee`, which matches no") && !printed.contains("lists `cy`"), "{printed}");
+    assert!(printed.contains("gives `eli` more than the maximum"), "{printed}");
+
+    teacher.write("submitted.csv", format!("{times}ada,2026-10-07 09:00\n"));
+    assert!(teacher.run("grade in --trusted", 2).contains("submitted.csv:5: `ada` is listed twice"));
+    for (line, cause) in [("ada = 2026-07-10", "isn't before"), ("ada.quill = 2026-10-07", "put quotes around")] {
+        teacher.configure(&format!("[extensions]\n{line}\n"));
+        assert!(teacher.run("class students", 2).contains(cause), "{line}");
+    }
+}
+
+#[test]
+fn work_from_outside_the_roster_is_not_credited_to_a_similar_student() {
+    let teacher = Teacher::new("");
+    teacher.write("roster.csv", CLASS);
+    let index = "submission_1:\n  :submitters:\n  - :name: Cy Reed\n    :email: other@example.edu\nsubmission_2:\n";
+    teacher.write("in/submission_metadata.yml", index);
+    teacher.write("in/submission_1/sheet.md", right());
+    for user in ["li_ada", "bob"] {
+        teacher.write(&format!("in/Home_work_{user}_attempt_2026-10-04-10-00-00_sheet.md"), right());
+    }
+    let printed = teacher.run("grade in --trusted", 1);
+    for part in ["submission_1: unmatched", "ambiguous (ada)", "submission_2: unreadable: Gradescope lists it"] {
+        assert!(printed.contains(part), "{part}: {printed}");
+    }
+    assert!(teacher.column("grades/grades.csv", 0, 3).starts_with("ada=0 bob=5 cy=0 "));
+    teacher.write("list.csv", "name,email\nAda Quill,other@example.edu\n");
+    assert!(teacher.run("grade in --trusted --roster list.csv", 1).contains("but ada@example.edu in the roster"));
+}
+
+#[test]
+fn moodles_participant_numbers_belong_to_one_assignment() {
+    let teacher = Teacher::new("");
+    for week in [1, 2] {
+        let header = "Identifier,Full name,Status,Grade,Maximum Grade,Grade can be changed,Last modified (submission),\
+                      Last modified (grade),Feedback comments";
+        teacher.write(&format!("{week}.csv"), format!("{header}\nParticipant {week}1,Ada Quill,,,5.00,Yes,-,-,\n"));
+        teacher.write(&format!("{week}/Ada Quill_{week}1_assignsubmission_file/sheet.md"), sheet("Ada Quill", "green"));
+        teacher.run(&format!("grade {week} --roster {week}.csv --trusted --out week-{week}"), 0);
+    }
+    let table = teacher.run("class table week-1 week-2", 0);
+    assert!(table.contains("Ada Quill,,5,5,10,10"), "{table}");
+    assert!(teacher.run("grade 2 --roster 1.csv --trusted", 0).contains("pass this assignment's worksheet"));
+    assert!(!teacher.home.join("grades/moodle.csv").exists());
 }

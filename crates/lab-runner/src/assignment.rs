@@ -81,6 +81,22 @@ impl Class {
             self.roster = book.roster();
             self.directory = Directory::new(self.roster.clone());
         }
+        for row in &book.students {
+            let (name, email) = (&row.student.name, &row.student.email);
+            let keys = [&row.ids[..], &[email.clone(), name.clone()]].concat();
+            if let (None, Some(at)) = (self.directory.find_any(&keys), self.directory.find(name).one()) {
+                let found = format!(
+                    "`{name}` has the address {email} here, but {} in the roster",
+                    self.roster.students[at].email
+                );
+                book.notes.push(Diagnostic::new(
+                    &book.file,
+                    1,
+                    found,
+                    "the same address; if this is a namesake, add them to the roster",
+                ));
+            }
+        }
         let links = self.directory.link(&book);
         for (row, link) in book.students.iter().zip(&links) {
             let Some(at) = link else {

@@ -205,10 +205,17 @@ fn extensions(table: &Table<'_, '_>, due: Option<&Due>, sink: &mut Sink<'_>) -> 
         let text = match value.get_ref() {
             DeValue::Datetime(moment) => moment.to_string(),
             DeValue::String(text) => text.to_string(),
+            DeValue::Table(_) => {
+                table.wrong(student, value, "a date; put quotes around a name that contains a dot", sink);
+                continue;
+            }
             other => describe(other),
         };
         match due.ok_or_else(|| "a valid `due` for the whole assignment".to_owned()).and_then(|due| due.moved_to(&text))
         {
+            Ok(own) if due.is_some_and(|due| own.at < due.at) => {
+                table.wrong(student, value, "a date (year-month-day) that isn't before the assignment's `due`", sink);
+            }
             Ok(due) => drop(all.insert(student.to_owned(), (due, sink.line(value.span().start)))),
             Err(expected) => table.wrong(student, value, &expected, sink),
         }

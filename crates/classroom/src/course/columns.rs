@@ -117,7 +117,7 @@ impl MoodleColumns {
 }
 
 /// Returns the number in one of Moodle's identifiers, such as `Participant 12` or `Teilnehmer/in12`.
-pub(super) fn participant(cell: &str) -> Option<&str> {
+pub(crate) fn participant(cell: &str) -> Option<&str> {
     let prefix = cell.trim_end_matches(|c: char| c.is_ascii_digit());
     cell.get(prefix.len()..).filter(|number| !number.is_empty() && !prefix.is_empty())
 }

@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::gradebook::{Enrolled, Gradebook};
 use super::{Label, System};
-use crate::text::words;
 use crate::{Roster, Student};
 
 /// The most words that a key may have, and the most words of a file name that are searched.
@@ -163,11 +162,7 @@ impl Directory {
             return Match::Found(members.iter().copied().collect());
         }
         let by_owner = match label.system {
-            // The title and the username may both contain underscores.
-            System::Blackboard => {
-                let endings = label.owner.match_indices('_').map(|(at, _)| self.find(&label.owner[at + 1..]));
-                endings.fold(Match::Nobody, |found, next| found.or(|| next))
-            }
+            System::Blackboard => self.split_title(&label).map_or(Match::Nobody, |(_, found)| found),
             // Moodle may put a group's name first. One word in common with an id means nothing here.
             _ => self.find(&label.owner).or(|| settle(self.mentions(&label.owner, &[&self.names]))),
         };
@@ -185,6 +180,26 @@ impl Directory {
             (None, Match::Found(named)) if has_numbers => Match::Ambiguous(named),
             (None, by_owner) => by_owner,
         }
+    }
+
+    /// Splits a label from Blackboard into the assignment's title, with its final underscore, and the student. Both parts may
+    /// contain underscores, so this takes the longest username that the roster has.
+    pub fn split_title(&self, label: &Label) -> Option<(String, Match)> {
+        let splits = label.owner.match_indices('_').map(|(at, _)| label.owner.split_at(at + 1));
+        let mut splits = splits
+            .filter(|_| label.system == System::Blackboard)
+            .map(|(title, user)| (title.to_owned(), self.find(user)));
+        splits.find(|(_, found)| *found != Match::Nobody)
+    }
+
+    /// Finds the student who has one of these ids, addresses or names. A name isn't enough if the email addresses differ,
+    /// because that may be a namesake.
+    pub fn find_any(&self, keys: &[String]) -> Option<usize> {
+        let has_email = keys.iter().any(|key| key.contains('@'));
+        keys.iter().find_map(|key| {
+            let is_id = lookup(&self.keys, key) != Match::Nobody;
+            self.find(key).one().filter(|at| is_id || !has_email || self.roster.students[*at].email.is_empty())
+        })
     }
 
     /// Finds a student whose id or name is part of `text`.
@@ -227,9 +242,13 @@ impl Directory {
         if whole != Match::Nobody {
             return vec![(text.to_owned(), whole)];
         }
-        let listed = [" and ", " und "].iter().fold(text.replace('`', ""), |text, word| text.replace(word, ","));
-        let mut parts: Vec<&str> =
-            listed.split([',', ';', '&', '+', '/', '、']).map(str::trim).filter(|part| !part.is_empty()).collect();
+        let listed = [" and ", " und "].iter().fold(text.replace('`', ""), |text, word| text.replace(word, ";"));
+        // A comma separates students, except in `Quill, Ada`.
+        let parts = listed.split([';', '&', '+', '/', '、']).flat_map(|part| match self.find(part) {
+            Match::Nobody => part.split(',').collect(),
+            _ => vec![part],
+        });
+        let mut parts: Vec<&str> = parts.map(str::trim).filter(|part| !part.is_empty()).collect();
         if listed.split_whitespace().all(|word| self.find(word).one().is_some()) && parts.len() == 1 {
             parts = listed.split_whitespace().collect();
         }
@@ -245,6 +264,14 @@ impl Directory {
             false => all,
         }
     }
+}
+
+/// Splits text into comparable words. A long number loses its leading zeros, as it does in a spreadsheet.
+fn words(text: &str) -> Vec<String> {
+    let plain = |word: String| {
+        word.parse::<u64>().ok().filter(|number| *number >= 10_000).map_or(word, |number| number.to_string())
+    };
+    crate::text::words(text).into_iter().map(plain).collect()
 }
 
 /// Returns the match for a text that should mention one person.

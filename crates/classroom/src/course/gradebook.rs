@@ -113,7 +113,9 @@ impl Gradebook {
             name = format!("{first_name} {last_name}").trim().to_owned();
         }
         if columns.system == Some(System::Canvas) {
-            if ids.is_empty() && row.cells.first().is_some_and(|cell| cell.contains("Points Possible")) {
+            if ids.is_empty()
+                && row.cells.first().is_some_and(|cell| text::words(cell).concat().contains("pointspossible"))
+            {
                 self.points_possible.clone_from(&row.cells);
             }
             // The test student's login is a hash.

@@ -11,8 +11,8 @@ mod gradebook;
 mod label;
 mod table;
 
-pub(crate) use columns::blackboard_id;
 pub use columns::{MoodleColumns, RosterFormat};
+pub(crate) use columns::{blackboard_id, participant};
 pub use dates::read_time;
 pub use directory::{Directory, Match};
 pub use gradebook::{Enrolled, Gradebook};

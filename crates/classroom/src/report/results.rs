@@ -78,6 +78,11 @@ impl Results {
                 results.shared.extend((!origin.is_own).then(|| id.clone()));
             }
             remarks.extend(adjust(grade, adjustments.remove(id.as_str()).unwrap_or_default()));
+            if grade.points > Some(grade.most) || grade.exercises.iter().any(|one| one.points > Some(one.most)) {
+                results.warnings.push(format!(
+                    "an adjustment gives `{id}` more than the maximum; the file to upload may leave out the extra points"
+                ));
+            }
             if !remarks.is_empty() {
                 results.remarks.insert(id, remarks);
             }

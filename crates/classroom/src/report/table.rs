@@ -1,9 +1,10 @@
 //! Exports grades as CSV, for spreadsheets or in nbgrader's format. See [`crate::csv`] for the escaping of formulas.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{ClassGrades, result};
 use crate::assignment::Assignment;
+use crate::course::participant;
 use crate::csv::row;
 use crate::grade::{Grade, Standing};
 use crate::{Points, Student};
@@ -96,14 +97,23 @@ fn names(grade: &Grade) -> (String, String) {
     (first.to_owned(), last.to_owned())
 }
 
-/// Renders a row per student and a column per assignment, with totals. Students are matched by email address, or else by id,
-/// because Moodle gives them a new id in every assignment. A total is empty while one of its scores is.
+/// Renders a row per student and a column per assignment, with totals. Students are matched by email address, or else by id.
+/// Moodle gives them a new id in every assignment, so a unique name is the last resort. A total is empty while one of its scores is.
 pub fn term(classes: &[ClassGrades]) -> String {
     let mut students: Vec<(&Student, Vec<Option<&Grade>>)> = Vec::new();
     let mut rows: BTreeMap<String, usize> = BTreeMap::new();
+    let mut named: BTreeMap<&String, usize> = BTreeMap::new();
+    let mut shared_names = BTreeSet::from([""]);
+    for class in classes {
+        let mut seen = BTreeSet::new();
+        shared_names
+            .extend(class.grades.iter().map(|grade| grade.student.name.as_str()).filter(|name| !seen.insert(*name)));
+    }
     for (column, class) in classes.iter().enumerate() {
         for grade in &class.grades {
-            let (email, id) = (grade.student.email.to_lowercase(), grade.student.id.to_lowercase());
+            let Student { id, name, email, .. } = &grade.student;
+            let by_name = email.is_empty() && participant(id).is_some() && !shared_names.contains(name.as_str());
+            let (email, id) = (email.to_lowercase(), id.to_lowercase());
             let is_free = |at: &&usize| students[**at].1[column].is_none();
             let fits_id = |at: &&usize| {
                 email.is_empty() || students[**at].0.email.is_empty() || students[**at].0.name == grade.student.name
@@ -112,12 +122,14 @@ pub fn term(classes: &[ClassGrades]) -> String {
                 .get(&email)
                 .filter(|_| !email.is_empty())
                 .filter(is_free)
-                .or(rows.get(&id).filter(fits_id).filter(is_free));
+                .or(rows.get(&id).filter(fits_id).filter(is_free))
+                .or(named.get(name).filter(|_| by_name).filter(is_free));
             let at = known.copied().unwrap_or(students.len());
             if at == students.len() {
                 students.push((&grade.student, vec![None; classes.len()]));
             }
             students[at].1[column] = Some(grade);
+            named.insert(name, at);
             rows.extend([(email, at), (id, at)]);
         }
     }

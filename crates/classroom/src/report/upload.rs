@@ -90,8 +90,11 @@ impl<'a> Export<'a> {
 
     fn scale_note(&self, maximum: &str) -> String {
         let most = self.results.class.assignment.most;
-        let maximum = number(maximum).filter(|maximum| *maximum != most);
-        maximum.map(|maximum| format!("; the {most} points are scaled to its maximum of {maximum}")).unwrap_or_default()
+        match number(maximum) {
+            Some(maximum) if maximum == most => String::new(),
+            Some(maximum) => format!("; the {most} points are scaled to its maximum of {maximum}"),
+            None => format!("; the export has no maximum for it, so first check that it's out of {most} points"),
+        }
     }
 
     /// Returns a short report in HTML, which Moodle and Blackboard expect in their feedback columns.
@@ -113,6 +116,15 @@ impl<'a> Export<'a> {
         let (columns, column) = columns.ok_or(
             "the worksheet has no maximum grade; set the grade type in Moodle to Point, and download it again",
         )?;
+        let has_same_number = |(row, grade): &(&Enrolled, Option<&Grade>)| {
+            let grade = grade.filter(|grade| row.group.is_none() && self.results.is_own(&grade.student.id))?;
+            let label = Label::parse(&grade.submission)
+                .filter(|label| label.system == System::Moodle && !label.number.is_empty())?;
+            Some(row.number == Some(label.number))
+        };
+        if self.rows.iter().filter_map(has_same_number).max() == Some(false) {
+            return Err("its participant numbers aren't those of the submissions; pass this assignment's worksheet with --roster".into());
+        }
         let (mut text, mut maximum) = (row(self.book.header.iter().map(String::as_str)), "");
         for (enrolled, grade) in &self.rows {
             let mut cells = enrolled.cells.clone();
@@ -185,7 +197,7 @@ impl<'a> Export<'a> {
         let column = self.column(&(kept..header.len()).filter_map(title).collect::<Vec<_>>())?;
         let heading = column.map_or(&self.assignment.title, |at| &header[at]);
         let most = self.results.class.assignment.most.to_string();
-        let maximum = column.and_then(|at| self.book.points_possible.get(at)).unwrap_or(&most);
+        let maximum = column.map_or(most.as_str(), |at| self.book.points_possible.get(at).map_or("", String::as_str));
         let line = |cells: &[String], last: &str| row(cells.iter().take(kept).map(String::as_str).chain([last]));
         let mut text = line(header, heading);
         if column.is_none() {

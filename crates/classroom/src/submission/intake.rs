@@ -2,11 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use jiff::Timestamp;
 use lab::Diagnostic;
 use serde::{Deserialize, Serialize};
 
 use super::owners::Owners;
 use super::parse::{Parsed, RawSubmission, Submission, parse};
+use crate::assignment::sheet::Sheet;
 use crate::assignment::{Assignment, Edition, Keep};
 use crate::course::{Directory, Label, Match};
 use crate::files::shown;
@@ -140,22 +142,23 @@ pub fn collect(
         let (name, named) = (raw.name.clone(), directory.identify(&raw.name));
         Upload::new(raw, name, named)
     });
-    Intake::read(assignment, edition, &directory, uploads, true).submissions
+    Intake::read(assignment, edition, &directory, uploads, &BTreeMap::new(), true).submissions
 }
 
 impl Intake {
     /// Like [`collect`], but keeps an account. A file that has neither answers nor a student is only listed there, unless
-    /// `keep_strays` is set.
+    /// `keep_strays` is set. An upload without a time gets its author's from `times`, whose keys are positions in the roster.
     pub fn read(
         assignment: &Assignment,
         edition: &Edition,
         directory: &Directory,
         uploads: impl IntoIterator<Item = Upload>,
+        times: &BTreeMap<usize, Timestamp>,
         keep_strays: bool,
     ) -> Self {
         let (mut files, mut attempts) = (Vec::new(), Vec::new());
         for upload in uploads {
-            let parsed = parse(assignment, edition, upload.raw);
+            let mut parsed = parse(assignment, edition, upload.raw);
             let (name, size) = (&parsed.submission.name, assignment.exceptions.group_size);
             let top = name.split('/').next().unwrap_or(name);
             let is_exact =
@@ -166,6 +169,11 @@ impl Intake {
             if let Some(other) = upload.unknown.first().filter(|_| !owners.authors.is_empty()) {
                 owners.problem = Some(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
             }
+            if !upload.is_assigned {
+                owners.check_for_unknown_group(directory, top);
+            }
+            let listed = owners.authors.iter().filter_map(|at| times.get(at).copied()).max();
+            parsed.submission.submitted = parsed.submission.submitted.or(listed);
             owners.remark = owners.remark.or(parsed.other_sheet.clone());
             let mut record = FileRecord::ignored(&upload.path, "it contains no answers, and its name is no student's");
             if keep_strays
@@ -178,7 +186,9 @@ impl Intake {
             }
             files.push(record);
         }
+        drop_blank(&mut attempts, &mut files);
         drop_unconfirmed(&mut attempts, &mut files);
+        merge_copies(&mut attempts);
         let students = &directory.roster().students;
         let ranks: BTreeMap<&str, usize> =
             students.iter().enumerate().map(|(at, student)| (student.id.as_str(), at)).collect();
@@ -281,14 +291,27 @@ fn share(
     team.iter().chain(&owners.partners).map(attempt).collect()
 }
 
-/// Drops the shared attempts that a student has handed in too. Also drops those from a partner whom the student's own sheets
-/// don't name in return, so that nobody can replace another student's work or use up their attempts.
+/// Drops the blank sheets of students who have other work, so that the handout's sheet neither replaces it nor uses up an attempt.
+fn drop_blank(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]) {
+    let is_blank = |submission: &Submission| submission.sheet.as_ref().is_some_and(Sheet::is_blank);
+    let has_work: BTreeSet<String> =
+        attempts.iter().filter(|(one, _)| !is_blank(one)).map(|(one, _)| one.student.id.clone()).collect();
+    attempts.retain(|(submission, origin)| {
+        let is_dropped = is_blank(submission) && has_work.contains(&submission.student.id);
+        if is_dropped && files[origin.file].reason.is_empty() {
+            files[origin.file].reason = format!("the sheet is blank, and `{}` has other work", submission.student.id);
+        }
+        !is_dropped
+    });
+}
+
+/// Drops the attempts from a partner whom the student's own sheets don't name in return, so that nobody can replace another
+/// student's work or use up their attempts.
 fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]) {
-    let (mut seen, mut has_own, mut names) = (BTreeSet::new(), BTreeSet::new(), BTreeSet::new());
+    let (mut has_own, mut names) = (BTreeSet::new(), BTreeSet::new());
     for (submission, origin) in attempts.iter() {
         let id = &submission.student.id;
         if origin.is_own {
-            seen.insert((id.clone(), origin.digest.clone()));
             has_own.extend(submission.sheet.as_ref().map(|_| id.clone()));
         }
         names.extend(origin.named_by.clone().map(|author| (author, id.clone())));
@@ -304,7 +327,25 @@ fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileR
             record.reason = format!("it also names `{id}`, who handed in work of their own");
             return false;
         }
-        origin.is_own || seen.insert((id.clone(), origin.digest.clone()))
+        true
+    });
+}
+
+/// Counts work that several members of a group handed in only once for each, with the time of the earliest copy.
+fn merge_copies(attempts: &mut Vec<(Submission, Origin)>) {
+    let key = |submission: &Submission, origin: &Origin| (submission.student.id.clone(), origin.digest.clone());
+    let (mut seen, mut earliest) = (BTreeSet::new(), BTreeMap::new());
+    for (submission, origin) in attempts.iter() {
+        if origin.is_own {
+            seen.insert(key(submission, origin));
+        } else if let Some(time) = submission.submitted {
+            earliest.entry(key(submission, origin)).and_modify(|first| *first = time.min(*first)).or_insert(time);
+        }
+    }
+    attempts.retain_mut(|(submission, origin)| {
+        let key = key(submission, origin);
+        submission.submitted = submission.submitted.map(|own| earliest.get(&key).map_or(own, |first| own.min(*first)));
+        origin.is_own || seen.insert(key)
     });
 }
 

@@ -2,8 +2,9 @@
 
 use lab::Diagnostic;
 
-use crate::course::{Directory, Match};
+use crate::course::{Directory, Label, Match, System};
 use crate::files::shown;
+use crate::text::words;
 
 /// The students of one submission, by their positions in the roster.
 #[derive(Default)]
@@ -92,5 +93,23 @@ impl Owners {
             .as_ref()
             .map(|problem| Diagnostic::new(file, 1, problem, "the ids of your group's members, separated by commas"));
         owners
+    }
+
+    /// Reports a problem if Canvas named the submission `file` after a group whose other members are unknown. Canvas lists a
+    /// group's work once, with the number of one member.
+    pub fn check_for_unknown_group(&mut self, directory: &Directory, file: &str) {
+        let label = Label::parse(file).filter(|label| label.system == System::Canvas && !label.owner.is_empty());
+        let (Some(Label { owner, .. }), &[author], []) = (label, &self.authors[..], &self.partners[..]) else { return };
+        let name = &directory.roster().students[author].name;
+        // Canvas drops or replaces the letters of a name that aren't ASCII, so such a name can't be compared.
+        let may_be_name = directory.find(&owner) != Match::Nobody
+            || words(name).iter().any(|word| word.len() > 2 && owner.to_lowercase().contains(word))
+            || ((name.is_empty() || !name.is_ascii()) && !owner.contains(|c: char| c.is_ascii_digit()));
+        if !may_be_name && !self.by_claim && directory.teammates(author).len() == 1 {
+            self.problem.get_or_insert(format!(
+                "`{}` seems to be a group; list its members under `groups` or [owners]",
+                shown(&owner)
+            ));
+        }
     }
 }

@@ -98,7 +98,8 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
     let mut sheet = None;
     let mut sheet_path = name.clone();
     let mut attachments = Files::new();
-    match find_sheet(&files) {
+    let chosen = find_sheet(&files, assignment, edition);
+    match chosen.clone() {
         None => {
             let expected = format!(
                 "a `{}` file that contains the answers (it can be inside a folder or a .zip archive)",
@@ -127,8 +128,17 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
         }
     }
     let claim = sheet.as_ref().and_then(|sheet| sheet.student.clone());
-    let has_commands = sheet.iter().flat_map(|sheet| sheet.answers.values()).any(|commands| !commands.is_empty());
-    let is_work = has_commands || claim.is_some() || is_damaged;
+    let is_work = sheet.as_ref().is_some_and(|sheet| !sheet.is_blank()) || claim.is_some() || is_damaged;
+    // A blank sheet earns a zero only if nothing suggests that the answers are elsewhere.
+    if sheet.as_ref().is_some_and(|sheet| sheet.is_blank() && !sheet.answers.is_empty()) {
+        if let Some((path, _)) = files.iter().find(|(path, content)| !is_sheet(path, content) && !is_boilerplate(path))
+        {
+            let found =
+                format!("the sheet has no commands, and answers in `{}` can't be read", crate::files::shown(path));
+            notes.push(Diagnostic::new(&sheet_path, 1, found, "the commands in the sheet's code blocks"));
+        }
+        sheet = sheet.filter(|_| notes.is_empty());
+    }
     // A sheet for another assignment answers different questions, and one without any block wasn't understood.
     let fits =
         |sheet: &Sheet| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id) && !sheet.answers.is_empty();
@@ -145,8 +155,7 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
         notes,
         fingerprint: String::new(),
     };
-    let (chosen, mut sheets) = (find_sheet(&files), files.iter().filter(|(path, content)| is_sheet(path, content)));
-    let other = sheets.find(|(path, _)| Some(*path) != chosen.as_deref());
+    let other = files.iter().find(|(path, content)| Some(*path) != chosen.as_deref() && is_sheet(path, content));
     let other_sheet =
         other.map(|(path, _)| format!("it has a second sheet, `{}`, which is not graded", crate::files::shown(path)));
     Parsed { submission, claim, is_work, other_sheet, digest: digest::hex(&parts) }
@@ -207,14 +216,29 @@ fn is_markdown(path: &str) -> bool {
     (path.ends_with(".md") || path.ends_with(".markdown")) && !path.contains("__macosx")
 }
 
-/// Returns the path of the file that is most likely the answer sheet. Candidates are ranked first by containing answers, then
-/// by having the standard file name, and then by being in the fewest nested folders.
-fn find_sheet(files: &Files) -> Option<String> {
-    // Some editors save every text file as `.txt`.
-    let texts = files.iter().filter(|(path, content)| is_markdown(path) || is_sheet(path, content));
-    let rank = |path: &str, content: &[u8]| {
-        let named = path.rsplit('/').next().is_some_and(|name| name.to_lowercase() == sheet::FILE);
-        (!is_sheet(path, content), !named, path.matches('/').count(), path.to_owned())
+/// Returns whether a file comes from the handout, Git or the operating system, rather than from the student.
+fn is_boilerplate(path: &str) -> bool {
+    path.split('/')
+        .any(|part| part.starts_with('.') || ["README.md", "assignment.toml", "exercises", "__MACOSX"].contains(&part))
+}
+
+/// Returns the path of the file that is most likely the answer sheet. Candidates are ranked by having commands, then by having
+/// answer blocks, then by having the standard file name, and then by being in the fewest nested folders.
+fn find_sheet(files: &Files, assignment: &Assignment, edition: &Edition) -> Option<String> {
+    let read = |path: &str, content: &[u8]| {
+        text::decode(path, content).map(|text| Sheet::read(path, &text, assignment, edition).0).unwrap_or_default()
     };
-    texts.map(|(path, content)| rank(path, content)).min().map(|(_, _, _, path)| path)
+    // Some editors save every text file as `.txt`.
+    let is_candidate = |(path, content): &(&str, &[u8])| {
+        is_markdown(path)
+            || is_sheet(path, content)
+            || (path.to_lowercase().ends_with(".txt") && read(path, content).student.is_some())
+    };
+    let mut texts: Vec<_> = files.iter().filter(is_candidate).collect();
+    texts.sort_by_cached_key(|(path, content)| {
+        let named = path.rsplit('/').next().is_some_and(|name| name.to_lowercase() == sheet::FILE);
+        let has_blocks = is_sheet(path, content);
+        (!has_blocks || read(path, content).is_blank(), !has_blocks, !named, path.matches('/').count(), *path)
+    });
+    texts.first().map(|(path, _)| (*path).to_owned())
 }

@@ -107,7 +107,7 @@ pub fn grade(
     let to_error =
         |found: Vec<Diagnostic>| CliError::usage(found.iter().map(|item| format!("{item}\n")).collect::<String>());
     let uploads = download.pending.into_iter().map(Pending::read);
-    let mut intake = Intake::read(assignment, any, directory, uploads, download.is_single);
+    let mut intake = Intake::read(assignment, any, directory, uploads, &download.times, download.is_single);
     intake.files.extend(download.ignored);
     let (counted, origins): (Vec<_>, Vec<_>) =
         intake.submissions.iter().zip(&intake.origins).filter(|(one, _)| one.counts).unzip();
@@ -201,9 +201,11 @@ pub fn grade(
     let mut results = Results::new(assignment, any, roster, &intake, grades);
     results.class.notes.extend(notes.iter().cloned());
     results.warnings.extend(download.warnings);
-    let absent =
-        class.times.keys().filter_map(|at| results.class.grades.get(*at)).filter(|grade| grade.submission.is_empty());
-    let absent: Vec<&str> = absent.map(|grade| grade.student.id.as_str()).collect();
+    let if_absent = |at: &usize| {
+        results.class.grades.get(*at).filter(|grade| grade.submission.is_empty()).map(|grade| grade.student.id.as_str())
+    };
+    results.warnings.extend(download.times.keys().filter_map(if_absent).map(download::unused_time));
+    let absent: Vec<&str> = class.times.keys().filter_map(if_absent).collect();
     if !absent.is_empty() && !download.is_single {
         results.warnings.push(format!(
             "the worksheet shows work by {}, but the download has none; download the submissions again",

@@ -33,6 +33,11 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
     let io = CliError::io("cannot fetch the repositories");
     fs::create_dir_all(out).map_err(&io)?;
     let out = out.canonicalize().map_err(&io)?;
+    // Git runs in a temporary directory, so a local path must be absolute.
+    let template = match template.contains(':') {
+        true => template.to_owned(),
+        false => std::path::absolute(template).map_err(&io)?.to_string_lossy().into_owned(),
+    };
     let mut repositories: BTreeMap<String, Vec<&Student>> = BTreeMap::new();
     for row in class.gradebooks.first().into_iter().flat_map(|(book, _)| &book.students) {
         // GitHub Classroom turns a team's name into a slug.

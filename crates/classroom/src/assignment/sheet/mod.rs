@@ -172,10 +172,20 @@ impl Sheet {
     /// Parses the header above the first exercise. Lines such as `- Student: ada` may have Markdown formatting.
     fn read_head(&mut self, text: &str) {
         let head = text.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
+        let plain = |value: &str| {
+            Some(value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned())
+                .filter(|value| !value.is_empty())
+        };
+        // A group may write `Students:`, or one line for each member.
+        let student = |line| {
+            let (key, value) = head_key(line)?;
+            key.strip_prefix("student")?.chars().all(|c| c.is_ascii_digit() || "(s) ".contains(c)).then_some(value)
+        };
+        let students = head.clone().map(student).skip_while(Option::is_none).map_while(|value| value);
+        self.student = plain(&students.filter_map(plain).collect::<Vec<_>>().join("; "));
         for line in head {
             let Some((key, value)) = head_key(line) else { continue };
-            let value = value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned();
-            let value = Some(value).filter(|value| !value.is_empty());
+            let value = plain(value);
             // Keep the first value of each header field. The teacher's introduction follows the header and may contain
             // lines that look like header fields.
             let first = |field: &mut Option<String>| *field = field.take().or_else(|| value.clone());
@@ -193,6 +203,11 @@ impl Sheet {
                 _ => {}
             }
         }
+    }
+
+    /// Returns whether the sheet has no command at all, like the one in a handout.
+    pub(crate) fn is_blank(&self) -> bool {
+        self.answers.values().all(Vec::is_empty)
     }
 
     /// Returns all commands as one string, for comparing sheets.

@@ -1,6 +1,6 @@
 //! The files beside the submissions that say when, and by whom, each was handed in.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use classroom::course::read_time;
@@ -25,6 +25,55 @@ pub struct Metadata {
     pub due: Option<Timestamp>,
 }
 
+/// Where metadata comes from, in order of precedence.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Source {
+    /// [`TIMES`] in the assignment's folder.
+    Assignment,
+    /// [`TIMES`] beside the submissions.
+    Download,
+    /// [`GRADESCOPE_INDEX`].
+    Gradescope,
+}
+
+/// All metadata, by the name of a submission or the id of a student.
+#[derive(Default)]
+pub struct Index {
+    sources: BTreeMap<Source, BTreeMap<String, Metadata>>,
+    used: BTreeSet<String>,
+}
+
+impl Index {
+    pub fn add(&mut self, source: Source, entries: impl IntoIterator<Item = (String, Metadata)>) {
+        self.sources.entry(source).or_default().extend(entries);
+    }
+
+    pub fn contains(&self, key: &str) -> bool {
+        self.sources.values().any(|entries| entries.contains_key(key))
+    }
+
+    /// Returns the students of the submission that has one of these names.
+    pub fn students(&self, names: &[&str]) -> Vec<Vec<String>> {
+        let all = self.sources.values().flat_map(|entries| names.iter().filter_map(|name| entries.get(*name)));
+        all.map(|metadata| metadata.students.clone()).find(|students| !students.is_empty()).unwrap_or_default()
+    }
+
+    /// Returns the time of the submission that has one of these names, or else the latest time of its students.
+    pub fn time(&mut self, names: &[&str], students: &[&str]) -> Option<Timestamp> {
+        self.used.extend(names.iter().chain(students).map(|key| (*key).to_owned()));
+        self.sources.values().find_map(|entries| {
+            let time = |key: &&str| entries.get(*key)?.submitted;
+            names.iter().find_map(time).or_else(|| students.iter().filter_map(time).max())
+        })
+    }
+
+    /// Returns the keys that [`Self::time`] was never asked about.
+    pub fn unused(&self) -> impl Iterator<Item = (Source, &String)> {
+        let all = self.sources.iter().flat_map(|(source, entries)| entries.keys().map(|key| (*source, key)));
+        all.filter(|(_, key)| !self.used.contains(*key))
+    }
+}
+
 /// Parses [`TIMES`]. A key is the name of a submission or a student.
 pub fn times(file: &str, bytes: &[u8], due: Option<&Due>) -> Result<BTreeMap<String, Metadata>, CliError> {
     let text = decode(file, bytes).map_err(|error| CliError::usage(error.to_string()))?;
@@ -35,7 +84,15 @@ pub fn times(file: &str, bytes: &[u8], due: Option<&Due>) -> Result<BTreeMap<Str
         let submitted = read_time(time, due);
         if submitted.is_some() {
             let students = row.cells[2..].iter().filter(|cell| !cell.is_empty()).map(|id| vec![id.clone()]).collect();
-            all.insert(name, Metadata { submitted, students, due: None });
+            let metadata = Metadata { submitted, students, due: None };
+            if all.insert(name.clone(), metadata.clone()).is_some_and(|earlier| earlier != metadata) {
+                let advice = "remove one row, or name the files instead of the student";
+                return Err(CliError::usage(format!(
+                    "{file}:{}: `{}` is listed twice; {advice}",
+                    row.line,
+                    name.escape_debug()
+                )));
+            }
         // Above the first time, a cell without digits is part of a title or a header.
         } else if !time.is_empty() && (!all.is_empty() || time.contains(|c: char| c.is_ascii_digit())) {
             let expected =

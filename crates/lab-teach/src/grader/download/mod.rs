@@ -8,14 +8,14 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use classroom::course::{Label, Match, System, read_time};
-use classroom::submission::{Content, Entry, FileRecord, RawSubmission, Upload, is_sheet};
+use classroom::submission::{Content, Entry, FileRecord, FileStatus, RawSubmission, Upload, is_sheet};
 use classroom::{decode_name, limits, sheet};
 use jiff::Timestamp;
 use lab_runner::assignment::Class;
 use lab_runner::error::CliError;
 
 pub use metadata::TIMES;
-use metadata::{GRADESCOPE_INDEX, Metadata};
+use metadata::{GRADESCOPE_INDEX, Index, Metadata, Source};
 use tree::{Children, Node, OpenError, Usage};
 
 /// The submissions of a class, which haven't been read yet.
@@ -25,6 +25,8 @@ pub struct Download {
     pub pending: Vec<Pending>,
     /// The files that aren't submissions.
     pub ignored: Vec<FileRecord>,
+    /// The times that [`TIMES`] lists for students, by their positions in the roster.
+    pub times: BTreeMap<usize, Timestamp>,
     /// What the teacher should know.
     pub warnings: Vec<String>,
     /// Whether the path was one student's submission.
@@ -88,11 +90,15 @@ impl Download {
         let mut finder = Finder {
             class,
             download: Self { ignored, ..Self::default() },
-            known: BTreeMap::new(),
-            used: BTreeSet::new(),
+            index: Index::default(),
+            titles: BTreeSet::new(),
             usage: Usage::default(),
         };
-        finder.read_metadata("", &[(TIMES.to_owned(), Node::Disk(class.folder.join(TIMES)))].into())?;
+        finder.read_metadata(
+            Source::Assignment,
+            "",
+            &[(TIMES.to_owned(), Node::Disk(class.folder.join(TIMES)))].into(),
+        )?;
         let container = match root.is_folder() {
             _ if gradescope.is_some() || has_own_sheet => None,
             true if expected.one && !finder.holds_class(&root) => None,
@@ -100,7 +106,8 @@ impl Download {
             false => finder.container(&name, &root, 0, true)?,
         };
         let Some(container) = container else {
-            let (mut metadata, mut download) = (gradescope.unwrap_or_default(), finder.download);
+            let (mut metadata, mut download, mut index) =
+                (gradescope.unwrap_or_default(), finder.download, finder.index);
             // Prefer the student's name to the folder's, which may be that of a Git repository.
             metadata.students.splice(..0, expected.student.map(|student| vec![student.to_owned()]));
             let known = metadata.students.first().and_then(|keys| keys.first()).cloned();
@@ -110,6 +117,7 @@ impl Download {
                 positions(&named).iter().map(|at| class.roster.students[*at].id.clone()).collect();
             ids.extend(known.clone());
             metadata.due.into_iter().for_each(|due| ids.iter().for_each(|id| class.assignment.extend(id, due)));
+            let listed = index.time(&[&name], &ids.iter().map(String::as_str).collect::<Vec<_>>());
             let name = known.unwrap_or(name);
             download.pending.push(Pending {
                 path: name.clone(),
@@ -118,24 +126,36 @@ impl Download {
                 named,
                 is_assigned: !metadata.students.is_empty(),
                 unknown: Vec::new(),
-                submitted: metadata.submitted,
+                submitted: listed.or(metadata.submitted),
             });
             return Ok(Self { is_single: true, ..download });
         };
         finder.visit("", &container.children(), usize::from(!root.is_folder()), 0)?;
-        let Finder { mut download, known, used, .. } = finder;
+        let Finder { mut download, mut index, .. } = finder;
         if download.pending.is_empty() {
             return Err(CliError::usage(format!(
                 "{} is empty; put the download from your course system into it",
                 path.display()
             )));
         }
-        let unused = known.keys().filter(|name| !used.contains(*name) && !name.starts_with("submission_"));
-        download
-            .warnings
-            .extend(unused.map(|name| format!("{TIMES} lists `{}`, which matches no submission", name.escape_debug())));
+        let students = class.roster.students.iter().enumerate();
+        download.times = students.filter_map(|(at, student)| Some((at, index.time(&[], &[&student.id])?))).collect();
+        for (source, name) in index.unused().filter(|(_, name)| !class.assignment.exceptions.ignore.contains(name)) {
+            if source == Source::Gradescope {
+                let mut record = FileRecord::ignored(name, "Gradescope lists it, but it isn't in the download");
+                (record.status, record.needs_attention) = (FileStatus::Unreadable, true);
+                download.ignored.push(record);
+            } else {
+                download.warnings.push(unused_time(name));
+            }
+        }
         Ok(download)
     }
+}
+
+/// Returns the warning about a row of [`TIMES`] that had no effect.
+pub(super) fn unused_time(name: &str) -> String {
+    format!("{TIMES} lists `{}`, which matches no submission", name.escape_debug())
 }
 
 /// Moves the course system's exports that lie beside the submissions to `class`.
@@ -188,8 +208,7 @@ fn positions(found: &Match) -> &[usize] {
 
 /// Returns the students that the metadata names, unless none of them is in the roster.
 fn students_of(class: &Class, metadata: &Metadata) -> Option<Match> {
-    let find = |keys: &Vec<String>| keys.iter().find_map(|key| class.directory.find(key).one());
-    let mut all: Vec<usize> = metadata.students.iter().filter_map(find).collect();
+    let mut all: Vec<usize> = metadata.students.iter().filter_map(|keys| class.directory.find_any(keys)).collect();
     all.dedup();
     (!all.is_empty()).then_some(Match::Found(all))
 }
@@ -197,16 +216,16 @@ fn students_of(class: &Class, metadata: &Metadata) -> Option<Match> {
 struct Finder<'a> {
     class: &'a Class,
     download: Download,
-    /// The metadata, by the name of a submission or the id of a student, and the keys that have been needed.
-    known: BTreeMap<String, Metadata>,
-    used: BTreeSet<String>,
+    index: Index,
+    /// The assignment's title according to each of Blackboard's file names.
+    titles: BTreeSet<String>,
     usage: Usage,
 }
 
 impl Finder<'_> {
     /// Finds the submissions in a folder that lies inside `archives` archives and `depth` folders.
     fn visit(&mut self, prefix: &str, children: &Children, archives: usize, depth: usize) -> Result<(), CliError> {
-        self.read_metadata(prefix, children)?;
+        self.read_metadata(Source::Download, prefix, children)?;
         let is_only_archive = children.keys().filter(|name| is_archive(name) && !is_clutter(name)).count() == 1;
         let mut labelled: BTreeMap<String, Vec<(&String, Label, &Node)>> = BTreeMap::new();
         for (name, node) in children {
@@ -241,6 +260,7 @@ impl Finder<'_> {
             } else if let Some(label) =
                 Label::parse(name).filter(|_| self.class.assignment.exceptions.owners_of(name).is_none())
             {
+                self.titles.extend(self.class.directory.split_title(&label).map(|(title, _)| title));
                 labelled.entry(label.stem.clone()).or_default().push((name, label, node));
             } else if node.is_folder() {
                 self.add_attempts(prefix, name, members(name, node));
@@ -254,12 +274,13 @@ impl Finder<'_> {
         Ok(())
     }
 
-    fn read_metadata(&mut self, prefix: &str, children: &Children) -> Result<(), CliError> {
+    fn read_metadata(&mut self, source: Source, prefix: &str, children: &Children) -> Result<(), CliError> {
         let read = |name| match children.get(name)?.read(8 * limits::ROSTER_BYTES) {
             Entry::File(bytes) => Some(bytes),
             _ => None,
         };
-        self.known.extend(
+        self.index.add(
+            Source::Gradescope,
             read(GRADESCOPE_INDEX)
                 .map(|bytes| metadata::gradescope_index(&String::from_utf8_lossy(&bytes)))
                 .unwrap_or_default(),
@@ -269,7 +290,8 @@ impl Finder<'_> {
                 metadata::times(&format!("{prefix}{TIMES}"), &bytes, self.class.assignment.due.as_ref())?
             {
                 let student = self.class.directory.find(&name).one().filter(|_| !children.contains_key(&name));
-                self.known.insert(student.map_or(name, |at| self.class.roster.students[at].id.clone()), metadata);
+                self.index
+                    .add(source, [(student.map_or(name, |at| self.class.roster.students[at].id.clone()), metadata)]);
             }
         }
         Ok(())
@@ -288,7 +310,7 @@ impl Finder<'_> {
         let is_named = directory.identify(name) != Match::Nobody;
         let is_certain = label.is_some_and(|label| is_named || label.system != System::Canvas)
             || directory.find(name.split('.').next().unwrap_or(name)) != Match::Nobody
-            || self.known.contains_key(name)
+            || self.index.contains(name)
             || self.class.assignment.exceptions.owners_of(name).is_some();
         if is_certain || !(node.is_folder() || is_archive(name)) {
             return Ok(None);
@@ -424,21 +446,29 @@ impl Finder<'_> {
         }
     }
 
+    /// Finds the student that a submission is named after. Beside `Quiz_bob`, Blackboard's `Quiz_li_ada` may not be from `ada`.
+    fn identify(&self, name: &str) -> Match {
+        let is_longer = |own: &String| self.titles.iter().any(|title| title != own && own.starts_with(title));
+        match Label::parse(name).and_then(|label| self.class.directory.split_title(&label)) {
+            Some((title, Match::Found(students))) if is_longer(&title) => Match::Ambiguous(students),
+            _ => self.class.directory.identify(name),
+        }
+    }
+
     fn add(&mut self, prefix: &str, name: &str, files: Vec<(String, Node)>) {
         let (class, path) = (self.class, format!("{prefix}{name}"));
         let top = name.split('/').next().unwrap_or(name);
-        let mut look_up = |key: &str| self.known.get(key).cloned().inspect(|_| self.used.extend([key.to_owned()]));
-        let mut metadata = [name, top].into_iter().find_map(&mut look_up).unwrap_or_default();
+        let mut metadata = Metadata { students: self.index.students(&[name, top]), ..Metadata::default() };
         if let Some(owners) = [&path, name, top].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key))
         {
             metadata.students = owners.into_iter().map(|id| vec![id]).collect();
         }
-        let named = students_of(class, &metadata).unwrap_or_else(|| class.directory.identify(top));
-        let listed = positions(&named).iter().filter_map(|at| look_up(&class.roster.students[*at].id)?.submitted).max();
+        let named = students_of(class, &metadata).unwrap_or_else(|| self.identify(top));
+        let ids: Vec<&str> = positions(&named).iter().map(|at| class.roster.students[*at].id.as_str()).collect();
         let in_name = || read_time(&Label::parse(top)?.time, class.assignment.due.as_ref());
         let in_worksheet = || positions(&named).iter().filter_map(|at| class.times.get(at).copied()).max();
-        let submitted = metadata.submitted.or(listed).or_else(in_name).or_else(in_worksheet);
-        let is_unknown = |keys: &&Vec<String>| keys.iter().all(|key| class.directory.find(key).one().is_none());
+        let submitted = self.index.time(&[name, top], &ids).or_else(in_name).or_else(in_worksheet);
+        let is_unknown = |keys: &&Vec<String>| class.directory.find_any(keys).is_none();
         let unknown = metadata.students.iter().filter(is_unknown).map(|keys| keys.join(" ")).collect();
         let is_assigned = !metadata.students.is_empty();
         self.download.pending.push(Pending {
