@@ -9,6 +9,7 @@ mod confirm;
 mod contact;
 mod log;
 mod recovery;
+mod restart;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -220,6 +221,8 @@ pub struct Consensus {
     /// The number of ticks left during which this member may start an election without waiting for the election
     /// timeout. See [`Self::campaign_early`].
     early_campaign_ticks: usize,
+    /// The number of ticks left of the former leader's extra time. See [`Self::extend_head_start`].
+    head_start_ticks: usize,
     applied: (u64, u64),
     // The proposals that this member made, with their terms, by log index. Keeping them avoids decoding their log
     // entries when they are committed.
@@ -245,8 +248,6 @@ pub struct Consensus {
 
 /// The maximum size of a Raft message, which limits how many entries are batched.
 pub const MAX_MESSAGE_BYTES: u64 = 1024 * 1024;
-/// For this many ticks after a restart, only the member that was the leader before the restart may start an election.
-const HEAD_START_TICKS: usize = 2;
 
 /// The first log index. A new swarm's initial state is stored as a snapshot at this index, so a new member always
 /// receives a snapshot first.
@@ -327,6 +328,7 @@ impl Consensus {
             timeout_of: None,
             timeout: 0,
             early_campaign_ticks,
+            head_start_ticks: 0,
             applied,
             proposed: BTreeMap::new(),
             snapshot_interval: spec.snapshot_interval.max(1),
@@ -397,36 +399,15 @@ impl Consensus {
 
     /// Advances time by one tick, which is one second on a real node.
     pub fn tick(&mut self) -> Result<(), ConsensusError> {
+        if self.waits_for_former_leader() {
+            return Ok(());
+        }
         self.raw.tick();
         self.count_silence();
         self.campaign_early()?;
         self.retry_lost_snapshots();
         self.resend_confirmation();
         self.advance()
-    }
-
-    /// Starts an election shortly after a restart instead of waiting for a full election timeout.
-    ///
-    /// This speeds up recovery after the whole cluster was shut down, when there is no leader. If there is a leader,
-    /// the election can't disrupt it, because the election starts with a pre-vote. Each member skips random ticks to
-    /// avoid split votes. The exception is a member whose last vote was for itself, because it was probably the leader.
-    /// That member starts earlier and tries on every tick, so a restarted swarm keeps its leader.
-    fn campaign_early(&mut self) -> Result<(), ConsensusError> {
-        if self.early_campaign_ticks == 0 {
-            return Ok(());
-        }
-        self.early_campaign_ticks = if self.leader().is_some() { 0 } else { self.early_campaign_ticks - 1 };
-        let waits = matches!(self.raw.raft.state, StateRole::Follower | StateRole::PreCandidate);
-        let was_leader = self.raw.raft.vote == self.raw.raft.id;
-        let has_waited = self.early_campaign_ticks + HEAD_START_TICKS < self.raw.raft.election_timeout();
-        if self.early_campaign_ticks > 0
-            && waits
-            && self.raw.raft.promotable()
-            && (was_leader || has_waited && self.ids.below(2) == 0)
-        {
-            self.raw.campaign().map_err(raft_error)?;
-        }
-        Ok(())
     }
 
     /// Handles a message from another member. A malformed message is rejected and changes nothing.

@@ -203,6 +203,21 @@ fn members_that_come_back_without_their_leader_elect_another_early() {
 }
 
 #[test]
+fn members_wait_for_their_former_leader_only_during_its_head_start() {
+    for (delay, keeps_leader) in [(35, true), (50, false)] {
+        let mut cluster = Cluster::single_member();
+        (2..=3).for_each(|id| cluster.add(id));
+        cluster.members.clear();
+        (2..=3).for_each(|id| cluster.restart(id));
+        cluster.members.values_mut().for_each(|member| member.extend_head_start(40));
+        cluster.ticks(delay);
+        cluster.restart(1);
+        cluster.ticks(2);
+        assert_eq!(cluster.leader().raft_id() == 1, keeps_leader, "after {delay} ticks");
+    }
+}
+
+#[test]
 fn a_restarted_member_does_not_disrupt_the_leader() {
     let mut cluster = Cluster::single_member();
     (2..=3).for_each(|id| cluster.add(id));

@@ -42,6 +42,9 @@ pub use keys::{KEY_BYTES, KEY_ROTATION, KEY_SUBSYSTEMS, first_network_keys};
 /// one-second ticks.
 pub const TICK: Duration = Duration::from_secs(1);
 
+/// How far apart the managers of a lab may start on a busy machine. Shorter ticks don't make them start any faster.
+const BOOT_SPREAD: Duration = Duration::from_secs(3);
+
 /// A manager's identity and settings.
 #[derive(Debug, Clone)]
 pub struct ManagerConfig {
@@ -234,6 +237,9 @@ impl Manager {
     /// Sets the length of a Raft tick, overriding [`TICK`]. All members of a group must use the same value.
     pub fn set_tick(&mut self, now: Timestamp, tick: Duration) {
         (self.tick, self.next_tick) = (tick, now.plus(tick));
+        if tick < TICK && !tick.is_zero() {
+            self.consensus.extend_head_start(BOOT_SPREAD.div_duration_f64(tick) as usize);
+        }
     }
 
     /// Returns the store, which reflects the log entries that this manager has applied.
