@@ -122,10 +122,12 @@ fn print_next_exercise(active: &ActiveLab, homework: &Homework, step: &Step) {
     let position =
         homework.exercises().iter().position(|exercise| exercise.lab.id == active.lab.id && exercise.step == step.id);
     match homework.exercises().get(position.map_or(0, |at| at + 1)) {
-        Some(next) => say!("\nAll visible checks pass. Run `swarmlab start {}` for the next exercise.", next.id),
+        Some(next) => {
+            say!("\nSolved: all visible checks pass. Run `swarmlab start {}` for the next exercise.", next.id)
+        }
         None => {
             say!(
-                "\nAll visible checks pass. That was the last exercise; run `swarmlab submit` to create the .zip \
+                "\nSolved: all visible checks pass. That was the last exercise; run `swarmlab submit` to create the .zip \
                  that you hand in."
             )
         }

@@ -177,7 +177,7 @@ fn newer_work_is_handed_in_and_no_work_is_lost() {
     student.sh("manager1", &GREEN.replace("green", "red"));
     assert!(student.submit(&[]).contains("Replay: not solved"));
     student.sh("manager1", GREEN);
-    student.ok(&["check"]);
+    assert!(student.ok(&["check"]).contains("Solved"));
     student.ok(&["start", "more"]);
     student.sh("manager1", "echo one > /tmp/a");
     student.submit(&["--no-replay"]);
