@@ -484,6 +484,21 @@ fn a_blank_sheet_never_hides_other_work() {
         assert!(printed.contains("answers in `answers.pdf` can't be read"), "{printed}");
         assert_eq!(teacher.column("grades/grades.csv", 0, 3), "ada=5 bob= cy= dee=5 eli=0 123456=", "{setting}");
     }
+
+    let command = "manager1$ docker node ls";
+    for (user, file, content) in [
+        ("ada", "_sheet.md", blank.into()),
+        ("ada", ".txt", format!("Name: Ada Quill (ada)\nSubmission Field:\n<p>{command}</p>").into()),
+        ("bob", "_hw.zip", zip(&[("sheet.md", blank.into()), ("README.md", command.into())])),
+        ("cy", "_sheet.md", sheet("cy, dee", "green")),
+        ("dee", "_draft.md", wrong()),
+        ("dee", "_sheet.md", format!("Student: cy, dee\n{blank}").into()),
+    ] {
+        teacher.write(&format!("more/Homework_{user}_attempt_2026-10-04-10-00-00{file}"), content);
+    }
+    teacher.configure("");
+    teacher.run("grade more --trusted", 0);
+    assert!(teacher.column("grades/grades.csv", 0, 3).starts_with("ada= bob= cy=5 dee=5 "));
 }
 
 #[test]
@@ -493,7 +508,7 @@ fn partners_get_their_mark_however_they_are_listed() {
     let plural = String::from_utf8(sheet("ada, bob", "green")).unwrap().replace("Student", "Students");
     teacher.write("in/ada.md", &plural);
     teacher.write("in/cy.md", sheet("Reed, Cy; Moss, Dee", "green"));
-    let same = zip(&[("sheet.md", sheet("eli\n- Student 2: Fay Lund", "green"))]);
+    let same = zip(&[("sheet.md", sheet("eli\n\n- Student 2: Fay Lund", "green"))]);
     teacher.write("in/eli.zip", &same);
     teacher.write("in/123456.zip", &same);
     teacher.write("submitted.csv", "eli,2026-10-05 09:00\n123456,2026-10-06 09:00\n");
@@ -506,6 +521,8 @@ fn partners_get_their_mark_however_they_are_listed() {
     let printed = teacher.run("grade canvas --trusted", 1);
     assert!(printed.contains("`team1` seems to be a group") && printed.contains("has no maximum"), "{printed}");
     assert_eq!(teacher.column("grades/canvas.csv", 2, 4), "ada=5");
+    teacher.write("nickname/ngrobert_52_802_sheet.md", right());
+    teacher.run("grade nickname --trusted", 0);
     teacher.write("assignment.toml", format!("groups = [[\"ada\", \"bob\"]]\n{ASSIGNMENT}"));
     teacher.run("grade canvas --trusted", 0);
     assert_eq!(teacher.column("grades/canvas.csv", 2, 4), "ada=5 bob=5");
@@ -554,6 +571,9 @@ fn work_from_outside_the_roster_is_not_credited_to_a_similar_student() {
     assert!(teacher.column("grades/grades.csv", 0, 3).starts_with("ada=0 bob=5 cy=0 "));
     teacher.write("list.csv", "name,email\nAda Quill,other@example.edu\n");
     assert!(teacher.run("grade in --trusted --roster list.csv", 1).contains("but ada@example.edu in the roster"));
+    teacher.write("in/submission_1/sheet.md", sheet("cy", "green"));
+    teacher.run("grade in --trusted", 1);
+    assert!(teacher.read("grades/account.txt").contains("submission_1: graded (cy)\n"));
 }
 
 #[test]
@@ -570,4 +590,7 @@ fn moodles_participant_numbers_belong_to_one_assignment() {
     assert!(table.contains("Ada Quill,,5,5,10,10"), "{table}");
     assert!(teacher.run("grade 2 --roster 1.csv --trusted", 0).contains("pass this assignment's worksheet"));
     assert!(!teacher.home.join("grades/moodle.csv").exists());
+    teacher.write("roster.csv", CLASS);
+    teacher.write("2.csv", teacher.read("2.csv").replace("Ada Quill", ""));
+    assert!(teacher.run("grade 2 --roster 2.csv --trusted", 0).contains("with anonymous submissions"));
 }

@@ -56,6 +56,10 @@ impl<'a> Export<'a> {
     /// Fails if the gradebook has no place for the grades. The message says what to do.
     pub fn grades(&self) -> Result<Option<GradeFile>, String> {
         match self.book.system() {
+            Some(System::Moodle) if self.rows.iter().all(|(_, grade)| grade.is_none()) => Err(
+                "none of its students is in the roster; with anonymous submissions, save the worksheet as the roster"
+                    .into(),
+            ),
             Some(System::Moodle) => self.moodle().map(Some),
             Some(System::Canvas) => self.canvas().map(Some),
             Some(System::Blackboard) => self.blackboard().map(Some),

@@ -166,7 +166,19 @@ impl Intake {
             let is_guess =
                 !upload.is_assigned && !is_exact && Label::parse(top).is_none() && upload.named.one().is_some();
             let mut owners = Owners::find(directory, name, (upload.named, is_guess), parsed.claim.as_deref(), size);
-            if let Some(other) = upload.unknown.first().filter(|_| !owners.authors.is_empty()) {
+            // The sheet's id settles a name that the course system lists with another email address.
+            let is_settled = |other: &String| {
+                let has_id = |at: usize| {
+                    parsed
+                        .claim
+                        .as_ref()
+                        .is_some_and(|claim| directory.roster().students[at].id.eq_ignore_ascii_case(claim))
+                };
+                directory.search(other).one().is_some_and(|at| owners.authors.contains(&at) && has_id(at))
+            };
+            if let Some(other) =
+                upload.unknown.iter().find(|other| !is_settled(other)).filter(|_| !owners.authors.is_empty())
+            {
                 owners.problem = Some(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
             }
             if !upload.is_assigned {
@@ -186,8 +198,8 @@ impl Intake {
             }
             files.push(record);
         }
-        drop_blank(&mut attempts, &mut files);
         drop_unconfirmed(&mut attempts, &mut files);
+        drop_blank(&mut attempts, &mut files);
         merge_copies(&mut attempts);
         let students = &directory.roster().students;
         let ranks: BTreeMap<&str, usize> =
@@ -312,7 +324,7 @@ fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileR
     for (submission, origin) in attempts.iter() {
         let id = &submission.student.id;
         if origin.is_own {
-            has_own.extend(submission.sheet.as_ref().map(|_| id.clone()));
+            has_own.extend(submission.sheet.as_ref().filter(|sheet| !sheet.is_blank()).map(|_| id.clone()));
         }
         names.extend(origin.named_by.clone().map(|author| (author, id.clone())));
     }

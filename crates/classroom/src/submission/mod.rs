@@ -8,4 +8,4 @@ mod parse;
 pub use intake::{FileRecord, FileStatus, Intake, Origin, Upload, collect};
 #[allow(deprecated)]
 pub use parse::Parcel;
-pub use parse::{Content, Entry, RawSubmission, Submission, is_sheet};
+pub use parse::{Content, Entry, RawSubmission, Submission, has_docker_command, is_sheet};

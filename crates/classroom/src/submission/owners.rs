@@ -100,10 +100,10 @@ impl Owners {
     pub fn check_for_unknown_group(&mut self, directory: &Directory, file: &str) {
         let label = Label::parse(file).filter(|label| label.system == System::Canvas && !label.owner.is_empty());
         let (Some(Label { owner, .. }), &[author], []) = (label, &self.authors[..], &self.partners[..]) else { return };
-        let name = &directory.roster().students[author].name;
+        let (name, lower) = (&directory.roster().students[author].name, owner.to_lowercase());
         // Canvas drops or replaces the letters of a name that aren't ASCII, so such a name can't be compared.
         let may_be_name = directory.find(&owner) != Match::Nobody
-            || words(name).iter().any(|word| word.len() > 2 && owner.to_lowercase().contains(word))
+            || words(name).iter().any(|word| word.len() > 1 && (lower.starts_with(word) || lower.ends_with(word)))
             || ((name.is_empty() || !name.is_ascii()) && !owner.contains(|c: char| c.is_ascii_digit()));
         if !may_be_name && !self.by_claim && directory.teammates(author).len() == 1 {
             self.problem.get_or_insert(format!(

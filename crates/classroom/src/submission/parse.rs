@@ -131,7 +131,8 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
     let is_work = sheet.as_ref().is_some_and(|sheet| !sheet.is_blank()) || claim.is_some() || is_damaged;
     // A blank sheet earns a zero only if nothing suggests that the answers are elsewhere.
     if sheet.as_ref().is_some_and(|sheet| sheet.is_blank() && !sheet.answers.is_empty()) {
-        if let Some((path, _)) = files.iter().find(|(path, content)| !is_sheet(path, content) && !is_boilerplate(path))
+        if let Some((path, _)) =
+            files.iter().find(|(path, content)| !is_sheet(path, content) && may_hold_answers(path, content))
         {
             let found =
                 format!("the sheet has no commands, and answers in `{}` can't be read", crate::files::shown(path));
@@ -216,10 +217,16 @@ fn is_markdown(path: &str) -> bool {
     (path.ends_with(".md") || path.ends_with(".markdown")) && !path.contains("__macosx")
 }
 
-/// Returns whether a file comes from the handout, Git or the operating system, rather than from the student.
-fn is_boilerplate(path: &str) -> bool {
-    path.split('/')
-        .any(|part| part.starts_with('.') || ["README.md", "assignment.toml", "exercises", "__MACOSX"].contains(&part))
+/// Returns `false` for the files of the handout, Git and the operating system, and for a README without commands.
+fn may_hold_answers(path: &str, content: &[u8]) -> bool {
+    let is_boilerplate =
+        |part: &str| part.starts_with('.') || ["assignment.toml", "exercises", "__MACOSX"].contains(&part);
+    !path.split('/').any(is_boilerplate) && (!path.ends_with("README.md") || has_docker_command(content))
+}
+
+/// Returns whether free text, such as a course system's comment field, seems to contain a Docker command.
+pub fn has_docker_command(content: &[u8]) -> bool {
+    text::decode("", content).is_ok_and(|text| text.contains("docker "))
 }
 
 /// Returns the path of the file that is most likely the answer sheet. Candidates are ranked by having commands, then by having

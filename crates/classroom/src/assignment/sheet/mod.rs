@@ -181,7 +181,12 @@ impl Sheet {
             let (key, value) = head_key(line)?;
             key.strip_prefix("student")?.chars().all(|c| c.is_ascii_digit() || "(s) ".contains(c)).then_some(value)
         };
-        let students = head.clone().map(student).skip_while(Option::is_none).map_while(|value| value);
+        let students = head
+            .clone()
+            .filter(|line| !line.trim().is_empty())
+            .map(student)
+            .skip_while(Option::is_none)
+            .map_while(|value| value);
         self.student = plain(&students.filter_map(plain).collect::<Vec<_>>().join("; "));
         for line in head {
             let Some((key, value)) = head_key(line) else { continue };

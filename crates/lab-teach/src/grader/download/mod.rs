@@ -8,7 +8,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
 use classroom::course::{Label, Match, System, read_time};
-use classroom::submission::{Content, Entry, FileRecord, FileStatus, RawSubmission, Upload, is_sheet};
+use classroom::submission::{
+    Content, Entry, FileRecord, FileStatus, RawSubmission, Upload, has_docker_command, is_sheet,
+};
 use classroom::{decode_name, limits, sheet};
 use jiff::Timestamp;
 use lab_runner::assignment::Class;
@@ -403,16 +405,19 @@ impl Finder<'_> {
     fn add_labelled(&mut self, prefix: &str, group: &[(&String, Label, &Node)]) {
         let mut files = Vec::new();
         for (name, label, node) in group {
+            // A receipt includes what the student typed into the submission's text field.
+            let has_commands =
+                || matches!(node.read(limits::TEXT_BYTES), Entry::File(bytes) if has_docker_command(&bytes));
             if node.is_folder() {
                 files.extend(members(name, node));
-            } else if label.file.is_empty() && group.len() > 1 && !carries_answers(name, node) {
+            } else if label.file.is_empty() && group.len() > 1 && !carries_answers(name, node) && !has_commands() {
                 self.download
                     .ignored
                     .push(FileRecord::ignored(&format!("{prefix}{name}"), "it is the course system's receipt"));
             } else {
                 files.push((
                     (*name).clone(),
-                    if label.file.is_empty() { "sheet.txt" } else { &label.file }.to_owned(),
+                    if label.file.is_empty() { "submission-text.txt" } else { &label.file }.to_owned(),
                     (*node).clone(),
                 ));
             }
