@@ -321,3 +321,13 @@ fn a_container_finds_what_public_images_expect() {
         assert_eq!(allowed, "NoNewPrivs:\t0\nSeccomp:\t2");
     }
 }
+
+#[test]
+fn replicas_that_start_together_see_the_whole_new_volume() {
+    let c = Cluster::one(1, 0);
+    let fill = "RUN mkdir /data && cd /data && seq 1500 | xargs touch";
+    c.user.sh("manager1", &format!("echo 'FROM {TOOLS}\n{fill}' | docker build -t own -"));
+    c.ok("manager1 service create -d --name many --replicas 5 --mount src=new,dst=/data own sh -c 'ls /data | wc -l; sleep 1000'");
+    let counts = c.until("manager1 service logs --raw many", |out| out.lines().count() == 5);
+    assert_eq!(counts, ["1500"; 5].join("\n"));
+}

@@ -300,12 +300,17 @@ fn check_mapped(what: &str, id: u32, map: &str) -> Result<()> {
     ))
 }
 
-/// Populates empty volumes from the image, as Docker does when a volume is first used.
-pub(crate) fn fill_volumes(plan: &Plan, root: &Root) -> Result<()> {
+/// Populates empty volumes from the image, as Docker does when a volume is first used. `dir` is the container's directory.
+pub(crate) fn fill_volumes(plan: &Plan, root: &Root, dir: &Path) -> Result<()> {
     for m in &plan.mounts {
         let MountSource::Volume { path, no_copy: false } = &m.source else {
             continue;
         };
+        // Another replica must not start on a half-filled volume. The lock isn't on the volume itself, because a
+        // container's program may lock that.
+        let what = || format!("failed to lock the volume at {}", m.target);
+        let lock = File::open(dir.join("..")).context(what)?;
+        lock.lock().context(what)?;
         let empty =
             fs::read_dir(path).context(|| format!("failed to read volume {}", path.display()))?.next().is_none();
         if !empty {

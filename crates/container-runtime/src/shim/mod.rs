@@ -101,7 +101,7 @@ fn create(dir: &Path) -> Result<Created> {
         let root = rootfs::Root::open(&rootfs)?;
         let user = rootfs::resolve_user(&root, &plan.user, &plan.groups, plan.privilege)?;
         root.mkdir_all(&plan.cwd, 0o755)?;
-        rootfs::fill_volumes(&plan, &root)?;
+        rootfs::fill_volumes(&plan, &root, dir)?;
         Program::for_init(&plan, user)
     };
     let mut init = Process::default();
