@@ -263,6 +263,19 @@ fn a_private_image_needs_the_nodes_or_the_users_credentials() {
 }
 
 #[test]
+fn an_image_with_repeated_empty_layers_is_saved_loaded_and_run() {
+    let hub = Hub::start();
+    hub.publish("library/gaps:latest", "amd64", &[&[0; 1024], &layer(&program(WAIT)), &[], &[0; 1024]]);
+    let m = Machine::one(&hub);
+    for line in
+        ["image pull gaps", "image save -o gaps.tar gaps", "image prune --all", "image load gaps.tar", "cluster up c"]
+    {
+        m.says(line, 0, "");
+    }
+    m.c.ok("manager1 run -d gaps");
+}
+
+#[test]
 fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
     let hub = Hub::start();
     for (name, size) in [("a", 400_000), ("b", 400_000), ("c", 400_000), ("d", 700_000), ("huge", 1_100_000)] {
@@ -277,6 +290,7 @@ fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
     for name in ["huge", "d"] {
         m.says(&format!("image pull {name}"), 2, "limited to 1 MB: remove images with `swarmlab image rm`, or raise");
         assert_eq!(m.copies_of(name), 0);
+        assert_eq!(m.names(), ["a:latest", "c:latest"], "evicting c wouldn't have made room");
     }
     m.says("image rm a nosuch", 2, "nosuch:latest isn't in the image cache");
     m.says("image rm a", 0, "Labs still use another 400kB");

@@ -76,7 +76,17 @@ impl Cache {
     }
 
     fn size(&self) -> u64 {
-        self.all_layers().iter().flat_map(|layers| layers.list()).map(|layer| layer.size).sum()
+        self.size_of(|_| true)
+    }
+
+    /// Returns the size of the layers whose diff IDs pass a test, in bytes.
+    fn size_of(&self, counts: impl Fn(&String) -> bool) -> u64 {
+        self.all_layers()
+            .iter()
+            .flat_map(|layers| layers.list())
+            .filter(|layer| counts(&layer.diff_id))
+            .map(|layer| layer.size)
+            .sum()
     }
 
     /// Evicts the least recently used images until the layers fit within `limit` bytes. The caller must hold the locks of
@@ -86,8 +96,16 @@ impl Cache {
         while self.size() > limit {
             let linked = self.linked_layers();
             let evicted = self.edit(|index| {
-                let unused = index.images.iter().filter(|(_, entry)| !entry.loaded && !is_linked(entry, &linked));
-                let oldest = unused.min_by_key(|(_, entry)| entry.last_used).map(|(key, _)| key.clone());
+                let (unused, kept): (Vec<_>, Vec<_>) =
+                    index.images.iter().partition(|(_, entry)| !entry.loaded && !is_linked(entry, &linked));
+                // Evict nothing if evicting everything wouldn't be enough.
+                let is_in = |images: &[(&String, &Entry)], diff_id: &String| {
+                    images.iter().any(|(_, entry)| entry.layers.contains(diff_id))
+                };
+                if self.size_of(|diff_id| is_in(&kept, diff_id) || !is_in(&unused, diff_id)) > limit {
+                    return Ok(false);
+                }
+                let oldest = unused.into_iter().min_by_key(|(_, entry)| entry.last_used).map(|(key, _)| key.clone());
                 Ok(oldest.map(|key| index.remove_image(&key)).is_some())
             })?;
             if !evicted {

@@ -324,14 +324,18 @@ impl Puller {
             let dir = self.cache.dir.display();
             failure.error.message =
                 format!("{why}. Free some space for {dir}, for example with `swarmlab image prune --all`");
+        } else if why.starts_with("unauthorized") {
+            failure.error.message =
+                format!("{why}. To pull {name}, check your user name and password with `docker login`");
         } else if failure.is_unavailable {
+            let when = if why.contains("toomanyrequests") { "the rate limit has expired" } else { "you are online" };
             let pull = if self.access.is_some() {
                 format!("run `swarmlab image pull {name}` outside the lab")
             } else {
                 "try again".into()
             };
             failure.error.message = format!(
-                "{name} can't be downloaded: {why}. When you are online, {pull}. If you are offline, get the image as a file \
+                "{name} can't be downloaded: {why}. When {when}, {pull}. If you are offline, get the image as a file \
                  and run `swarmlab image load FILE`"
             );
         }

@@ -322,9 +322,12 @@ fn query<'p>(pairs: impl Iterator<Item = (&'p str, &'p str)>) -> String {
 
 /// Converts an error response into an `Error` with the registry's code and message.
 async fn response_error(request: &Request, response: Response<Incoming>) -> Error {
-    #[derive(Deserialize)]
+    #[derive(Default, Deserialize)]
+    #[serde(default)]
     struct ErrorResponse {
         errors: Vec<ErrorEntry>,
+        /// The reason from Docker Hub's token server.
+        details: Option<String>,
     }
     #[derive(Deserialize)]
     struct ErrorEntry {
@@ -339,15 +342,17 @@ async fn response_error(request: &Request, response: Response<Incoming>) -> Erro
     let is_denied =
         response.headers().get_all(WWW_AUTHENTICATE).iter().any(|value| value.to_str().is_ok_and(lacks_scope));
     let body = read_body(request, response.into_body(), MAX_SMALL_RESPONSE_SIZE).await.unwrap_or_default();
-    let body = serde_json::from_slice::<ErrorResponse>(&body).ok().and_then(|body| body.errors.into_iter().next());
+    let ErrorResponse { errors, details } = serde_json::from_slice(&body).unwrap_or_default();
     let ErrorEntry { mut code, mut message } =
-        body.unwrap_or(ErrorEntry { code: String::new(), message: String::new() });
+        errors.into_iter().next().unwrap_or(ErrorEntry { code: String::new(), message: String::new() });
     if is_denied {
         (code, message) = ("DENIED".into(), "requested access to the resource is denied".into());
     } else if code.is_empty() && message.is_empty() {
         // A response to `HEAD` has no body, and a gateway's isn't JSON.
         match status {
-            401 => (code, message) = ("UNAUTHORIZED".into(), "authentication required".into()),
+            401 => {
+                (code, message) = ("UNAUTHORIZED".into(), details.unwrap_or_else(|| "authentication required".into()))
+            }
             429 => (code, message) = ("TOOMANYREQUESTS".into(), "too many requests".into()),
             _ => {}
         }

@@ -125,7 +125,7 @@ fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String;
         (None, Some(blob)) if is_cdn => (200, String::new(), blob.clone()),
         (None, _) if path == "/token" => (200, String::new(), br#"{"token": "anyone"}"#.to_vec()),
         (Some(ANN), _) if path == "/token" => (200, String::new(), br#"{"token": "ann"}"#.to_vec()),
-        (_, _) if path == "/token" => (401, String::new(), error("UNAUTHORIZED", "incorrect username or password")),
+        (_, _) if path == "/token" => (401, String::new(), br#"{"details": "incorrect username or password"}"#.into()),
         (None, _) => (401, format!("{challenge}\r\n"), Vec::new()),
         (Some(token), _) if !is_public && token != "Bearer ann" => {
             (401, format!("{challenge},error=\"insufficient_scope\"\r\n"), Vec::new())

@@ -9,7 +9,7 @@
 //! ```
 
 use std::collections::BTreeSet;
-use std::io::Read;
+use std::io::{BufRead, BufReader, Read};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -83,7 +83,11 @@ impl ImageImport {
         let _ = std::fs::remove_dir_all(&files);
         std::fs::create_dir(&files).context(|| format!("failed to create {}", files.display()))?;
         let recorder = Recorder::create(&framing).context(|| format!("failed to write {}", framing.display()))?;
-        let mut plain = Hashing::new(decompress(archive)?, self.limits.layer_bytes);
+        // Some builders write an empty layer as zero bytes.
+        let mut archive = BufReader::new(archive);
+        let is_empty = archive.fill_buf().context(|| "failed to read the archive".into())?.is_empty();
+        let plain = if is_empty { Box::new(archive) } else { decompress(archive)? };
+        let mut plain = Hashing::new(plain, self.limits.layer_bytes);
         let size = layer::unpack(&mut plain, &files, &recorder, self.privilege, &self.limits)?;
         recorder.finish().context(|| format!("failed to write {}", framing.display()))?;
         let diff_id = plain.digest();

@@ -204,7 +204,10 @@ impl<'a> Unpacker<'a> {
                     }
                     _ => std::io::copy(e, &mut file),
                 };
-                let n = n.map_err(bad)?;
+                let n = match n {
+                    Err(error) if error.raw_os_error().is_some() => Err(error).context(what),
+                    n => n.map_err(bad),
+                }?;
                 if n != size {
                     return Err(Error::invalid(format!("invalid layer: the archive ends in the middle of {path}")));
                 }
@@ -304,7 +307,12 @@ impl<'a> Unpacker<'a> {
                 Some(Gid::from_raw(gid)),
                 AtFlags::AT_SYMLINK_NOFOLLOW,
             )
-            .context(what)?;
+            .or_else(|errno| match errno {
+                Errno::EINVAL => Err(Error::invalid(format!(
+                    "{path} belongs to {uid}:{gid}, but a lab has only the IDs up to 65535; change the file's owner"
+                ))),
+                _ => Err(errno).context(what),
+            })?;
         }
         let link = h.entry_type() == tar::EntryType::Symlink;
         if !link {
@@ -356,7 +364,9 @@ fn open(dir: &OwnedFd, path: &str, flags: OFlag) -> nix::Result<OwnedFd> {
 
 /// Normalizes a path by removing `.` and repeated slashes. Rejects `..`, invalid UTF-8 and overly long paths.
 fn clean(raw: &[u8]) -> Result<String> {
-    let text = std::str::from_utf8(raw).map_err(|_| Error::invalid("invalid layer: a path is not UTF-8"))?;
+    let text = std::str::from_utf8(raw).map_err(|_| {
+        Error::invalid(format!("the path {:?} is not UTF-8; rename the file", String::from_utf8_lossy(raw)))
+    })?;
     let parts: Vec<&str> = text.split('/').filter(|p| !p.is_empty() && *p != ".").collect();
     if parts.contains(&"..") || text.contains('\0') {
         return Err(Error::invalid(format!("invalid layer: unsafe path {text:?}")));
