@@ -106,7 +106,9 @@ fn guard(dir: &Path) -> ExitCode {
     }
     let released = disk_dir.as_deref().map_or(Ok(()), disks::release);
     let code = exit_code(released.and(state::clean_up(dir)));
-    drop((disk_lock, lock));
+    drop(disk_lock);
+    // A shutdown waits for this lock, so the kernel must release it only when this process exits.
+    std::mem::forget(lock);
     code
 }
 

@@ -62,7 +62,9 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
         }
     }
     let cleanup = state::clean_up(dir);
-    drop((runner, lock));
+    drop(runner);
+    // As in the guard, the lock lasts until this process exits.
+    std::mem::forget(lock);
     match cleanup {
         Ok(()) => std::process::ExitCode::SUCCESS,
         Err(error) => {
