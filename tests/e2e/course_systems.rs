@@ -529,6 +529,29 @@ fn partners_get_their_mark_however_they_are_listed() {
 }
 
 #[test]
+fn a_partner_gets_no_silent_zero() {
+    let teacher = Teacher::new("");
+    teacher.write("roster.csv", CLASS);
+    teacher.write("in/ada.md", [sheet("ada, bob", "green"), vec![0; 64]].concat());
+    teacher.run("grade in --trusted", 0);
+    assert!(teacher.column("grades/grades.csv", 0, 3).starts_with("ada= bob= cy=0 "));
+
+    teacher.write("roster.csv", "Student,ID,SIS Login ID,Section\n김하늘,51,sky,A\nBob Ng,52,bob,A\n");
+    teacher.write("canvas/whales_51_801_sheet.md", right());
+    assert!(teacher.run("grade canvas --trusted", 0).contains("if `whales` is a group"));
+}
+
+#[test]
+fn the_teachers_introduction_names_no_students() {
+    let (teacher, introduction) = (Teacher::new(""), "Students: work alone, please.");
+    teacher.write("assignment.toml", format!("text = \"{introduction}\"\n{ASSIGNMENT}"));
+    teacher.write("roster.csv", CLASS);
+    teacher.write("in/ada.md", sheet(&format!("ada\n\n{introduction}"), "green"));
+    teacher.run("grade in --trusted", 0);
+    assert!(teacher.read("grades/account.txt").contains("ada.md: graded (ada)\n"));
+}
+
+#[test]
 fn the_teachers_times_take_precedence_and_typing_errors_are_reported() {
     let teacher = Teacher::new("");
     teacher.write("roster.csv", CLASS);
@@ -546,8 +569,14 @@ fn the_teachers_times_take_precedence_and_typing_errors_are_reported() {
     assert!(printed.contains("lists `dee`, which matches no") && !printed.contains("lists `cy`"), "{printed}");
     assert!(printed.contains("gives `eli` more than the maximum"), "{printed}");
 
-    teacher.write("submitted.csv", format!("{times}ada,2026-10-07 09:00\n"));
-    assert!(teacher.run("grade in --trusted", 2).contains("submitted.csv:5: `ada` is listed twice"));
+    teacher.write("renamed/Homework_x9_attempt_2026-10-06-10-00-00_sheet.md", sheet("ada", "green"));
+    teacher.run("grade renamed --trusted", 0);
+    assert!(teacher.column("grades/grades.csv", 0, 3).starts_with("ada=5 "));
+
+    for name in ["ada", "Ada Quill"] {
+        teacher.write("submitted.csv", format!("{times}{name},2026-10-07 09:00\n"));
+        assert!(teacher.run("grade in --trusted", 2).contains("submitted.csv:5: `ada` is listed twice"));
+    }
     for (line, cause) in [("ada = 2026-07-10", "isn't before"), ("ada.quill = 2026-10-07", "put quotes around")] {
         teacher.configure(&format!("[extensions]\n{line}\n"));
         assert!(teacher.run("class students", 2).contains(cause), "{line}");

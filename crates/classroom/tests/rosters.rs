@@ -64,15 +64,18 @@ fn legacy_encodings_and_translated_headers_are_recognized() {
 }
 
 #[test]
-fn titles_empty_columns_and_repeated_headers_are_skipped() {
+fn titles_totals_empty_columns_and_repeated_headers_are_skipped() {
     for text in [
         "Operating Systems, autumn 2026\n\n;ID;;Name\n;7;;Ada Quill\n",
         "Name:,CS 101\n,,\nStudent ID (campus),Name,,\n7,Ada Quill,,\nStudent ID (campus),Name,,\n",
         "ID,Name\n7,\"Ada\nQuill\"\n",
+        "ID,Name\n7,Ada Quill\nTotal:,1\n",
+        "번호,학번,이름\n1,7,Ada Quill\n합계,1명,\n",
         "ID\tName\r\n7\u{a0}\tAda Quill\r\n",
     ] {
         assert_eq!(read(text.as_bytes()), "7=Ada Quill", "{text}");
     }
+    assert_eq!(read(b"ID,Name\ntotal,Tom Talbot\n"), "total=Tom Talbot");
     assert!(read(b"ID,Name,ID\n1,Ada,7\n").starts_with("columns 1 and 3 could both be the id"));
     assert!(read(b"\xd0\xcf\x11\xe0 and so on").contains("old .xls format"));
 }

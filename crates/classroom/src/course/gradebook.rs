@@ -78,7 +78,9 @@ impl Gradebook {
         })?;
         book.header.clone_from(&header.cells);
         let mut lines = BTreeMap::new();
-        for row in rows.iter().filter(|row| row.cells != header.cells && !row.cells[0].starts_with("```")) {
+        for row in
+            rows.iter().filter(|row| row.cells != header.cells && !row.cells[0].starts_with("```") && !is_total(row))
+        {
             if book.students.len() == limits::STUDENTS {
                 let found = format!("more than {} students", limits::STUDENTS);
                 return Err(Diagnostic::new(file, row.line, found, "a smaller roster; split the class into groups"));
@@ -174,6 +176,15 @@ impl Gradebook {
     pub fn roster(&self) -> Roster {
         Roster { students: self.students.iter().map(|row| row.student.clone()).collect() }
     }
+}
+
+/// Returns whether a row sums up the others: it starts with a word such as "Total", and the rest is numbers.
+fn is_total(row: &Row) -> bool {
+    const LABELS: [&str; 12] =
+        ["total", "totale", "average", "summe", "gesamt", "итого", "합계", "총계", "총원", "평균", "合計", "合计"];
+    let mut cells = row.cells.iter().filter(|cell| !cell.is_empty());
+    cells.next().is_some_and(|cell| LABELS.contains(&cell.trim_end_matches(':').to_lowercase().as_str()))
+        && cells.all(|cell| cell.starts_with(|c: char| c.is_ascii_digit()))
 }
 
 /// Returns `false` for the ways of saying that a student has no group, including the name of Moodle's default group.

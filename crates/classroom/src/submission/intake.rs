@@ -28,12 +28,14 @@ pub struct Upload {
     pub is_assigned: bool,
     /// The students in the metadata who aren't in the roster.
     pub unknown: Vec<String>,
+    /// When the course system received it. A time that the teacher lists takes precedence.
+    pub received: Option<Timestamp>,
 }
 
 impl Upload {
     /// Creates an upload.
     pub fn new(raw: RawSubmission, path: String, named: Match) -> Self {
-        Self { raw, path, named, is_assigned: false, unknown: Vec::new() }
+        Self { raw, path, named, is_assigned: false, unknown: Vec::new(), received: None }
     }
 }
 
@@ -181,12 +183,12 @@ impl Intake {
             {
                 owners.problem = Some(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
             }
+            owners.remark = owners.remark.or(parsed.other_sheet.clone());
             if !upload.is_assigned {
                 owners.check_for_unknown_group(directory, top);
             }
             let listed = owners.authors.iter().filter_map(|at| times.get(at).copied()).max();
-            parsed.submission.submitted = parsed.submission.submitted.or(listed);
-            owners.remark = owners.remark.or(parsed.other_sheet.clone());
+            parsed.submission.submitted = parsed.submission.submitted.or(listed).or(upload.received);
             let mut record = FileRecord::ignored(&upload.path, "it contains no answers, and its name is no student's");
             if keep_strays
                 || parsed.is_work

@@ -101,15 +101,17 @@ impl Owners {
         let label = Label::parse(file).filter(|label| label.system == System::Canvas && !label.owner.is_empty());
         let (Some(Label { owner, .. }), &[author], []) = (label, &self.authors[..], &self.partners[..]) else { return };
         let (name, lower) = (&directory.roster().students[author].name, owner.to_lowercase());
+        let is_name = directory.find(&owner) != Match::Nobody
+            || words(name).iter().any(|word| word.len() > 1 && (lower.starts_with(word) || lower.ends_with(word)));
+        if is_name || self.by_claim || directory.teammates(author).len() > 1 {
+            return;
+        }
+        let advice = "list its members under `groups` or [owners]";
         // Canvas drops or replaces the letters of a name that aren't ASCII, so such a name can't be compared.
-        let may_be_name = directory.find(&owner) != Match::Nobody
-            || words(name).iter().any(|word| word.len() > 1 && (lower.starts_with(word) || lower.ends_with(word)))
-            || ((name.is_empty() || !name.is_ascii()) && !owner.contains(|c: char| c.is_ascii_digit()));
-        if !may_be_name && !self.by_claim && directory.teammates(author).len() == 1 {
-            self.problem.get_or_insert(format!(
-                "`{}` seems to be a group; list its members under `groups` or [owners]",
-                shown(&owner)
-            ));
+        if (name.is_empty() || !name.is_ascii()) && !owner.contains(|c: char| c.is_ascii_digit()) {
+            self.remark.get_or_insert(format!("if `{}` is a group, {advice}", shown(&owner)));
+        } else {
+            self.problem.get_or_insert(format!("`{}` seems to be a group; {advice}", shown(&owner)));
         }
     }
 }

@@ -8,6 +8,9 @@ use crate::assignment::sheet::{self, Sheet};
 use crate::assignment::{Assignment, Edition};
 use crate::{Files, Student, digest, limits, text};
 
+/// How much of an undecodable sheet is searched for its header.
+const HEADER_BYTES: usize = 4096;
+
 /// One unprocessed entry in the submissions folder: a folder, an archive or a single sheet.
 #[derive(Debug, Clone)]
 pub struct RawSubmission {
@@ -123,7 +126,12 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
                         .keep(|path| path != file_name && path != "assignment.toml" && !path.starts_with("exercises/"));
                     sheet = Some(read);
                 }
-                Err(error) => notes.push(error),
+                Err(error) => {
+                    notes.push(error);
+                    // The ids are usually still legible. Without them, a partner would get a zero.
+                    let start = files.get(&path).unwrap_or_default().chunks(HEADER_BYTES).next().unwrap_or_default();
+                    sheet.insert(Sheet::default()).read_head(&String::from_utf8_lossy(start), assignment);
+                }
             }
         }
     }

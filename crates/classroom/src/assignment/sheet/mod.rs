@@ -77,13 +77,13 @@ impl Sheet {
         let text = text.as_str();
         if let Err(newer) = check_format(path, text) {
             let mut sheet = Self::default();
-            sheet.read_head(text);
+            sheet.read_head(text, assignment);
             return (sheet, vec![newer]);
         }
         let (answers, answer_notes) = Self::read_answers(path, text, edition);
         found.extend(answer_notes);
         let mut sheet = Self::default();
-        sheet.read_head(text);
+        sheet.read_head(text, assignment);
         let mut report = |line, what: String, expected: &str| found.push(Diagnostic::new(path, line, what, expected));
         if let Some(other) = sheet.assignment.as_ref().filter(|id| **id != assignment.id) {
             let what = format!("this sheet is for a different assignment, `{}`", cut(other, 60));
@@ -170,7 +170,7 @@ impl Sheet {
     }
 
     /// Parses the header above the first exercise. Lines such as `- Student: ada` may have Markdown formatting.
-    fn read_head(&mut self, text: &str) {
+    pub(crate) fn read_head(&mut self, text: &str, assignment: &Assignment) {
         let head = text.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
         let plain = |value: &str| {
             Some(value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned())
@@ -181,9 +181,11 @@ impl Sheet {
             let (key, value) = head_key(line)?;
             key.strip_prefix("student")?.chars().all(|c| c.is_ascii_digit() || "(s) ".contains(c)).then_some(value)
         };
+        let introduction = assignment.text.trim().lines().next().map(str::trim);
         let students = head
             .clone()
             .filter(|line| !line.trim().is_empty())
+            .take_while(|line| Some(line.trim()) != introduction)
             .map(student)
             .skip_while(Option::is_none)
             .map_while(|value| value);

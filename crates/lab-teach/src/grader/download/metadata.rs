@@ -58,13 +58,18 @@ impl Index {
         all.map(|metadata| metadata.students.clone()).find(|students| !students.is_empty()).unwrap_or_default()
     }
 
-    /// Returns the time of the submission that has one of these names, or else the latest time of its students.
+    /// Returns the time that [`TIMES`] lists for one of a submission's names, or else the latest for its students.
     pub fn time(&mut self, names: &[&str], students: &[&str]) -> Option<Timestamp> {
         self.used.extend(names.iter().chain(students).map(|key| (*key).to_owned()));
-        self.sources.values().find_map(|entries| {
+        self.sources.range(..Source::Gradescope).find_map(|(_, entries)| {
             let time = |key: &&str| entries.get(*key)?.submitted;
             names.iter().find_map(time).or_else(|| students.iter().filter_map(time).max())
         })
+    }
+
+    /// Returns when Gradescope received the submission that has one of these names.
+    pub fn received(&self, names: &[&str]) -> Option<Timestamp> {
+        names.iter().find_map(|name| self.sources.get(&Source::Gradescope)?.get(*name)?.submitted)
     }
 
     /// Returns the keys that [`Self::time`] was never asked about.
@@ -74,13 +79,18 @@ impl Index {
     }
 }
 
-/// Parses [`TIMES`]. A key is the name of a submission or a student.
-pub fn times(file: &str, bytes: &[u8], due: Option<&Due>) -> Result<BTreeMap<String, Metadata>, CliError> {
+/// Parses [`TIMES`]. `key` turns a row's name into the name of a submission or the id of a student.
+pub fn times(
+    file: &str,
+    bytes: &[u8],
+    due: Option<&Due>,
+    key: impl Fn(String) -> String,
+) -> Result<BTreeMap<String, Metadata>, CliError> {
     let text = decode(file, bytes).map_err(|error| CliError::usage(error.to_string()))?;
     let mut all = BTreeMap::new();
     for row in csv::read(file, &text).0 {
         let (name, time) =
-            (classroom::decode_name(row.cells[0].as_bytes()), row.cells.get(1).map_or("", String::as_str));
+            (key(classroom::decode_name(row.cells[0].as_bytes())), row.cells.get(1).map_or("", String::as_str));
         let submitted = read_time(time, due);
         if submitted.is_some() {
             let students = row.cells[2..].iter().filter(|cell| !cell.is_empty()).map(|id| vec![id.clone()]).collect();
@@ -158,7 +168,9 @@ mod tests {
 
     #[test]
     fn times_may_follow_a_title_and_a_header() {
-        let read = |text: &str| times(TIMES, text.as_bytes(), None).map(|all| all.into_keys().collect::<Vec<_>>());
+        let read = |text: &str| {
+            times(TIMES, text.as_bytes(), None, |name| name).map(|all| all.into_keys().collect::<Vec<_>>())
+        };
         let text = "Week 3,\n,\nname,submitted\nada,2026-10-05T21:59:00Z\n";
         assert_eq!(read(text).ok(), Some(vec!["ada".to_owned()]));
         assert!(

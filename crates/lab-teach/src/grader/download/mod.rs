@@ -17,7 +17,7 @@ use lab_runner::assignment::Class;
 use lab_runner::error::CliError;
 
 pub use metadata::TIMES;
-use metadata::{GRADESCOPE_INDEX, Index, Metadata, Source};
+use metadata::{GRADESCOPE_INDEX, Index, Source};
 use tree::{Children, Node, OpenError, Usage};
 
 /// The submissions of a class, which haven't been read yet.
@@ -44,7 +44,10 @@ pub struct Pending {
     named: Match,
     is_assigned: bool,
     unknown: Vec<String>,
+    /// The time in [`TIMES`].
     submitted: Option<Timestamp>,
+    /// The course system's time.
+    received: Option<Timestamp>,
 }
 
 impl Pending {
@@ -57,7 +60,7 @@ impl Pending {
         };
         let mut upload =
             Upload::new(RawSubmission { name: self.name, submitted: self.submitted, content }, self.path, self.named);
-        (upload.is_assigned, upload.unknown) = (self.is_assigned, self.unknown);
+        (upload.is_assigned, upload.unknown, upload.received) = (self.is_assigned, self.unknown, self.received);
         upload
     }
 }
@@ -114,7 +117,7 @@ impl Download {
             metadata.students.splice(..0, expected.student.map(|student| vec![student.to_owned()]));
             let known = metadata.students.first().and_then(|keys| keys.first()).cloned();
             let file = if root.is_folder() { String::new() } else { name.clone() };
-            let named = students_of(class, &metadata).unwrap_or_else(|| class.directory.identify(&name));
+            let named = students_of(class, &metadata.students).unwrap_or_else(|| class.directory.identify(&name));
             let mut ids: Vec<String> =
                 positions(&named).iter().map(|at| class.roster.students[*at].id.clone()).collect();
             ids.extend(known.clone());
@@ -128,7 +131,8 @@ impl Download {
                 named,
                 is_assigned: !metadata.students.is_empty(),
                 unknown: Vec::new(),
-                submitted: listed.or(metadata.submitted),
+                submitted: listed,
+                received: metadata.submitted,
             });
             return Ok(Self { is_single: true, ..download });
         };
@@ -208,9 +212,9 @@ fn positions(found: &Match) -> &[usize] {
     if let Match::Found(all) = found { all } else { &[] }
 }
 
-/// Returns the students that the metadata names, unless none of them is in the roster.
-fn students_of(class: &Class, metadata: &Metadata) -> Option<Match> {
-    let mut all: Vec<usize> = metadata.students.iter().filter_map(|keys| class.directory.find_any(keys)).collect();
+/// Looks up each student by their ids, addresses and names. Returns `None` if none of them is in the roster.
+fn students_of(class: &Class, students: &[Vec<String>]) -> Option<Match> {
+    let mut all: Vec<usize> = students.iter().filter_map(|keys| class.directory.find_any(keys)).collect();
     all.dedup();
     (!all.is_empty()).then_some(Match::Found(all))
 }
@@ -288,13 +292,13 @@ impl Finder<'_> {
                 .unwrap_or_default(),
         );
         if let Some(bytes) = read(TIMES) {
-            for (name, metadata) in
-                metadata::times(&format!("{prefix}{TIMES}"), &bytes, self.class.assignment.due.as_ref())?
-            {
-                let student = self.class.directory.find(&name).one().filter(|_| !children.contains_key(&name));
-                self.index
-                    .add(source, [(student.map_or(name, |at| self.class.roster.students[at].id.clone()), metadata)]);
-            }
+            let class = self.class;
+            let key = |name: String| {
+                let student = class.directory.find(&name).one().filter(|_| !children.contains_key(&name));
+                student.map_or(name, |at| class.roster.students[at].id.clone())
+            };
+            let times = metadata::times(&format!("{prefix}{TIMES}"), &bytes, class.assignment.due.as_ref(), key)?;
+            self.index.add(source, times);
         }
         Ok(())
     }
@@ -463,19 +467,19 @@ impl Finder<'_> {
     fn add(&mut self, prefix: &str, name: &str, files: Vec<(String, Node)>) {
         let (class, path) = (self.class, format!("{prefix}{name}"));
         let top = name.split('/').next().unwrap_or(name);
-        let mut metadata = Metadata { students: self.index.students(&[name, top]), ..Metadata::default() };
-        if let Some(owners) = [&path, name, top].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key))
-        {
-            metadata.students = owners.into_iter().map(|id| vec![id]).collect();
-        }
-        let named = students_of(class, &metadata).unwrap_or_else(|| self.identify(top));
+        let students = match [&path, name, top].into_iter().find_map(|key| class.assignment.exceptions.owners_of(key)) {
+            Some(owners) => owners.into_iter().map(|id| vec![id]).collect(),
+            None => self.index.students(&[name, top]),
+        };
+        let named = students_of(class, &students).unwrap_or_else(|| self.identify(top));
         let ids: Vec<&str> = positions(&named).iter().map(|at| class.roster.students[*at].id.as_str()).collect();
         let in_name = || read_time(&Label::parse(top)?.time, class.assignment.due.as_ref());
         let in_worksheet = || positions(&named).iter().filter_map(|at| class.times.get(at).copied()).max();
-        let submitted = self.index.time(&[name, top], &ids).or_else(in_name).or_else(in_worksheet);
+        let submitted = self.index.time(&[name, top], &ids);
+        let received = self.index.received(&[name, top]).or_else(in_name).or_else(in_worksheet);
         let is_unknown = |keys: &&Vec<String>| class.directory.find_any(keys).is_none();
-        let unknown = metadata.students.iter().filter(is_unknown).map(|keys| keys.join(" ")).collect();
-        let is_assigned = !metadata.students.is_empty();
+        let unknown = students.iter().filter(is_unknown).map(|keys| keys.join(" ")).collect();
+        let is_assigned = !students.is_empty();
         self.download.pending.push(Pending {
             name: name.to_owned(),
             path,
@@ -484,6 +488,7 @@ impl Finder<'_> {
             is_assigned,
             unknown,
             submitted,
+            received,
         });
     }
 }
