@@ -301,6 +301,43 @@ fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
 }
 
 #[test]
+fn an_image_is_not_evicted_if_the_new_one_needs_its_layers() {
+    let (hub, base) = (Hub::start(), data("base", 400_000));
+    hub.publish("library/base:latest", "amd64", &[&base]);
+    hub.publish("library/other:latest", "amd64", &[&data("other", 400_000)]);
+    for (name, size) in [("large", 700_000), ("small", 300_000)] {
+        hub.publish(&format!("library/{name}:latest"), "amd64", &[&base, &data(name, size)]);
+    }
+    let m = Machine::one(&hub);
+    m.configure("max_size = \"1MB\"");
+    m.says("image pull base other", 0, "");
+    m.says("image pull large", 2, "limited to 1 MB");
+    assert_eq!(m.names(), ["base:latest", "other:latest"]);
+    m.says("image pull small", 0, "");
+    assert_eq!(m.names(), ["base:latest", "small:latest"]);
+}
+
+#[test]
+fn a_cached_image_survives_gaining_subordinate_ids_and_losing_them_is_explained() {
+    for user in users() {
+        let (hub, _) = hub_with_nginx();
+        let m = Machine::new(user, &hub);
+        m.says("image pull nginx", 0, "");
+        m.configure("offline = true");
+        m.says("cluster up c", 0, "");
+        // Move the layers to where they would be if the other kind of user namespace had extracted them.
+        let [owners, root] = ["owners", "root"].map(|kind| m.home.join("swarmlab/images/layers").join(kind));
+        if owners.exists() {
+            fs::rename(owners, root).unwrap();
+            m.c.ok("manager1 run -d nginx");
+        } else {
+            fs::rename(root, owners).unwrap();
+            m.c.refused("manager1 pull nginx", 1, "The cached copy needs subordinate user IDs");
+        }
+    }
+}
+
+#[test]
 fn a_node_pulls_an_image_again_after_the_cache_was_emptied_by_hand() {
     let (hub, _) = hub_with_nginx();
     let m = Machine::one(&hub);

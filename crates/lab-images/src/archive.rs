@@ -90,7 +90,7 @@ impl Cache {
             lease.share(diff_id)?;
         }
         drop(loading);
-        self.make_room(max_bytes)?;
+        self.make_room(max_bytes, named.iter().map(|(_, description)| description))?;
         for (name, description) in &named {
             self.store_description(description)?;
             self.add(name, description, true)?;

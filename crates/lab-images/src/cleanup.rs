@@ -7,6 +7,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use container_engine::registry::Description;
 use container_runtime::{Error, Kind, Result};
 use image_reference::ImageReference;
 
@@ -90,8 +91,10 @@ impl Cache {
     }
 
     /// Evicts the least recently used images until the layers fit within `limit` bytes. The caller must hold the locks of
-    /// the layers that it has just added.
-    pub(crate) fn make_room(&self, limit: u64) -> Result<()> {
+    /// the layers of the `new` images, which aren't in the index yet.
+    pub(crate) fn make_room<'a>(&self, limit: u64, new: impl IntoIterator<Item = &'a Description>) -> Result<()> {
+        let needed: BTreeSet<&String> =
+            new.into_iter().flat_map(|image| &image.layers).map(|(_, diff_id)| diff_id).collect();
         self.sweep()?;
         while self.size() > limit {
             let linked = self.linked_layers();
@@ -102,10 +105,20 @@ impl Cache {
                 let is_in = |images: &[(&String, &Entry)], diff_id: &String| {
                     images.iter().any(|(_, entry)| entry.layers.contains(diff_id))
                 };
-                if self.size_of(|diff_id| is_in(&kept, diff_id) || !is_in(&unused, diff_id)) > limit {
+                let stays = |diff_id: &String| {
+                    needed.contains(diff_id)
+                        || is_layer_linked(diff_id, &linked)
+                        || is_in(&kept, diff_id)
+                        || !is_in(&unused, diff_id)
+                };
+                if self.size_of(stays) > limit {
                     return Ok(false);
                 }
-                let oldest = unused.into_iter().min_by_key(|(_, entry)| entry.last_used).map(|(key, _)| key.clone());
+                let oldest = unused
+                    .iter()
+                    .filter(|(_, entry)| !entry.layers.iter().all(stays))
+                    .min_by_key(|(_, entry)| entry.last_used)
+                    .map(|(key, _)| (*key).clone());
                 Ok(oldest.map(|key| index.remove_image(&key)).is_some())
             })?;
             if !evicted {
@@ -191,8 +204,11 @@ pub(crate) fn too_large(limit: u64) -> Error {
 
 /// Returns whether nodes link to all of an image's layers.
 fn is_linked(entry: &Entry, linked: &BTreeSet<String>) -> bool {
-    let is_linked = |diff_id: &String| linked.iter().any(|dir| diff_id.trim_start_matches("sha256:").starts_with(dir));
-    !entry.layers.is_empty() && entry.layers.iter().all(is_linked)
+    !entry.layers.is_empty() && entry.layers.iter().all(|diff_id| is_layer_linked(diff_id, linked))
+}
+
+fn is_layer_linked(diff_id: &str, linked: &BTreeSet<String>) -> bool {
+    linked.iter().any(|dir| diff_id.trim_start_matches("sha256:").starts_with(dir))
 }
 
 fn entries(dir: &Path) -> impl Iterator<Item = PathBuf> + use<> {

@@ -273,8 +273,17 @@ impl Puller {
             let fetches = missing.iter().map(|layer| self.fetch_layer(&repository, image, layer, limit, progress));
             stream::iter(fetches).buffer_unordered(PARALLEL_LAYERS).try_collect::<()>().await
         };
-        self.remote(&image.domain)?.first(image, login, fetch_all).await?;
-        self.cache.make_room(limit)?;
+        let fetched = async { self.remote(&image.domain)?.first(image, login, fetch_all).await }.await;
+        fetched.map_err(|mut failure| {
+            let [with_owners, _] = self.cache.all_layers();
+            let is_unreadable = |diff_id| with_owners.get(diff_id).is_some() && layers.get(diff_id).is_none();
+            if missing.iter().any(|(_, diff_id)| is_unreadable(diff_id)) {
+                failure.error.message +=
+                    ". The cached copy needs subordinate user IDs, which you no longer have; see `swarmlab doctor`";
+            }
+            failure
+        })?;
+        self.cache.make_room(limit, [description])?;
         Ok(true)
     }
 
