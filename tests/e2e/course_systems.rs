@@ -539,6 +539,37 @@ fn a_partner_gets_no_silent_zero() {
     teacher.write("roster.csv", "Student,ID,SIS Login ID,Section\n김하늘,51,sky,A\nBob Ng,52,bob,A\n");
     teacher.write("canvas/whales_51_801_sheet.md", right());
     assert!(teacher.run("grade canvas --trusted", 0).contains("if `whales` is a group"));
+    assert!(!teacher.read("grades/canvas.csv").contains("bob"));
+    teacher.configure("[owners]\n\"whales_51_801_sheet.md\" = \"sky\"\n");
+    teacher.run("grade canvas --trusted", 0);
+    assert!(teacher.read("grades/canvas.csv").contains("bob,A,0"));
+}
+
+#[test]
+fn the_account_gives_every_reason_for_a_file() {
+    let teacher = Teacher::new("");
+    teacher.write("roster.csv", "Student,ID,SIS Login ID,Section\n김하늘,51,sky,A\nJürgen Groß,52,jg,A\n");
+    teacher.write("in/whales_51_801_sheet.md", b"docker\0\0\0\0\0\0\0\0\0");
+    teacher.write("in/grojrgen_52_802_sheet.md", b"docker\0\0\0\0\0\0\0\0\0");
+    teacher.run("grade in --trusted", 0);
+    let account = teacher.read("grades/account.txt");
+    let reason = |id| account.lines().find_map(|line| line.split_once(&format!("unreadable ({id}): "))).unwrap().1;
+    assert!(reason(51).contains("if `whales` is a group") && reason(51).ends_with(reason(52)), "{account}");
+}
+
+#[test]
+fn a_download_without_its_gradebook_says_how_to_get_a_file_to_upload() {
+    let teacher = Teacher::new("");
+    teacher.write("roster.csv", "Section,SIS Login ID,Student,ID\nA,ada,Ada Quill,51\n");
+    for (folder, name, export) in [
+        ("canvas", "quillada_51_801_sheet.md", "the export of Canvas's Gradebook"),
+        ("moodle", "Ada Quill_7_assignsubmission_file/sheet.md", "Moodle's grading worksheet"),
+        ("blackboard", "Homework_ada_attempt_2026-10-04-10-00-00_sheet.md", "the download of Blackboard's"),
+    ] {
+        teacher.write(&format!("{folder}/{name}"), right());
+        let printed = teacher.run(&format!("grade {folder} --trusted"), 0);
+        assert!(printed.contains(&format!("there is no file to upload; to get one, pass {export}")), "{printed}");
+    }
 }
 
 #[test]
@@ -568,6 +599,9 @@ fn the_teachers_times_take_precedence_and_typing_errors_are_reported() {
     assert_eq!(teacher.column("grades/grades.csv", 0, 3), "ada=5 bob=5 cy=4 dee=0 eli=45 123456=0");
     assert!(printed.contains("lists `dee`, which matches no") && !printed.contains("lists `cy`"), "{printed}");
     assert!(printed.contains("gives `eli` more than the maximum"), "{printed}");
+
+    let alone = teacher.run("grade in/final.md --trusted", 0);
+    assert!(alone.contains("4 of 5") && !alone.contains("matches no"), "{alone}");
 
     teacher.write("renamed/Homework_x9_attempt_2026-10-06-10-00-00_sheet.md", sheet("ada", "green"));
     teacher.run("grade renamed --trusted", 0);

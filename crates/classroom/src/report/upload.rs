@@ -33,6 +33,8 @@ pub struct Export<'a> {
     book: &'a Gradebook,
     /// The gradebook's rows, each with its student's grade.
     rows: Vec<(&'a Enrolled, Option<&'a Grade>)>,
+    /// Whether a student who seems to have no submission may have a share in one of the files.
+    has_unassigned_work: bool,
 }
 
 impl<'a> Export<'a> {
@@ -47,7 +49,9 @@ impl<'a> Export<'a> {
         let grades: BTreeMap<&str, &Grade> =
             results.class.grades.iter().map(|grade| (grade.student.id.as_str(), grade)).collect();
         let grade = |at: &Option<usize>| grades.get(roster.students.get((*at)?)?.id.as_str()).copied();
-        Self { assignment, results, book, rows: book.students.iter().zip(links.iter().map(grade)).collect() }
+        let rows = book.students.iter().zip(links.iter().map(grade)).collect();
+        let has_unassigned_work = !results.is_complete() || results.files.iter().any(|file| file.may_be_shared);
+        Self { assignment, results, book, rows, has_unassigned_work }
     }
 
     /// Returns the file to upload, or `None` if the gradebook isn't from Moodle, Canvas or Blackboard.
@@ -71,7 +75,7 @@ impl<'a> Export<'a> {
     /// `shows_work` means that the gradebook has a submission or a grade for the student.
     fn points(&self, grade: &Grade, shows_work: bool) -> Option<Points> {
         let has_extension = self.assignment.exceptions.extension_of(&grade.student.id).is_some();
-        let is_doubtful = !self.results.is_complete() || shows_work || has_extension;
+        let is_doubtful = self.has_unassigned_work || shows_work || has_extension;
         grade.points.filter(|_| !(grade.standing == Standing::Missing && grade.submission.is_empty() && is_doubtful))
     }
 

@@ -72,13 +72,31 @@ pub struct FileRecord {
     pub reason: String,
     /// Whether a student may lack credit for it until the teacher acts.
     pub needs_attention: bool,
+    /// Whether it may be the work of a group whose other members are unknown.
+    #[serde(skip)]
+    pub(crate) may_be_shared: bool,
 }
 
 impl FileRecord {
     /// Returns the record of a file that isn't a submission.
     pub fn ignored(path: &str, reason: &str) -> Self {
         let path = path.split('/').map(shown).collect::<Vec<_>>().join("/");
-        Self { path, status: FileStatus::Ignored, students: Vec::new(), reason: reason.into(), needs_attention: false }
+        Self {
+            path,
+            status: FileStatus::Ignored,
+            students: Vec::new(),
+            reason: reason.into(),
+            needs_attention: false,
+            may_be_shared: false,
+        }
+    }
+
+    /// Adds a reason, unless another member's attempt has already added it.
+    fn add_reason(&mut self, reason: &str) {
+        if !self.reason.contains(reason) {
+            self.reason += if self.reason.is_empty() { "" } else { ". Also, " };
+            self.reason += reason;
+        }
     }
 
     /// Returns the status as people write it.
@@ -181,9 +199,9 @@ impl Intake {
             if let Some(other) =
                 upload.unknown.iter().find(|other| !is_settled(other)).filter(|_| !owners.authors.is_empty())
             {
-                owners.problem = Some(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
+                owners.problems.push(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
             }
-            owners.remark = owners.remark.or(parsed.other_sheet.clone());
+            owners.remarks.extend(parsed.other_sheet.clone());
             if !upload.is_assigned {
                 owners.check_for_unknown_group(directory, top);
             }
@@ -261,8 +279,10 @@ fn share(
     }
     let by_claim = owners.by_claim && claim.is_some();
     let origin = Origin { file, variant: String::new(), is_own: true, digest, by_claim, named_by: None };
-    (record.status, record.needs_attention) = (FileStatus::NotCounted, owners.problem.is_some());
-    record.reason = owners.problem.or(owners.remark).unwrap_or_default();
+    (record.status, record.needs_attention) = (FileStatus::NotCounted, !owners.problems.is_empty());
+    record.may_be_shared = owners.may_be_shared;
+    record.reason.clear();
+    owners.problems.iter().chain(&owners.remarks).for_each(|reason| record.add_reason(reason));
     let Some(author) = owners.authors.first() else {
         let stem = name.split('.').next().filter(|stem| !stem.is_empty()).unwrap_or(&name).to_owned();
         let stem = Label::parse(&name).map_or(stem, |label| label.stem);
@@ -312,8 +332,9 @@ fn drop_blank(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]
         attempts.iter().filter(|(one, _)| !is_blank(one)).map(|(one, _)| one.student.id.clone()).collect();
     attempts.retain(|(submission, origin)| {
         let is_dropped = is_blank(submission) && has_work.contains(&submission.student.id);
-        if is_dropped && files[origin.file].reason.is_empty() {
-            files[origin.file].reason = format!("the sheet is blank, and `{}` has other work", submission.student.id);
+        if is_dropped {
+            files[origin.file]
+                .add_reason(&format!("the sheet is blank, and `{}` has other work", submission.student.id));
         }
         !is_dropped
     });
@@ -338,7 +359,7 @@ fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileR
             .is_some_and(|author| has_own.contains(id) && !names.contains(&(id.clone(), author.clone())))
         {
             record.students.retain(|student| student != id);
-            record.reason = format!("it also names `{id}`, who handed in work of their own");
+            record.add_reason(&format!("it also names `{id}`, who handed in work of their own"));
             return false;
         }
         true
@@ -417,7 +438,5 @@ fn account_for(submission: &Submission, record: &mut FileRecord) {
         (_, Some(note)) if note.expected == NOT_GRADED => &note.found,
         _ => "a later submission replaces it",
     };
-    if record.reason.is_empty() {
-        record.reason = reason.replace(char::is_control, "?");
-    }
+    record.add_reason(&reason.replace(char::is_control, "?"));
 }

@@ -20,9 +20,11 @@ pub(super) struct Owners {
     /// Whether the author is known only from the sheet.
     pub by_claim: bool,
     /// Why a name on the sheet gets no credit.
-    pub problem: Option<String>,
+    pub problems: Vec<String>,
     /// What the teacher may want to know, although nobody lacks credit.
-    pub remark: Option<String>,
+    pub remarks: Vec<String>,
+    /// Whether the submission may be named after a group whose other members are unknown.
+    pub may_be_shared: bool,
     pub note: Option<Diagnostic>,
 }
 
@@ -75,22 +77,24 @@ impl Owners {
             );
             let expected = "the sheet's student id to match the file or folder name; the grade goes to the student that the file or \
                             folder is named after";
-            *(if is_guess { &mut owners.problem } else { &mut owners.remark }) = Some(what.clone());
+            let reasons = if is_guess { &mut owners.problems } else { &mut owners.remarks };
+            reasons.push(what.clone());
             owners.note = Some(Diagnostic::new(file, 1, what, expected));
             return owners;
         }
         owners.partners = claimed.iter().filter(|at| !team.contains(at)).copied().collect();
         if !owners.partners.is_empty() && claimed.len() > group_size {
             owners.partners.clear();
-            owners.problem =
-                Some(format!("the sheet names {} students, but `group_size` is {group_size}", claimed.len()));
+            owners
+                .problems
+                .push(format!("the sheet names {} students, but `group_size` is {group_size}", claimed.len()));
         } else if let Some(name) = unknown.first().filter(|_| !claimed.is_empty() || is_guess) {
-            owners.problem = Some(format!("the sheet names `{}`, which doesn't identify one student", shown(name)));
+            owners.problems.push(format!("the sheet names `{}`, which doesn't identify one student", shown(name)));
         }
         owners.first = claimed.first().copied().filter(|at| team.contains(at) || owners.partners.contains(at));
         owners.note = owners
-            .problem
-            .as_ref()
+            .problems
+            .first()
             .map(|problem| Diagnostic::new(file, 1, problem, "the ids of your group's members, separated by commas"));
         owners
     }
@@ -101,17 +105,23 @@ impl Owners {
         let label = Label::parse(file).filter(|label| label.system == System::Canvas && !label.owner.is_empty());
         let (Some(Label { owner, .. }), &[author], []) = (label, &self.authors[..], &self.partners[..]) else { return };
         let (name, lower) = (&directory.roster().students[author].name, owner.to_lowercase());
+        // Canvas may drop the letters that aren't ASCII.
+        let spellings = [words(name), words(&name.replace(|c: char| !c.is_ascii(), ""))].concat();
         let is_name = directory.find(&owner) != Match::Nobody
-            || words(name).iter().any(|word| word.len() > 1 && (lower.starts_with(word) || lower.ends_with(word)));
+            || spellings.iter().any(|word| word.len() > 1 && (lower.starts_with(word) || lower.ends_with(word)));
         if is_name || self.by_claim || directory.teammates(author).len() > 1 {
             return;
         }
         let advice = "list its members under `groups` or [owners]";
-        // Canvas drops or replaces the letters of a name that aren't ASCII, so such a name can't be compared.
+        // The file may have a romanized form of the name, which can't be compared.
         if (name.is_empty() || !name.is_ascii()) && !owner.contains(|c: char| c.is_ascii_digit()) {
-            self.remark.get_or_insert(format!("if `{}` is a group, {advice}", shown(&owner)));
+            self.may_be_shared = true;
+            self.remarks.push(format!(
+                "if `{}` is a group, {advice}; until then, missing work isn't uploaded as 0",
+                shown(&owner)
+            ));
         } else {
-            self.problem.get_or_insert(format!("`{}` seems to be a group; {advice}", shown(&owner)));
+            self.problems.push(format!("`{}` seems to be a group; {advice}", shown(&owner)));
         }
     }
 }

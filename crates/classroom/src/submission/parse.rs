@@ -130,7 +130,7 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
                     notes.push(error);
                     // The ids are usually still legible. Without them, a partner would get a zero.
                     let start = files.get(&path).unwrap_or_default().chunks(HEADER_BYTES).next().unwrap_or_default();
-                    sheet.insert(Sheet::default()).read_head(&String::from_utf8_lossy(start), assignment);
+                    sheet = Some(Sheet::read_head(&String::from_utf8_lossy(start), assignment));
                 }
             }
         }

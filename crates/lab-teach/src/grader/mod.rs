@@ -201,12 +201,15 @@ pub fn grade(
     let mut results = Results::new(assignment, any, roster, &intake, grades);
     results.class.notes.extend(notes.iter().cloned());
     results.warnings.extend(download.warnings);
+    if download.is_single {
+        return Ok(Graded { results, left_out });
+    }
     let if_absent = |at: &usize| {
         results.class.grades.get(*at).filter(|grade| grade.submission.is_empty()).map(|grade| grade.student.id.as_str())
     };
     results.warnings.extend(download.times.keys().filter_map(if_absent).map(download::unused_time));
     let absent: Vec<&str> = class.times.keys().filter_map(if_absent).collect();
-    if !absent.is_empty() && !download.is_single {
+    if !absent.is_empty() {
         results.warnings.push(format!(
             "the worksheet shows work by {}, but the download has none; download the submissions again",
             absent.join(", ")

@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 use std::{fs, io};
 
+use classroom::course::{Label, System};
 use classroom::report::upload::{Export, feedback_file};
 use classroom::report::{self, Results, changes, student, systems, table, teacher};
 use classroom::{Files, archive};
@@ -54,6 +55,9 @@ pub fn all(class: &Class, results: &mut Results, folder: &Path) -> io::Result<Wr
             Err(why) => warnings.push(format!("{}: there is no file to upload, because {why}", book.file)),
         }
     }
+    if written.uploads.is_empty() && warnings.is_empty() {
+        warnings.extend(missing_gradebook(results));
+    }
     let mut feedback = Vec::new();
     for grade in &results.class.grades {
         let (id, (markdown, page)) = (grade.student.id.as_str(), one(class, results, grade, folder)?);
@@ -85,6 +89,18 @@ pub fn all(class: &Class, results: &mut Results, folder: &Path) -> io::Result<Wr
         replace(&folder.join(name), text.as_bytes())?;
     }
     Ok(written)
+}
+
+/// Returns a warning that names the export to pass, if the submissions come from a system that can import grades.
+fn missing_gradebook(results: &Results) -> Option<String> {
+    let mut labels = results.class.grades.iter().filter_map(|grade| Label::parse(grade.submission.split('/').next()?));
+    let export = labels.find_map(|label| match label.system {
+        System::Moodle => Some("Moodle's grading worksheet"),
+        System::Canvas => Some("the export of Canvas's Gradebook"),
+        System::Blackboard => Some("the download of Blackboard's Grade Center"),
+        _ => None,
+    })?;
+    Some(format!("there is no file to upload; to get one, pass {export} with --roster, with its columns unchanged"))
 }
 
 /// Writes one student's report, and returns it as Markdown and as HTML.

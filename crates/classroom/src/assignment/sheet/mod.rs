@@ -76,14 +76,11 @@ impl Sheet {
         let (text, mut found) = close_fences(path, text);
         let text = text.as_str();
         if let Err(newer) = check_format(path, text) {
-            let mut sheet = Self::default();
-            sheet.read_head(text, assignment);
-            return (sheet, vec![newer]);
+            return (Self::read_head(text, assignment), vec![newer]);
         }
         let (answers, answer_notes) = Self::read_answers(path, text, edition);
         found.extend(answer_notes);
-        let mut sheet = Self::default();
-        sheet.read_head(text, assignment);
+        let mut sheet = Self::read_head(text, assignment);
         let mut report = |line, what: String, expected: &str| found.push(Diagnostic::new(path, line, what, expected));
         if let Some(other) = sheet.assignment.as_ref().filter(|id| **id != assignment.id) {
             let what = format!("this sheet is for a different assignment, `{}`", cut(other, 60));
@@ -170,7 +167,7 @@ impl Sheet {
     }
 
     /// Parses the header above the first exercise. Lines such as `- Student: ada` may have Markdown formatting.
-    pub(crate) fn read_head(&mut self, text: &str, assignment: &Assignment) {
+    pub(crate) fn read_head(text: &str, assignment: &Assignment) -> Self {
         let head = text.lines().take_while(|line| !line.starts_with("## ") && !line.starts_with("```"));
         let plain = |value: &str| {
             Some(value.trim_matches(|c: char| c.is_whitespace() || "`*|_".contains(c)).to_owned())
@@ -189,7 +186,8 @@ impl Sheet {
             .map(student)
             .skip_while(Option::is_none)
             .map_while(|value| value);
-        self.student = plain(&students.filter_map(plain).collect::<Vec<_>>().join("; "));
+        let student = plain(&students.filter_map(plain).collect::<Vec<_>>().join("; "));
+        let mut sheet = Self { student, ..Self::default() };
         for line in head {
             let Some((key, value)) = head_key(line) else { continue };
             let value = plain(value);
@@ -197,19 +195,20 @@ impl Sheet {
             // lines that look like header fields.
             let first = |field: &mut Option<String>| *field = field.take().or_else(|| value.clone());
             match key.as_str() {
-                "assignment" => first(&mut self.assignment),
-                "edition" => first(&mut self.edition),
-                "student" => first(&mut self.student),
-                "hints" if self.hints.is_empty() => {
+                "assignment" => first(&mut sheet.assignment),
+                "edition" => first(&mut sheet.edition),
+                "student" => first(&mut sheet.student),
+                "hints" if sheet.hints.is_empty() => {
                     let pairs = value.iter().flat_map(|value| value.split(','));
                     let pairs = pairs.filter_map(|pair| pair.trim().rsplit_once(' '));
                     let hint =
                         |(id, count): (&str, &str)| Some((id.trim_matches(['`', ' ']).to_owned(), count.parse().ok()?));
-                    self.hints = pairs.filter_map(hint).collect();
+                    sheet.hints = pairs.filter_map(hint).collect();
                 }
                 _ => {}
             }
         }
+        sheet
     }
 
     /// Returns whether the sheet has no command at all, like the one in a handout.

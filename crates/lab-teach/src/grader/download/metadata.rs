@@ -5,7 +5,7 @@ use std::path::Path;
 
 use classroom::course::read_time;
 use classroom::due::{Due, moment};
-use classroom::{csv, decode};
+use classroom::{Roster, csv, decode};
 use jiff::Timestamp;
 use lab_runner::error::CliError;
 use serde_json::Value;
@@ -65,6 +65,12 @@ impl Index {
             let time = |key: &&str| entries.get(*key)?.submitted;
             names.iter().find_map(time).or_else(|| students.iter().filter_map(time).max())
         })
+    }
+
+    /// Returns the times that [`TIMES`] lists for students, by their positions in the roster.
+    pub fn times_of(&mut self, roster: &Roster) -> BTreeMap<usize, Timestamp> {
+        let students = roster.students.iter().enumerate();
+        students.filter_map(|(at, student)| Some((at, self.time(&[], &[&student.id])?))).collect()
     }
 
     /// Returns when Gradescope received the submission that has one of these names.

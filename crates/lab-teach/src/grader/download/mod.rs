@@ -134,7 +134,7 @@ impl Download {
                 submitted: listed,
                 received: metadata.submitted,
             });
-            return Ok(Self { is_single: true, ..download });
+            return Ok(Self { is_single: true, times: index.times_of(&class.roster), ..download });
         };
         finder.visit("", &container.children(), usize::from(!root.is_folder()), 0)?;
         let Finder { mut download, mut index, .. } = finder;
@@ -144,8 +144,7 @@ impl Download {
                 path.display()
             )));
         }
-        let students = class.roster.students.iter().enumerate();
-        download.times = students.filter_map(|(at, student)| Some((at, index.time(&[], &[&student.id])?))).collect();
+        download.times = index.times_of(&class.roster);
         for (source, name) in index.unused().filter(|(_, name)| !class.assignment.exceptions.ignore.contains(name)) {
             if source == Source::Gradescope {
                 let mut record = FileRecord::ignored(name, "Gradescope lists it, but it isn't in the download");
