@@ -202,9 +202,8 @@ pub enum Action {
     Remind(String),
 }
 
-/// Deprecated alias of [`Action`].
-#[deprecated(since = "0.2.0", note = "renamed to `Action`")]
-pub type Asked = Action;
+/// The former name of [`Action`].
+pub use Action as Asked;
 
 /// Parses a full command line into the global flags and the action to perform.
 pub fn read(root: &Command, args: &[String]) -> Result<(Global, Action)> {

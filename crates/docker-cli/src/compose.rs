@@ -23,9 +23,8 @@ pub use yaml::decode;
 
 use serde_json::{Map, Value};
 
-/// Deprecated alias of [`LoadError`].
-#[deprecated(since = "0.2.0", note = "renamed to `LoadError`")]
-pub type Wrong = LoadError;
+/// The former name of [`LoadError`].
+pub use LoadError as Wrong;
 
 /// One or more merged Compose files, with all short syntax expanded.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -51,9 +51,8 @@ pub enum ConnectError {
     Refused(String),
 }
 
-/// Deprecated alias of [`ConnectError`].
-#[deprecated(since = "0.2.0", note = "renamed to `ConnectError`")]
-pub type Trouble = ConnectError;
+/// The former name of [`ConnectError`].
+pub use ConnectError as Trouble;
 
 impl Endpoint {
     /// Creates an endpoint without TLS.

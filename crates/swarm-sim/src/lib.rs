@@ -51,8 +51,7 @@ pub use world::{Report, run};
 pub type Story = Scenario;
 
 /// The former name of [`Op`].
-#[deprecated(since = "0.2.0", note = "renamed to `Op`")]
-pub type Act = Op;
+pub use Op as Act;
 
 // This is a re-export because a type alias can't be used as a tuple constructor.
 #[doc(hidden)]

@@ -39,8 +39,7 @@ pub enum ClientMessage {
 }
 
 /// The former name of [`ClientMessage`].
-#[deprecated(since = "0.2.0", note = "renamed to `ClientMessage`")]
-pub type Word = ClientMessage;
+pub use ClientMessage as Word;
 
 /// A student's current progress.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -98,8 +97,7 @@ pub enum StepStatus {
 }
 
 /// The former name of [`StepStatus`].
-#[deprecated(since = "0.2.0", note = "renamed to `StepStatus`")]
-pub type Is = StepStatus;
+pub use StepStatus as Is;
 
 /// The class server's response to a message from a student's machine.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -15,6 +15,7 @@ pub mod container_inspect;
 pub mod container_spec;
 pub(crate) mod endpoint_options;
 pub mod json;
+pub mod log_notes;
 pub mod mount;
 pub mod network;
 pub mod network_inspect;

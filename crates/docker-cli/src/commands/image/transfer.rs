@@ -20,9 +20,8 @@ pub enum ProgressOutput {
     Nothing,
 }
 
-/// Deprecated alias of [`ProgressOutput`].
-#[deprecated(since = "0.2.0", note = "renamed to `ProgressOutput`")]
-pub type Told = ProgressOutput;
+/// The former name of [`ProgressOutput`].
+pub use ProgressOutput as Told;
 
 /// Parses the image argument of `pull` or `push` and chooses where to print progress. If `all_tags` is set, the
 /// argument must not include a tag or digest, and no default tag is added.
