@@ -51,6 +51,9 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
                      checkout, then set --online to the path that the script prints";
                 return Err(CliError::usage(format!("{}: {why}", machine.display())));
             }
+            if online.is_some() {
+                lab_web::check_terminal().map_err(|missing| CliError::usage(missing.to_string()))?;
+            }
             let dest = dest.clone().or_else(|| content.folder().is_none().then(|| PathBuf::from("swarmlab-book")));
             let built = build(&content, dest.as_deref(), true)?;
             if let Some(machine) = online {

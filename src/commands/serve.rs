@@ -60,6 +60,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
     if crate::IN_PAGE {
         return Err(super::not_in_page());
     }
+    lab_web::check_terminal()
+        .map_err(|missing| CliError::usage(format!("{missing}. Until then, `swarmlab learn` has the same labs")))?;
     let page = match &args.chapter {
         Some(chapter) => format!("{}.html", content.lab(chapter)?.1.id),
         None => String::new(),

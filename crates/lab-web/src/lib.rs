@@ -13,6 +13,8 @@
 //! The online book has the same pages, but runs the lab in an emulated machine. `page/machine.js` is the emulator's
 //! driver, and `book/online` builds the image. This program runs inside that machine and talks to the page over a
 //! [serial line](serve_line).
+//!
+//! This crate is internal to the `swarmlab` binary and has no stable API.
 
 mod files;
 mod hosts;
@@ -38,6 +40,7 @@ pub use hosts::AllowedHosts;
 use server::Served;
 use state::AppState;
 pub use state::Source;
+pub use xterm_js::check as check_terminal;
 
 /// The default port.
 pub const PORT: u16 = 7789;
