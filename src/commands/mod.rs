@@ -1,12 +1,13 @@
 //! The `swarmlab` subcommands. Each has one file, which parses its arguments and delegates to the crates.
 //!
-//! To add a command, add a file with `Args` and `run(Args) -> ExitCode`, a variant in [`Command`] and an arm in
-//! [`main`]. The exit code is 0 on success, 1 if a step or check failed, and 2 for an infrastructure or usage error.
+//! To add a command, add a file with `Args` and `run(Args) -> ExitCode`, a variant in [`Command`], an arm in
+//! [`main`] and a place in [`help`]. The exit code is 0 on success, 1 if a step or check failed, and 2 for an
+//! infrastructure or usage error.
 
 use std::ffi::OsString;
 use std::process::ExitCode;
 
-use clap::{CommandFactory, Parser, Subcommand};
+use clap::{CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use lab_learner::daemon;
 
@@ -23,6 +24,7 @@ pub mod export;
 pub mod fault;
 pub mod grade;
 pub mod hand;
+mod help;
 pub mod hint;
 mod image;
 pub mod learn;
@@ -64,11 +66,11 @@ enum Command {
     List(list::Args),
     /// Start a cluster, then run and check all steps of a chapter
     Run(run::Args),
-    /// Work through a chapter in one window, with its text, shells, checks and hints
+    /// Work through a chapter in the terminal, with checks and hints
     Learn(learn::Args),
     /// Read the book in your browser and run its labs from the page
     Serve(serve::Args),
-    /// Show a swarm in your browser: its nodes, services, events and logs
+    /// Show a swarm's nodes, services, events and logs in your browser
     Console(console::Args),
     /// Start or resume a chapter's lab
     Start(start::Args),
@@ -92,17 +94,17 @@ enum Command {
     Stop(stop::Args),
     /// Inject or heal node and network faults in the open lab
     Fault(fault::Args),
-    /// Back up the swarm from a manager of the open lab, or restore the backup on a node
+    /// Back up the open lab's swarm, or restore the backup on a node
     Backup(backup::Args),
     /// Inspect a node's kernel networking
     Net(net::Args),
-    /// Fill in an assignment's answer sheet from the commands you typed, and pack it
+    /// Write and pack your answer sheet from the commands you typed
     Submit(submit::Args),
-    /// For authors: create a lab of your own
+    /// Create a lab of your own
     New(new::Args),
-    /// For authors: verify a chapter's checks against its solutions and wrong answers
+    /// Verify a chapter's checks against its solutions and wrong answers
     Verify(verify::Args),
-    /// For authors: record the output of a chapter's commands in its Markdown
+    /// Record the output of a chapter's commands in its Markdown
     Record(record::Args),
     /// Build the book, or check its links and quizzes
     Book(book::Args),
@@ -112,9 +114,9 @@ enum Command {
     Image(image::Args),
     /// Run this machine as a node of a multi-machine swarm
     Node(node::Args),
-    /// For teachers: create, verify and hand out assignments, and run a live class
+    /// Create, verify and hand out assignments, and run a live class
     Class(class::Args),
-    /// For teachers: grade submissions
+    /// Grade submissions
     Grade(grade::Args),
     /// Convert a stack to Kubernetes manifests
     Export(export::Args),
@@ -132,6 +134,10 @@ fn not_in_page() -> lab_runner::error::CliError {
     lab_runner::error::CliError::usage("this command isn't available in the online book; install swarmlab to use it")
 }
 
+fn parser() -> clap::Command {
+    help::grouped(Cli::command())
+}
+
 /// Parses the command line and runs the command.
 pub fn main(args: Vec<OsString>) -> ExitCode {
     if daemon::in_node::is_node()
@@ -139,7 +145,9 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
     {
         return code;
     }
-    match Cli::parse_from(args).command {
+
+    let cli = Cli::from_arg_matches(&parser().get_matches_from(args)).unwrap_or_else(|error| error.exit());
+    match cli.command {
         Command::Book(_)
         | Command::Class(_)
         | Command::Grade(_)

@@ -2,9 +2,9 @@
 
 use std::fmt::Write as _;
 
-use clap::{Command, CommandFactory};
+use clap::Command;
 
-use super::Cli;
+use super::parser;
 
 const PAGE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/docs/commands.md");
 
@@ -29,7 +29,7 @@ fn describe(command: &mut Command, name: &str, page: &mut String) -> std::fmt::R
 
 #[test]
 fn the_command_reference_is_up_to_date() -> Result<(), Box<dyn std::error::Error>> {
-    let mut command = Cli::command().term_width(100);
+    let mut command = parser().term_width(100);
     command.build();
     let mut page = INTRODUCTION.to_owned();
     describe(&mut command, "swarmlab", &mut page)?;

@@ -1,9 +1,11 @@
 //! `swarmlab run`: boots a cluster for each chapter, runs its steps and checks them.
 
+mod ending;
+
 use std::path::PathBuf;
 use std::process::ExitCode;
 
-use lab::report::Reports;
+use lab::report::{Report, Reports};
 use lab::{Lab, Source, Status};
 
 use crate::commands::args::{LabsDir, Listen};
@@ -12,7 +14,7 @@ use lab_learner::progress_file::{Open, ProgressFile, cluster_name};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::executor::{Event, Options, not_run, run_chapter};
-use lab_runner::report::{self, Format, Live};
+use lab_runner::report::{self, Format, Live, Pretty};
 use lab_runner::steps::find_step;
 
 /// Arguments of `swarmlab run`.
@@ -29,6 +31,9 @@ pub struct Args {
     /// Output format
     #[arg(long, value_enum, default_value_t = Format::Pretty)]
     format: Format,
+    /// In the default format, show all output, and what each check expected and saw
+    #[arg(short, long)]
+    verbose: bool,
     /// Leave the cluster running, for use with `swarmlab shell` and `swarmlab stop`
     #[arg(long)]
     keep: bool,
@@ -36,6 +41,35 @@ pub struct Args {
     listen: Listen,
     #[command(flatten)]
     labs: LabsDir,
+}
+
+/// Prints a chapter's progress in the chosen format.
+enum Printer {
+    Pretty(Box<Pretty>),
+    Lines(Live),
+}
+
+impl Printer {
+    fn new(args: &Args, steps: usize) -> Self {
+        match args.format {
+            Format::Pretty => Self::Pretty(Box::new(Pretty::new(steps, args.verbose))),
+            format => Self::Lines(Live::new(format)),
+        }
+    }
+
+    fn event(&mut self, event: &Event<'_>) {
+        match self {
+            Self::Pretty(pretty) => pretty.event(event),
+            Self::Lines(live) => live.event(event),
+        }
+    }
+
+    fn summary(&mut self, report: &Report) {
+        match self {
+            Self::Pretty(pretty) => pretty.summary(report),
+            Self::Lines(live) => live.summary(report),
+        }
+    }
 }
 
 /// Runs the command.
@@ -70,8 +104,9 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
         let fixtures = fixtures(&content, source, scratch.path(), args.keep)?;
         let keep = args.keep.then(|| cluster_name(&lab.id));
-        let options = Options { step: args.step.clone(), keep: keep.clone(), listen, fixtures };
-        let mut live = Live::new(args.format);
+        let show_placement = args.format == Format::Pretty;
+        let options = Options { step: args.step.clone(), keep: keep.clone(), listen, fixtures, show_placement };
+        let mut printer = Printer::new(args, options.steps(lab).len());
         let report = run_chapter(lab, &*engine, &options, &mut |event| {
             // If an earlier cluster did boot, the machine works, and the next chapter is worth trying.
             if chapters.is_empty()
@@ -79,9 +114,9 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             {
                 unbootable = Some(lab.id.as_str());
             }
-            live.event(&event);
+            printer.event(&event);
         });
-        live.summary(&report);
+        printer.summary(&report);
         if keep.is_some() && report.trouble.is_none() {
             open_kept_lab(&content, lab, &args.engine)?;
         }
@@ -92,6 +127,11 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             "The other chapters weren't run, because this machine couldn't boot a cluster. Run `swarmlab doctor`."
         );
     }
+    // A kept cluster has its own advice.
+    if args.format == Format::Pretty && !args.keep {
+        ending::print(args, &chapters, &content.ids()?);
+    }
+
     let reports = Reports::new(engine.name(), chapters);
     let status = if reports.chapters.is_empty() { Status::Skip } else { reports.status };
     report::document(args.format, reports, all).map_err(CliError::io("cannot write to standard output"))?;

@@ -3,6 +3,8 @@
 //! that are run.
 //!
 //! This crate knows nothing about a learner's progress.
+//!
+//! This crate is internal to the `swarmlab` binary and has no stable API.
 
 pub mod assignment;
 pub mod book;

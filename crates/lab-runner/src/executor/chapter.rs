@@ -9,7 +9,7 @@ use std::time::Instant;
 use lab::report::{Report, StepReport};
 use lab::{Lab, Status, Step};
 
-use super::{Event, Executor, Listener, millis};
+use super::{Event, Executor, Listener, Placement, millis};
 use lab_cluster::engine::{
     Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, ImageAccess, ImageSource, Lifetime,
 };
@@ -25,6 +25,18 @@ pub struct Options {
     pub listen: Option<IpAddr>,
     /// The directory mounted at `/lab` on every node.
     pub fixtures: Option<PathBuf>,
+    /// Ask the managers where the tasks run after each step.
+    pub show_placement: bool,
+}
+
+impl Options {
+    /// Returns the steps of `lab` that will run.
+    pub fn steps<'l>(&self, lab: &'l Lab) -> Vec<&'l Step> {
+        match &self.step {
+            Some(id) => lab.prerequisites(id).into_iter().chain(lab.step(id)).collect(),
+            None => lab.steps.iter().collect(),
+        }
+    }
 }
 
 /// Returns the specification of the cluster that a lab needs.
@@ -82,10 +94,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     let started = now();
     let began = Instant::now();
     listen(Event::Chapter(lab));
-    let selected: Vec<&Step> = match &options.step {
-        Some(id) => lab.prerequisites(id).into_iter().chain(lab.step(id)).collect(),
-        None => lab.steps.iter().collect(),
-    };
+    let selected = options.steps(lab);
     let lifetime = if options.keep.is_some() { Lifetime::Detached } else { Lifetime::Foreground };
     let name = options.keep.clone().unwrap_or_else(|| unique_name(lab));
     let spec = ClusterSpec {
@@ -104,7 +113,16 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     let boot_ms = millis(began.elapsed());
     let lacks = |feature: &str| engine.lacks(feature);
     let mut executor = Executor::new(&*cluster, &lacks);
-    let steps = run_steps(&mut executor, &selected, listen);
+    let steps = run_steps(&mut executor, &selected, &mut |event| {
+        let has_run = matches!(event, Event::StepDone(step) if step.status != Status::Skip);
+        listen(event);
+        if has_run
+            && options.show_placement
+            && let Some(placement) = Placement::observe(&*cluster)
+        {
+            listen(Event::Placement(&placement));
+        }
+    });
     let mut report = Report::new(lab, engine.name(), started, boot_ms, millis(began.elapsed()), steps);
     if options.keep.is_none()
         && let Err(error) = cluster.shutdown()

@@ -72,9 +72,10 @@ impl Executor<'_> {
             }
             let results = judge.results();
             let pending = step.checks.iter().zip(&results).find(|(_, result)| result.status != Status::Pass);
-            listen(Event::Check(
-                activity.as_deref().or(pending.map(|(check, _)| check.words.as_str())).unwrap_or_default(),
-            ));
+            listen(match &activity {
+                Some(activity) => Event::Converging(activity),
+                None => Event::Check(pending.map_or("", |(check, _)| &check.words)),
+            });
             // Sleep and poll again, because there is no event to wait for. Poll less often when grading, because many
             // clusters then share the CPUs.
             std::thread::sleep(judge.interval() * if self.grades { 2 } else { 1 });

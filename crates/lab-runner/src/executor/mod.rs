@@ -12,6 +12,7 @@ mod judge;
 mod loss;
 mod names;
 mod observe;
+mod placement;
 mod prepare;
 mod reach;
 mod tokens;
@@ -27,6 +28,7 @@ pub use chapter::{Options, boot, cluster_spec, not_run, run_chapter};
 pub use cluster_snapshot::{RestoreError, Snapshot};
 pub use judge::{Judged, LEARNER_WAIT, too_slow};
 pub use observe::Observer;
+pub use placement::Placement;
 pub use prepare::{StartError, StepFailure};
 pub use verify::{Proof, verify_chapter, verify_step};
 
@@ -51,12 +53,16 @@ pub enum Event<'a> {
     Command(&'a str, &'a str),
     /// A command has finished.
     CommandDone(&'a CommandReport),
-    /// The executor is waiting for a check to pass.
+    /// The executor is waiting for the swarm to finish the change that is described.
+    Converging(&'a str),
+    /// The executor is waiting for a check to pass. The text is empty while all pass but must keep doing so.
     Check(&'a str),
     /// A check has finished.
     CheckDone(&'a CheckReport),
     /// A step has finished.
     StepDone(&'a StepReport),
+    /// Where the tasks run after a step. It is sent only if [`Options::show_placement`] is set.
+    Placement(&'a Placement),
 }
 
 /// A callback that receives progress events.
@@ -180,7 +186,7 @@ impl<'a> Executor<'a> {
             while let Some(activity) = convergence::in_progress(self.cluster, step)
                 && began.elapsed() < rule.timeout * speed::stretch()
             {
-                listen(Event::Check(&activity));
+                listen(Event::Converging(&activity));
                 std::thread::sleep(rule.interval);
             }
         }
@@ -242,7 +248,7 @@ impl<'a> Executor<'a> {
         let mut watch = Watch::new(rule.map(stretched));
         let mut quiet_since = Instant::now();
         loop {
-            listen(Event::Command(&command.node, &command.line));
+            listen(Event::Command(&command.node, &self.line_to_run(command)));
             let checks_passed = unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
             let (done, timed_out) = self.command(command, step.timeout)?;
             let Some(compared) = lab::judge_recording(command, step.recording, &done.output) else {
@@ -308,12 +314,17 @@ impl<'a> Executor<'a> {
         }
     }
 
-    /// Runs one command, and also returns whether it timed out.
-    fn command(&mut self, command: &lab::Command, timeout: Duration) -> Result<(CommandReport, bool), EngineError> {
+    /// Returns a command's line with this cluster's ids and tokens in place of the chapter's.
+    fn line_to_run(&mut self, command: &lab::Command) -> String {
         if command.recording.is_some() {
             self.bind_unrecorded(&command.line);
         }
-        let line = self.substitute_bindings(&command.line);
+        self.substitute_bindings(&command.line)
+    }
+
+    /// Runs one command, and also returns whether it timed out.
+    fn command(&mut self, command: &lab::Command, timeout: Duration) -> Result<(CommandReport, bool), EngineError> {
+        let line = self.line_to_run(command);
         let result = if command.node == LAB_NODE {
             let invalid = |why| EngineError::Spec(format!("`lab$ {line}`: {why}"));
             host_command::parse(&line).map_err(invalid).and_then(|known| known.run(self.cluster))

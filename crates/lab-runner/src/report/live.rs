@@ -12,7 +12,7 @@ use crate::executor::Event;
 use lab_cluster::engine::Progress;
 
 /// How many lines of a command's output are shown. The JSON report has the full output.
-const SHOWN_LINES: usize = 12;
+pub(super) const SHOWN_LINES: usize = 12;
 
 /// Prints events as they arrive.
 pub struct Live {
@@ -33,7 +33,7 @@ impl Live {
         let animated = terminal && format != Format::Plain && io::stderr().is_terminal();
         let spinner = animated.then(|| {
             let bar = ProgressBar::new_spinner();
-            if let Ok(style) = ProgressStyle::with_template("{spinner} {wide_msg}") {
+            if let Ok(style) = ProgressStyle::with_template("  {spinner} {elapsed} {wide_msg}") {
                 bar.set_style(style);
             }
             bar.enable_steady_tick(Duration::from_millis(120));
@@ -60,7 +60,7 @@ impl Live {
         self.captured.as_deref().unwrap_or_default()
     }
 
-    fn line(&mut self, line: &str) {
+    pub(super) fn line(&mut self, line: &str) {
         if let Some(captured) = &mut self.captured {
             captured.push(line.to_owned());
             return;
@@ -75,18 +75,30 @@ impl Live {
         }
     }
 
-    fn set_activity(&self, activity: &str) {
+    pub(super) fn set_activity(&self, activity: &str) {
         if let Some(bar) = &self.spinner {
             bar.set_message(activity.replace('\n', " "));
         }
     }
 
-    fn paint(&self, text: &str, code: &str) -> String {
+    /// Returns whether a spinner shows the current activity.
+    pub(super) fn is_animated(&self) -> bool {
+        self.spinner.as_ref().is_some_and(|bar| !bar.is_hidden())
+    }
+
+    /// Makes the spinner count its seconds from now.
+    pub(super) fn restart_timer(&self) {
+        if let Some(bar) = &self.spinner {
+            bar.reset_elapsed();
+        }
+    }
+
+    pub(super) fn paint(&self, text: &str, code: &str) -> String {
         self.paint.with(text, code)
     }
 
     /// Returns the fixed-width label for a status.
-    fn mark(&self, status: Status) -> String {
+    pub(super) fn mark(&self, status: Status) -> String {
         // Use only the terminal's 16-colour palette, which is legible on both light and dark backgrounds.
         match status {
             Status::Pass => self.paint("pass ", "32"),
@@ -99,7 +111,7 @@ impl Live {
     /// Shows one event.
     pub fn event(&mut self, event: &Event<'_>) {
         match event {
-            Event::Chapter(lab) => self.chapter(lab),
+            Event::Chapter(lab) => self.line(&self.heading(lab)),
             Event::Boot(progress) => self.boot(progress),
             // The chapter's summary shows the error.
             Event::BootFailed(_) => {}
@@ -115,20 +127,21 @@ impl Live {
                 self.line(&line);
                 self.output(&done.output);
             }
-            Event::Check(words) => self.set_activity(&format!("waiting until: {words}")),
+            Event::Converging(_) | Event::Check(_) => self.set_activity(&wait_text(event)),
             Event::CheckDone(check) => self.check(check),
             Event::StepDone(step) => self.step_done(step),
+            Event::Placement(_) => {}
         }
     }
 
-    fn chapter(&mut self, lab: &Lab) {
+    pub(super) fn heading(&self, lab: &Lab) -> String {
         let nodes = format!(
             "{}, {}",
             count(lab.cluster.managers.into(), "manager"),
             count(lab.cluster.workers.into(), "worker")
         );
         let title = self.paint(&lab.title, "1");
-        self.line(&format!("{}: {title} ({}; {nodes})", lab.id, count(lab.steps.len(), "step")));
+        format!("{}: {title} ({}; {nodes})", lab.id, count(lab.steps.len(), "step"))
     }
 
     fn boot(&mut self, progress: &Progress) {
@@ -247,5 +260,14 @@ impl Live {
         if let Some(bar) = self.spinner.take() {
             bar.finish_and_clear();
         }
+    }
+}
+
+/// Says what the executor is waiting for.
+pub(super) fn wait_text(event: &Event<'_>) -> String {
+    match event {
+        Event::Converging(activity) => format!("waiting, because {activity}"),
+        Event::Check(goal) if !goal.is_empty() => format!("waiting until: {goal}"),
+        _ => "waiting to see that the checks keep passing".to_owned(),
     }
 }

@@ -5,7 +5,9 @@
 mod junit;
 mod live;
 mod paint;
+mod pretty;
 mod table;
+mod task_grid;
 
 use std::io::{self, Write};
 use std::process::ExitCode;
@@ -15,6 +17,7 @@ use lab::report::{Report, Reports};
 
 pub use live::Live;
 pub use paint::Paint;
+pub use pretty::Pretty;
 pub use table::proofs;
 
 /// The values of `--format`.
