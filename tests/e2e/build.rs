@@ -47,6 +47,7 @@ const SHOP: &str = "ARG BASE=tools\n\
 
 #[test]
 fn multi_stage_build_produces_a_runnable_image() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let files = [("index.html", FILE, "<h1>shop</h1>\n"), ("app.conf", FILE, "x=1\n")];
         let first = c.feed("manager1 build -t shop:2.0 -", &context(SHOP, &files));
@@ -76,6 +77,7 @@ fn multi_stage_build_produces_a_runnable_image() {
 
 #[test]
 fn failed_build_leaves_nothing_behind() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let state = || (c.ok("manager1 images -aq"), c.ok("manager1 ps -aq"), c.ok("manager1 system df"));
         let before = state();
@@ -111,6 +113,7 @@ fn failed_build_leaves_nothing_behind() {
 
 #[test]
 fn commit_and_import_create_images() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name one swarmlab/tools:1.0 sh -c 'echo x > /srv/x; rm /etc/group; echo done; exec sleep 1000'");
     c.until("manager1 logs one", |out| out == "done");
@@ -143,6 +146,7 @@ fn commit_and_import_create_images() {
 
 #[test]
 fn daemon_restart_during_a_build_leaves_no_container() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let lines = context("FROM swarmlab/tools:1.0\nRUN sleep 1000", &[]);
     let mut build = c.command("manager1", &["build", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
@@ -155,6 +159,7 @@ fn daemon_restart_during_a_build_leaves_no_container() {
 
 #[test]
 fn failed_step_keeps_earlier_steps_cached() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let build = |last: &str| {
         let lines = format!(
@@ -178,6 +183,7 @@ fn failed_step_keeps_earlier_steps_cached() {
 
 #[test]
 fn onbuild_triggers_run_in_child_builds() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let built =
         |name: &str, lines: &str| c.feed(&format!("manager1 build -t {name} -"), &context(lines, &[("f", FILE, "hi")]));

@@ -100,6 +100,7 @@ fn assert_expected_grades(grades: &Value, ids: &[&str]) {
 
 #[test]
 fn students_get_their_expected_grades() {
+    needs!(Namespaces);
     // These students cover the following cases: correct answers, scripted answers, half correct, wrong, late, hints
     // used, flooding the output, another student's variant, a broken submission and a missing one.
     let ids = ["s01", "s06", "s15", "s20", "s25", "s26", "s30", "s35", "s36", "s40"];
@@ -121,6 +122,7 @@ fn students_get_their_expected_grades() {
 
 #[test]
 fn commands_typed_in_the_lab_are_submitted_and_graded() {
+    needs!(Namespaces);
     let user = users().pop().unwrap();
     let home = class(&user, &[]);
     let out = home.join("handout");
@@ -179,7 +181,8 @@ fn run(command: &mut Command) -> String {
 }
 
 #[test]
-fn generated_autograders_grade_submissions() {
+fn generated_ci_jobs_grade_repositories() {
+    needs!(Namespaces, Program("git"));
     let user = users().remove(0);
     let home = class(&user, &["s24"]);
     let sheet = home.join("submissions/s24.md");
@@ -206,17 +209,29 @@ fn generated_autograders_grade_submissions() {
     let printed = run(script.env("REPOSITORIES", format!("file://{words}/week-{{}}")));
     assert!(printed.contains("no submission from s01") && printed.contains("1 of 40 submitted, 1 graded"), "{printed}");
     assert!(home.join("github/grades/class.html").is_file());
+}
+
+#[test]
+fn the_generated_gradescope_autograder_grades_a_submission() {
+    needs!(Namespaces);
+    let user = users().remove(0);
+    let home = class(&user, &["s24"]);
+    let sheet = home.join("submissions/s24.md");
+    let out = home.join("gradescope");
+
     // Imitate Gradescope, which unpacks the archive to `source` and copies `run_autograder` from there.
-    user.ok(&["class", "ci", words, "--for", "gradescope", "--out", &at("gradescope")]);
+    user.ok(&["class", "ci", home.to_str().unwrap(), "--for", "gradescope", "--out", out.to_str().unwrap()]);
     let folder = home.join("autograder");
-    let unpack = "mkdir -p submission && unzip -q ../gradescope/autograder.zip -d source && cp source/run_autograder . && \
+    // A program that this process wrote may still be open in another test's child, so the test runs a copy.
+    let unpack = "mkdir -p submission && cp -r unpacked source && cp source/run_autograder . && \
                   chmod +x run_autograder source/setup.sh && source/setup.sh";
-    fs::create_dir(&folder).unwrap();
+    let mut archive = zip::ZipArchive::new(fs::File::open(out.join("autograder.zip")).unwrap()).unwrap();
+    archive.extract(folder.join("unpacked")).unwrap();
     run(Command::new("sh").args(["-c", unpack]).current_dir(&folder));
     write(&folder.join("submission/sheet.md"), &fs::read(&sheet).unwrap());
     let metadata = r#"{"created_at": "2026-10-05T12:00:00.5-07:00", "users": [{"email": "s24"}]}"#;
     write(&folder.join("submission_metadata.json"), metadata.as_bytes());
-    run(Command::new("./run_autograder").current_dir(&folder).env("SWARMLAB_STATE_DIR", &state));
+    run(Command::new("./run_autograder").current_dir(&folder).env("SWARMLAB_STATE_DIR", user.state()));
     let result: Value = serde_json::from_slice(&fs::read(folder.join("results/results.json")).unwrap()).unwrap();
     assert_eq!((&result["score"], result["tests"].as_array().map(Vec::len)), (&0.into(), Some(4)), "{result:#}");
 }

@@ -90,9 +90,7 @@ nosuch";
 
 #[test]
 fn both_clients_print_the_same_output() {
-    if !test_skip::require_docker_cli() {
-        return;
-    }
+    needs!(Namespaces, DockerCli);
     let c = Cluster::one(1, 1);
     c.ok("manager1 service create -d --name web --replicas 2 swarmlab/tools:1.0 sleep 1000");
     c.ok("manager1 service create -d --name talk --restart-condition none swarmlab/tools:1.0 echo word");
@@ -121,9 +119,7 @@ fn both_clients_print_the_same_output() {
 
 #[test]
 fn docker_client_waits_for_an_update_and_reports_a_rollback() {
-    if !test_skip::require_docker_cli() {
-        return;
-    }
+    needs!(Namespaces, DockerCli);
     let c = Cluster::one(1, 1);
     c.ok("manager1 service create -d --name web --replicas 3 --update-delay 1s --update-monitor 1s swarmlab/web:1.0");
     c.until("manager1 service ls --format {{.Replicas}}", |out| out == "3/3");
@@ -168,9 +164,7 @@ exec one find IN";
 
 #[test]
 fn copies_and_builds_of_both_clients_are_the_same() {
-    if !test_skip::require_docker_cli() {
-        return;
-    }
+    needs!(Namespaces, DockerCli);
     let c = Cluster::one(1, 0);
     let mut seen = Vec::new();
     for is_ours in [true, false] {

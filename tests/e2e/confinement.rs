@@ -14,6 +14,7 @@ fn root(user: &User, node: &str, script: &str) -> String {
 
 #[test]
 fn node_root_is_unprivileged_on_the_host() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let daemon = fs::read_to_string(format!("/proc/{}/status", c.daemon("manager1"))).unwrap();
         let uid = daemon.lines().find_map(|line| line.strip_prefix("Uid:")).unwrap().split_whitespace().next();
@@ -34,6 +35,7 @@ fn node_root_is_unprivileged_on_the_host() {
 
 #[test]
 fn node_root_cannot_reach_the_daemon() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let privileged =
             |command: &str| format!("docker run --rm --privileged -v /:/host swarmlab/tools:1.0 {command}");
@@ -129,6 +131,7 @@ words = "The file names it."
 
 #[test]
 fn node_root_cannot_forge_check_results() {
+    needs!(Namespaces);
     for learner in Learner::all(CHAPTER, LAB) {
         learner.says("start 7", 0);
         // Replace every program that a check might run with a script that prints the expected answer, and hide the
@@ -153,6 +156,7 @@ fn node_root_cannot_forge_check_results() {
 
 #[test]
 fn unmounting_reveals_nothing_and_writes_stay_on_the_node() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         let script = "mkdir /mine; touch /dev/mine /swarmlab/bin/mine; umount -l /proc; ls -A /proc; ls -A /.state";
         let seen = root(&c.user, "worker1", script);
@@ -164,6 +168,7 @@ fn unmounting_reveals_nothing_and_writes_stay_on_the_node() {
 
 #[test]
 fn node_root_cannot_replace_runtime_files_with_links_pipes_or_sockets() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         let canary = c.user.folder("canary").join("canary");
         fs::write(&canary, "untouched").unwrap();
@@ -185,6 +190,7 @@ fn node_root_cannot_replace_runtime_files_with_links_pipes_or_sockets() {
 
 #[test]
 fn lab_cannot_reach_the_host_loopback() {
+    needs!(Namespaces);
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = listener.local_addr().unwrap();
     TcpStream::connect(at).unwrap();
@@ -203,6 +209,7 @@ fn lab_cannot_reach_the_host_loopback() {
 
 #[test]
 fn one_lab_cannot_exhaust_inotify_instances_for_others() {
+    needs!(Namespaces);
     // System call 294 is `inotify_init1`.
     let take = "my $n = 0; $n++ while syscall(294, 0) >= 0; print qq($n\\n);";
     for c in Cluster::each(1, 0) {
@@ -220,6 +227,7 @@ fn one_lab_cannot_exhaust_inotify_instances_for_others() {
 
 #[test]
 fn shutdown_removes_stubborn_processes_and_files() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         root(
             &c.user,
@@ -236,6 +244,7 @@ fn shutdown_removes_stubborn_processes_and_files() {
 
 #[test]
 fn lab_cannot_exhaust_host_processes() {
+    needs!(Namespaces);
     let read = |name: &str| fs::read_to_string(format!("/proc/sys/kernel/{name}")).unwrap();
     let machine = ["pid_max", "threads-max"].map(|name| read(name).trim().parse::<u64>().unwrap()).into_iter().min();
     for c in Cluster::each(1, 0) {
@@ -247,6 +256,7 @@ fn lab_cannot_exhaust_host_processes() {
 
 #[test]
 fn strict_lab_is_limited_or_refuses_to_start() {
+    needs!(Namespaces);
     let other = Cluster::one(1, 0);
     for user in users() {
         let up = user.command(&["cluster", "up", "strict", "--managers", "1", "--strict"]).output().unwrap();
@@ -283,6 +293,7 @@ fn strict_lab_is_limited_or_refuses_to_start() {
 
 #[test]
 fn node_can_append_to_but_not_truncate_the_callers_stdout() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let report = c.user.folder("reports").join("report");
         fs::write(&report, "before\n").unwrap();
@@ -297,6 +308,7 @@ fn node_can_append_to_but_not_truncate_the_callers_stdout() {
 
 #[test]
 fn containers_cannot_create_namespaces_by_default() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let run = |options: &str, command: &str| {
             c.docker(&format!("manager1 run --rm {options} swarmlab/tools:1.0 {command}"))

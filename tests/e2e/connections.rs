@@ -16,6 +16,7 @@ fn connect(cluster: &Cluster) -> UnixStream {
 
 #[test]
 fn client_that_is_still_sending_receives_the_error() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let mut stream = connect(&c);
     let body = vec![b' '; 2 << 20];
@@ -30,6 +31,7 @@ fn client_that_is_still_sending_receives_the_error() {
 
 #[test]
 fn accepts_requests_as_sdks_send_them() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let body = r#"{
         "Image": "swarmlab/tools:1.0", "Cmd": ["sh", "-c", "head -c 5000 /dev/zero >/root/file; echo word"],
@@ -54,6 +56,7 @@ fn accepts_requests_as_sdks_send_them() {
 
 #[test]
 fn exec_output_waits_until_the_response_headers_are_read() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name plain swarmlab/tools:1.0 sleep 1000");
     let ask = |path: &str, more: &str, body: &str| {

@@ -63,6 +63,7 @@ fn post_action(console: &Book, origin: &str, action: &Value) -> (String, Value) 
 
 #[test]
 fn pages_receive_updates_and_changes_need_permission() {
+    needs!(Namespaces);
     let cluster = Cluster::one(1, 1);
     let console = open(&cluster, "one", &[]);
     let mut page = Page::open(&console);

@@ -10,6 +10,7 @@ const TOOLS: &str = "swarmlab/tools:1.0";
 
 #[test]
 fn container_lifecycle_matches_docker() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let d = |line: &str| format!("manager1 {}", line.replace("TOOLS", TOOLS));
         assert_eq!(c.ok(&d("run --rm TOOLS echo hi")), "hi");
@@ -66,6 +67,7 @@ fn container_lifecycle_matches_docker() {
 
 #[test]
 fn logs_can_be_followed_and_health_is_reported() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name talker swarmlab/tools:1.0 sh -c 'echo first; read line; echo last'");
     c.ok("manager1 rm -f talker");
@@ -88,6 +90,7 @@ fn logs_can_be_followed_and_health_is_reported() {
 
 #[test]
 fn cp_diff_export_pause_and_update_work() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         c.ok("manager1 run -d --name one -v data:/data swarmlab/tools:1.0 sh -c 'echo x > /srv/x; rm /etc/group; echo done; exec sleep 1000'");
         c.until("manager1 logs one", |out| out == "done");
@@ -120,9 +123,7 @@ fn cp_diff_export_pause_and_update_work() {
 fn any_container_user_can_open_dev_stdout_and_stderr() {
     // This test needs several user IDs to be mapped into the container, which is only guaranteed if root starts the
     // lab.
-    if !test_skip::require_root() {
-        return;
-    }
+    needs!(Root);
     let c = Cluster::each(1, 0).next().unwrap();
     let script = "sh -c 'echo one >/dev/stderr && echo two >/dev/stdout'";
     assert_eq!(c.ok(&format!("manager1 run --rm -u 1000 swarmlab/tools:1.0 {script}")), "two");

@@ -19,6 +19,7 @@ fn service(c: &Cluster, name: &str, flags: &str, command: &str) -> String {
 
 #[test]
 fn a_container_can_watch_its_node() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         c.ok("manager1 volume create data");
         c.user.sh("manager1", "mkdir -p /srv/later && echo tea >/var/lib/docker/volumes/data/_data/file");
@@ -42,6 +43,7 @@ fn a_container_can_watch_its_node() {
 
 #[test]
 fn an_exec_gets_the_containers_groups_and_a_health_probe_is_an_exec() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok(&format!("manager1 run -d --name one --health-cmd true --health-interval 200ms {TOOLS} sleep 1000"));
     c.until("manager1 inspect -f {{.State.Health.Status}} one", |out| out == "healthy");
@@ -61,6 +63,7 @@ fn an_exec_gets_the_containers_groups_and_a_health_probe_is_an_exec() {
 
 #[test]
 fn log_drivers_keep_or_send_the_output() {
+    needs!(Namespaces);
     let c = Cluster { user: users().pop().unwrap() };
     let shared = c.user.folder("shared");
     let collector = UnixDatagram::bind(shared.join("log")).unwrap();
@@ -93,6 +96,7 @@ fn log_drivers_keep_or_send_the_output() {
 
 #[test]
 fn a_name_resolves_once_a_task_is_healthy() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 1);
     c.ok("manager1 network create -d overlay --attachable net");
     c.ok(&format!("manager1 run -d --name client --network net {TOOLS} sleep 1000"));
@@ -111,6 +115,7 @@ fn a_name_resolves_once_a_task_is_healthy() {
 
 #[test]
 fn services_run_on_the_nodes_own_networks() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 network create -d bridge --scope swarm --subnet 172.30.0.0/24 own");
     for (network, address) in [("host", "10.77.0.11"), ("bridge", "172.17.0."), ("own", "172.30.0.")] {
@@ -128,6 +133,7 @@ fn services_run_on_the_nodes_own_networks() {
 
 #[test]
 fn name_filters_are_regular_expressions() {
+    needs!(Namespaces);
     let c = Cluster::plain(1);
     let node = |line: &str| c.ok(&format!("node1 {line}"));
     for name in ["web1", "myweb", "api"] {
@@ -144,6 +150,7 @@ fn name_filters_are_regular_expressions() {
 
 #[test]
 fn missing_programs_say_what_to_use_instead() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     for (line, advice) in [
         ("docker compose up", "docker stack deploy"),
@@ -157,9 +164,7 @@ fn missing_programs_say_what_to_use_instead() {
 
 #[test]
 fn redeploying_with_the_other_client_restarts_nothing() {
-    if !test_skip::require_docker_cli() {
-        return;
-    }
+    needs!(Namespaces, DockerCli);
     let c = Cluster::one(1, 0);
     let file = c.user.folder("stack").join("stack.yml");
     let stack = "services:\n  web:\n    image: swarmlab/web:1.0\n    ports: ['8080:80', '53:53/udp']\n    \
@@ -183,6 +188,7 @@ fn redeploying_with_the_other_client_restarts_nothing() {
 
 #[test]
 fn a_link_gives_its_target_another_name_in_one_container() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 network create local");
     c.ok("manager1 network create -d overlay --attachable wide");
@@ -221,6 +227,7 @@ fn a_link_gives_its_target_another_name_in_one_container() {
 
 #[test]
 fn driver_options_name_and_configure_an_interface() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 network create local");
     c.ok("manager1 network create -d overlay --attachable wide");
@@ -255,6 +262,7 @@ fn driver_options_name_and_configure_an_interface() {
 
 #[test]
 fn the_options_of_builds_and_updates_take_effect_or_are_refused() {
+    needs!(Namespaces, DockerCli);
     let c = Cluster { user: users().remove(0) };
     c.user.ok(&["cluster", "up", "c", "--workers", "0"]);
     let context = c.user.folder("context");
@@ -288,6 +296,7 @@ fn the_options_of_builds_and_updates_take_effect_or_are_refused() {
 
 #[test]
 fn every_node_has_an_editor_that_shows_how_to_leave_it() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let mut editor =
         Terminal::open(c.user.command(&["cluster", "exec", "c", "manager1", "edit", "shop.yml"]), (24, 80));
@@ -302,6 +311,7 @@ fn every_node_has_an_editor_that_shows_how_to_leave_it() {
 
 #[test]
 fn a_container_finds_what_public_images_expect() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         // The first and the last `COPY` create the same layer.
         let steps =
@@ -324,6 +334,7 @@ fn a_container_finds_what_public_images_expect() {
 
 #[test]
 fn replicas_that_start_together_see_the_whole_new_volume() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let fill = "RUN mkdir /data && cd /data && seq 1500 | xargs touch";
     c.user.sh("manager1", &format!("echo 'FROM {TOOLS}\n{fill}' | docker build -t own -"));

@@ -130,6 +130,7 @@ impl Teacher {
 
 #[test]
 fn moodles_download_becomes_a_grading_worksheet() {
+    needs!(Namespaces);
     let teacher = Teacher::new("[extensions]\n\"cy@example.edu\" = \"2026-10-07\"\n");
     let header = "Identifier,Full name,Email address,Status,Grade,Maximum Grade,Grade can be changed,Last modified (submission),\
                   Last modified (grade),Feedback comments";
@@ -199,6 +200,7 @@ fn moodles_download_becomes_a_grading_worksheet() {
 
 #[test]
 fn canvass_download_becomes_a_gradebook_import() {
+    needs!(Namespaces);
     let teacher = Teacher::new("[extensions]\ncreed = \"2026-10-07\"\n");
     teacher.write(
         "roster.csv",
@@ -239,6 +241,7 @@ fn canvass_download_becomes_a_gradebook_import() {
 
 #[test]
 fn blackboards_download_becomes_a_grade_center_upload() {
+    needs!(Namespaces);
     let teacher = Teacher::new("[extensions]\nc_reed = 2026-10-07\n");
     teacher.write("assignment.toml", format!("groups = [[\"emoss\", \"flund\"]]\n{}", teacher.read("assignment.toml")));
     let column = "Homework [Total Pts: 20 Score] |4711";
@@ -300,6 +303,7 @@ fn blackboards_download_becomes_a_grade_center_upload() {
 
 #[test]
 fn gradescopes_export_and_autograder_use_its_metadata() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher
         .write("roster.csv", "id,name,email\nada,Ada,ada@example.edu\nbob,Bob,bob@example.edu\ncy,Cy,cy@example.edu\n");
@@ -330,6 +334,7 @@ fn gradescopes_export_and_autograder_use_its_metadata() {
 
 #[test]
 fn a_student_cannot_hand_in_for_another() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("assignment.toml", format!("keep = \"last\"\ngroup_size = 2\n{ASSIGNMENT}"));
     teacher.write("roster.csv", "id,name\nada,Ada Quill\nbob,Bob Ng\ncyd,Cy Reed\neve,Eve Moss\neva,Eve Moss\n");
@@ -380,6 +385,7 @@ fn bad_rosters_settings_and_archives_are_errors_that_name_the_cause() {
 
 #[test]
 fn repositories_are_graded_as_they_were_at_the_deadline() {
+    needs!(Namespaces, Program("git"), Program("curl"));
     let teacher = Teacher::new("");
     teacher.write(
         "roster.csv",
@@ -409,6 +415,7 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
 
 #[test]
 fn a_scaffolded_exercise_and_lab_verify_as_they_are() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("secret.txt", "correct horse battery staple");
     teacher.run("class add own-shop", 0);
@@ -426,6 +433,7 @@ fn a_scaffolded_exercise_and_lab_verify_as_they_are() {
 
 #[test]
 fn nothing_in_an_untidy_download_is_lost_or_overwritten() {
+    needs!(Namespaces);
     let teacher = Teacher::new("[roster]\ngroup = \"Team\"\n");
     let names = ["Ada Quill", "Bob Ng", "Cyd Reed", "Dee Moss", "Eli Hale", "Fay Lund"];
     let row = |(number, name): (usize, &&str)| {
@@ -467,6 +475,7 @@ const CLASS: &str = "id,name,email\nada,Ada Quill,ada@example.edu\nbob,Bob Ng,bo
 
 #[test]
 fn a_blank_sheet_never_hides_other_work() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("roster.csv", CLASS);
     let blank = "# Homework\n\n## 1\n\n```console {step=label}\nmanager1$ \n```\n";
@@ -503,6 +512,7 @@ fn a_blank_sheet_never_hides_other_work() {
 
 #[test]
 fn partners_get_their_mark_however_they_are_listed() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("roster.csv", CLASS);
     let plural = String::from_utf8(sheet("ada, bob", "green")).unwrap().replace("Student", "Students");
@@ -530,6 +540,7 @@ fn partners_get_their_mark_however_they_are_listed() {
 
 #[test]
 fn a_partner_gets_no_silent_zero() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("roster.csv", CLASS);
     teacher.write("in/ada.md", [sheet("ada, bob", "green"), vec![0; 64]].concat());
@@ -559,6 +570,7 @@ fn the_account_gives_every_reason_for_a_file() {
 
 #[test]
 fn a_download_without_its_gradebook_says_how_to_get_a_file_to_upload() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("roster.csv", "Section,SIS Login ID,Student,ID\nA,ada,Ada Quill,51\n");
     for (folder, name, export) in [
@@ -574,6 +586,7 @@ fn a_download_without_its_gradebook_says_how_to_get_a_file_to_upload() {
 
 #[test]
 fn the_teachers_introduction_names_no_students() {
+    needs!(Namespaces);
     let (teacher, introduction) = (Teacher::new(""), "Students: work alone, please.");
     teacher.write("assignment.toml", format!("text = \"{introduction}\"\n{ASSIGNMENT}"));
     teacher.write("roster.csv", CLASS);
@@ -584,6 +597,7 @@ fn the_teachers_introduction_names_no_students() {
 
 #[test]
 fn the_teachers_times_take_precedence_and_typing_errors_are_reported() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("roster.csv", CLASS);
     let index = "submission_1:\n  :submitters:\n  - :name: Ada Quill\n  :created_at: 2026-10-06 01:00:00.0 Z\n";
@@ -619,6 +633,7 @@ fn the_teachers_times_take_precedence_and_typing_errors_are_reported() {
 
 #[test]
 fn work_from_outside_the_roster_is_not_credited_to_a_similar_student() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("roster.csv", CLASS);
     let index = "submission_1:\n  :submitters:\n  - :name: Cy Reed\n    :email: other@example.edu\nsubmission_2:\n";
@@ -641,6 +656,7 @@ fn work_from_outside_the_roster_is_not_credited_to_a_similar_student() {
 
 #[test]
 fn moodles_participant_numbers_belong_to_one_assignment() {
+    needs!(Namespaces);
     let teacher = Teacher::new("");
     for week in [1, 2] {
         let header = "Identifier,Full name,Status,Grade,Maximum Grade,Grade can be changed,Last modified (submission),\

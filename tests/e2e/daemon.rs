@@ -5,6 +5,7 @@ use crate::support::Cluster;
 
 #[test]
 fn power_loss_keeps_acknowledged_state() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         c.ok("manager1 service create -d --name web --replicas 2 swarmlab/tools:1.0 sleep 1000");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "2/2");
@@ -25,6 +26,7 @@ fn power_loss_keeps_acknowledged_state() {
 
 #[test]
 fn restarted_daemon_reattaches_to_running_containers() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name kept swarmlab/tools:1.0 sleep 1000");
     let state = "manager1 inspect -f '{{.State.Pid}} {{.State.StartedAt}} {{.State.Running}}' kept";

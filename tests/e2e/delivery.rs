@@ -14,6 +14,7 @@ fn release(cluster: &Cluster, version: &str) {
 
 #[test]
 fn service_follows_its_tag_but_skips_rolled_back_images() {
+    needs!(Namespaces);
     let cluster = Cluster::one(1, 1);
     cluster.ok("manager1 service create -q --name registry -p 5000:5000 swarmlab/registry:1.0");
     release(&cluster, "1.0");

@@ -18,6 +18,7 @@ fn capture(c: &Cluster, node: &str, count: usize, filter: &str) -> String {
 
 #[test]
 fn overlay_traffic_is_readable_unless_encrypted() {
+    needs!(Tun);
     for c in Cluster::each(1, 1) {
         let who = c.user.name();
         c.ok("manager1 network create -d overlay open");

@@ -62,6 +62,7 @@ words = "The engine tells what it has."
 
 #[test]
 fn services_are_scheduled_by_engine_labels_and_generic_resources() {
+    needs!(Namespaces);
     let user = users().pop().unwrap();
     let folder = user.folder("offers");
     for (name, text) in [("book/src/chapter-7.md", CHAPTER), ("labs/chapter-7/lab.toml", LAB)] {

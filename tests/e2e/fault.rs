@@ -48,6 +48,7 @@ fn refused(user: &User, line: &str, words: &str) {
 
 #[test]
 fn partitions_blocks_and_losses_apply_until_healed() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         assert_eq!(fault(&user, "partition node1 --from node2"), "node1 is cut off from node2\n");
@@ -82,6 +83,7 @@ fn partitions_blocks_and_losses_apply_until_healed() {
 
 #[test]
 fn network_faults_survive_a_node_restart() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         fault(&user, "partition node1 --from node2");
@@ -103,6 +105,7 @@ fn network_faults_survive_a_node_restart() {
 
 #[test]
 fn invalid_faults_are_rejected_and_change_nothing() {
+    needs!(Namespaces);
     let user = users().pop().unwrap();
     up(&user);
     refused(&user, "partition nod1", "no node `nod1` in this cluster; did you mean `node1`");
@@ -135,6 +138,9 @@ fn delays(user: &User) -> bool {
 
 #[test]
 fn delay_applies_until_healed_with_or_without_netem() {
+    needs!(Namespaces);
+    // Root gets a device for the ordinary user this way. With netem, the test works without one.
+    test_skip::Capability::Tun.probe();
     for user in users() {
         up(&user);
         if !delays(&user) {

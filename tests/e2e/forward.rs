@@ -108,6 +108,7 @@ fn up(user: &User, more: &[&str]) {
 
 #[test]
 fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
+    needs!(Namespaces);
     for user in users() {
         up(&user, &[]);
         let api = fake_api(&user, "node1");
@@ -152,6 +153,7 @@ fn a_published_port_is_reachable_on_the_machine_as_long_as_it_is_published() {
 
 #[test]
 fn unavailable_port_is_forwarded_from_another_and_reported() {
+    needs!(Namespaces);
     for user in users() {
         up(&user, &[]);
         let api = fake_api(&user, "node1");
@@ -185,9 +187,7 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
 #[test]
 fn udp_is_forwarded_in_both_directions() {
     // Only root can open a socket in a node's network namespace.
-    if !test_skip::require_root() {
-        return;
-    }
+    needs!(Root);
     for user in users() {
         up(&user, &[]);
         let api = fake_api(&user, "node1");
@@ -236,6 +236,7 @@ fn in_node<T: Send>(user: &User, node: &str, act: impl FnOnce() -> T + Send) -> 
 
 #[test]
 fn other_addresses_are_bound_only_with_listen() {
+    needs!(Namespaces);
     for user in users() {
         let refused = user.run(&["cluster", "up", "c", "--plain", "1", "--engine", "bare", "--listen", "192.0.2.1"]);
         assert_eq!(refused.status.code(), Some(2));

@@ -135,6 +135,7 @@ fn enter(shell: &mut Terminal, line: &str) {
 
 #[test]
 fn edited_files_shell_state_and_interruptions_are_replayed() {
+    needs!(Namespaces);
     let student = Student::with("", &[("tea", "tea/label")]);
     // Start the lab with SIGINT ignored, as a background job in a script would be. Ctrl-C must still work in the lab.
     let mut start = student.command(&["start"]);
@@ -172,6 +173,7 @@ fn edited_files_shell_state_and_interruptions_are_replayed() {
 
 #[test]
 fn newer_work_is_handed_in_and_no_work_is_lost() {
+    needs!(Namespaces);
     let student = Student::with("", &[("tea", "tea/label"), ("more", "more/label")]);
     student.ok(&["start"]);
     student.sh("manager1", &GREEN.replace("green", "red"));
@@ -199,6 +201,7 @@ fn newer_work_is_handed_in_and_no_work_is_lost() {
 
 #[test]
 fn submit_explains_a_different_verdict_and_fresh_asks_before_it_discards_points() {
+    needs!(Namespaces);
     let student = Student::with("", &[("tea", "tea/label")]);
     student.ok(&["start"]);
     student.sh("manager1", GREEN);
@@ -219,6 +222,7 @@ fn submit_explains_a_different_verdict_and_fresh_asks_before_it_discards_points(
 
 #[test]
 fn submit_shows_no_verdict_when_checks_are_hidden() {
+    needs!(Namespaces);
     let student = Student::with("show_checks = false", &[("tea", "tea/label")]);
     student.ok(&["start"]);
     student.sh("manager1", GREEN);

@@ -27,6 +27,7 @@ fn exchange(c: &Cluster, bytes: &[u8]) -> String {
 
 #[test]
 fn bad_requests_get_docker_status_codes_and_change_nothing() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let create = "/v1.50/services/create";
     let deep = "[".repeat(100_000);
@@ -70,6 +71,7 @@ fn bad_requests_get_docker_status_codes_and_change_nothing() {
 
 #[test]
 fn daemon_survives_partial_requests_connection_floods_and_garbage() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 1);
     let mut held: Vec<UnixStream> = Vec::new();
     for part in [

@@ -25,6 +25,7 @@ pub fn program(code: [u8; 12]) -> Vec<u8> {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn an_image_without_a_c_library_runs_with_an_init_too() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let layer = layer(&program(EXIT));
         assert_eq!(c.feed("manager1 load", &archive(&layer, &sha256(&layer))).code, Some(0));
@@ -79,6 +80,7 @@ pub fn sha256(data: &[u8]) -> String {
 
 #[test]
 fn images_are_listed_named_loaded_and_removed_and_bad_archives_change_nothing() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let list = "manager1 images --format '{{.Repository}}:{{.Tag}} {{.ID}}'";
         let before = c.ok(list);

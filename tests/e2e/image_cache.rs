@@ -102,6 +102,7 @@ fn hub_with_nginx() -> (Hub, String) {
 
 #[test]
 fn five_nodes_cost_one_download_and_one_copy_and_then_work_offline() {
+    needs!(Namespaces);
     for user in users() {
         let (hub, digest) = hub_with_nginx();
         let m = Machine::new(user, &hub);
@@ -135,6 +136,7 @@ fn five_nodes_cost_one_download_and_one_copy_and_then_work_offline() {
 
 #[test]
 fn without_a_network_every_command_names_the_way_to_get_an_image() {
+    needs!(Namespaces);
     let (hub, _) = hub_with_nginx();
     hub.set_fault(Some(Fault::Down));
     let m = Machine::one(&hub);
@@ -156,6 +158,7 @@ fn without_a_network_every_command_names_the_way_to_get_an_image() {
 
 #[test]
 fn a_node_reaches_only_the_registries_that_the_user_allows() {
+    needs!(Namespaces);
     let (hub, _) = hub_with_nginx();
     let (m, other) = (Machine::one(&hub), Hub::start());
     other.publish("library/tool:1", "amd64", &[&layer(&program(WAIT))]);
@@ -176,6 +179,7 @@ fn a_node_reaches_only_the_registries_that_the_user_allows() {
 
 #[test]
 fn a_mirror_is_tried_first_and_may_be_down() {
+    needs!(Namespaces);
     let ((hub, _), (mirror, _)) = (hub_with_nginx(), hub_with_nginx());
     hub.publish("library/redis:7", "amd64", &[&data("redis", 1)]);
     let (m, closed) = (Machine::one(&hub), TcpListener::bind("127.0.0.1:0").unwrap());
@@ -189,9 +193,7 @@ fn a_mirror_is_tried_first_and_may_be_down() {
 
 #[test]
 fn a_strict_cluster_uses_the_cache_but_never_downloads() {
-    if !test_skip::require_root() {
-        return;
-    }
+    needs!(Root);
     let (hub, _) = hub_with_nginx();
     let m = Machine::new(users().remove(0), &hub);
     m.says("cluster up c --strict", 0, "");
@@ -205,6 +207,7 @@ fn a_strict_cluster_uses_the_cache_but_never_downloads() {
 
 #[test]
 fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
+    needs!(Namespaces);
     let (hub, _) = hub_with_nginx();
     hub.publish("library/pi:1", "arm64", &[&data("pi", 1)]);
     hub.publish("library/junk:1", "amd64", &[&[1; 2000]]);
@@ -235,6 +238,7 @@ fn a_bad_download_is_explained_and_leaves_the_cache_valid() {
 
 #[test]
 fn a_private_image_needs_the_nodes_or_the_users_credentials() {
+    needs!(Namespaces);
     let hub = Hub::start();
     ["ann/one:latest", "ann/two:latest"].iter().for_each(|name| drop(hub.publish(name, "amd64", &[&data(name, 1)])));
     let m = Machine::one(&hub);
@@ -264,6 +268,7 @@ fn a_private_image_needs_the_nodes_or_the_users_credentials() {
 
 #[test]
 fn an_image_with_repeated_empty_layers_is_saved_loaded_and_run() {
+    needs!(Namespaces);
     let hub = Hub::start();
     hub.publish("library/gaps:latest", "amd64", &[&[0; 1024], &layer(&program(WAIT)), &[], &[0; 1024]]);
     let m = Machine::one(&hub);
@@ -277,6 +282,7 @@ fn an_image_with_repeated_empty_layers_is_saved_loaded_and_run() {
 
 #[test]
 fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
+    needs!(Namespaces);
     let hub = Hub::start();
     for (name, size) in [("a", 400_000), ("b", 400_000), ("c", 400_000), ("d", 700_000), ("huge", 1_100_000)] {
         hub.publish(&format!("library/{name}:latest"), "amd64", &[&layer(&program(WAIT)), &data(name, size)]);
@@ -302,6 +308,7 @@ fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
 
 #[test]
 fn an_image_is_not_evicted_if_the_new_one_needs_its_layers() {
+    needs!(Namespaces);
     let (hub, base) = (Hub::start(), data("base", 400_000));
     hub.publish("library/base:latest", "amd64", &[&base]);
     hub.publish("library/other:latest", "amd64", &[&data("other", 400_000)]);
@@ -319,6 +326,7 @@ fn an_image_is_not_evicted_if_the_new_one_needs_its_layers() {
 
 #[test]
 fn a_cached_image_survives_gaining_subordinate_ids_and_losing_them_is_explained() {
+    needs!(Namespaces);
     for user in users() {
         let (hub, _) = hub_with_nginx();
         let m = Machine::new(user, &hub);
@@ -339,6 +347,7 @@ fn a_cached_image_survives_gaining_subordinate_ids_and_losing_them_is_explained(
 
 #[test]
 fn a_node_pulls_an_image_again_after_the_cache_was_emptied_by_hand() {
+    needs!(Namespaces);
     let (hub, _) = hub_with_nginx();
     let m = Machine::one(&hub);
     m.says("cluster up c", 0, "");
@@ -355,6 +364,7 @@ fn a_node_pulls_an_image_again_after_the_cache_was_emptied_by_hand() {
 
 #[test]
 fn one_file_takes_images_and_their_digests_to_a_machine_without_a_network() {
+    needs!(Namespaces);
     let (hub, digest) = hub_with_nginx();
     let (teacher, student) = (Machine::new(users().remove(0), &hub), Machine::one(&hub));
     teacher.says("image pull nginx", 0, "");
@@ -380,6 +390,7 @@ fn one_file_takes_images_and_their_digests_to_a_machine_without_a_network() {
 
 #[test]
 fn images_are_imported_from_the_users_own_docker() {
+    needs!(Namespaces);
     let (hub, layer) = (Hub::start(), layer(&program(FAIL)));
     let m = Machine::one(&hub);
     m.says("cluster up c --workers 1", 0, "");
@@ -404,6 +415,7 @@ fn images_are_imported_from_the_users_own_docker() {
 
 #[test]
 fn grading_uses_exactly_the_images_that_the_assignment_lists() {
+    needs!(Namespaces);
     let (hub, digest) = hub_with_nginx();
     hub.publish("library/redis:latest", "amd64", &[&layer(&program(WAIT))]);
     let m = Machine::one(&hub);
@@ -455,6 +467,7 @@ fn grading_uses_exactly_the_images_that_the_assignment_lists() {
 
 #[test]
 fn the_first_format_of_the_cache_and_of_its_archives_still_works() {
+    needs!(Namespaces);
     let hub = Hub::start();
     let [cached, loaded] = [(); 2].map(|()| Machine::one(&hub));
     cached.write("cache.tar.gz", include_bytes!("../fixtures/images-1/cache.tar.gz"));
@@ -473,6 +486,7 @@ fn the_first_format_of_the_cache_and_of_its_archives_still_works() {
 
 #[test]
 fn a_full_disk_is_reported_and_leaves_the_cache_valid() {
+    needs!(Namespaces);
     let (hub, _) = hub_with_nginx();
     hub.publish("library/big:latest", "amd64", &[&data("big", 3 << 20)]);
     let m = Machine::one(&hub);
@@ -497,9 +511,7 @@ fn a_full_disk_is_reported_and_leaves_the_cache_valid() {
 
 #[test]
 fn a_cache_that_cannot_be_id_mapped_is_copied_to_the_nodes() {
-    if !test_skip::require_root() {
-        return;
-    }
+    needs!(Root);
     let (hub, _) = hub_with_nginx();
     let m = Machine::new(users().remove(0), &hub);
     // ramfs has no ID-mapped mounts. It exists only in the script's mount namespace.

@@ -109,6 +109,7 @@ impl Learner {
 
 #[test]
 fn a_learner_works_through_a_chapter_in_one_window() {
+    needs!(Namespaces);
     for learner in Learner::all() {
         let mut window = Terminal::open(learner.command(&["learn", "7"]), (40, 150));
         window.until("\x1b[?1049h");
@@ -153,6 +154,7 @@ fn a_learner_works_through_a_chapter_in_one_window() {
 
 #[test]
 fn learn_prints_plain_text_without_a_terminal() {
+    needs!(Namespaces);
     for learner in Learner::all() {
         let mut command = learner.command(&["learn", "7"]);
         let mut child = command.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn().unwrap();

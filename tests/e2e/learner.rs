@@ -186,6 +186,7 @@ fn contains(text: &str, parts: &[&str]) {
 
 #[test]
 fn learner_works_through_a_lab_and_resumes_it() {
+    needs!(Namespaces);
     for learner in learners() {
         contains(&learner.says("status", 2), &["swarmlab start CHAPTER"]);
         let printed = learner.says("start 7", 0);
@@ -273,6 +274,7 @@ fn learner_works_through_a_lab_and_resumes_it() {
 
 #[test]
 fn steps_need_real_work_and_can_be_tried_in_any_order() {
+    needs!(Namespaces);
     for learner in learners() {
         learner.says("start 7", 0);
         // This exercise's condition is already true in a fresh lab, without any work by the learner, so it must not
@@ -312,6 +314,7 @@ fn steps_need_real_work_and_can_be_tried_in_any_order() {
 
 #[test]
 fn start_at_makes_that_step_current_regardless_of_progress() {
+    needs!(Namespaces);
     for learner in learners() {
         // `start --at scale` must select that step in any state: first when it was skipped, and then when the learner
         // has solved it.
@@ -332,6 +335,7 @@ fn start_at_makes_that_step_current_regardless_of_progress() {
 
 #[test]
 fn own_work_is_not_discarded_without_confirmation() {
+    needs!(Namespaces);
     for learner in learners() {
         learner.says("start 7 --at publish", 0);
         // The lab contains none of the learner's own work, so starting over needs no confirmation.
@@ -366,6 +370,7 @@ fn own_work_is_not_discarded_without_confirmation() {
 
 #[test]
 fn resumed_lab_has_a_leader() {
+    needs!(Namespaces);
     let chapter = "# Three\n\n```console {step=look}\nmanager1$ docker node ls -q | wc -l\n3\n```\n";
     let lab = "format_version = 1\ntitle = \"Three\"\n[cluster]\nmanagers = 3\n[[step]]\nid = \"look\"\n[[step.check]]\n\
                kind = \"api\"\npath = \"/nodes\"\nexpect = { count = 3 }\nalways = \"it only shows\"\nwords = \"Three.\"\n";
@@ -381,6 +386,7 @@ fn resumed_lab_has_a_leader() {
 
 #[test]
 fn invariants_are_checked_after_an_update_takes_effect() {
+    needs!(Namespaces);
     let chapter = "# A lab\n\n```exercise {step=mark}\nGive `web` a label, and leave its tasks alone.\n```\n";
     let lab = r#"
 format_version = 1
@@ -421,6 +427,7 @@ words = "The tasks of `web` are those that were there."
 
 #[test]
 fn concurrent_reset_waits_for_the_lock_with_a_message() {
+    needs!(Namespaces);
     let learner = learners().last().unwrap();
     learner.says("start 7", 0);
     let lock = fs::File::open(learner.home.join(".local/state/swarmlab/open.lock")).unwrap();
@@ -440,6 +447,7 @@ fn concurrent_reset_waits_for_the_lock_with_a_message() {
 
 #[test]
 fn lab_survives_a_rebuild_of_the_binary() {
+    needs!(Namespaces);
     // A running lab survives a rebuild of swarmlab by keeping a hard link to the old binary. Only the binary's owner
     // may create that link, so run this test only as that user.
     let learner = learners().next().unwrap();
@@ -452,6 +460,7 @@ fn lab_survives_a_rebuild_of_the_binary() {
 
 #[test]
 fn node_shell_offers_lab_commands_but_no_host_commands() {
+    needs!(Namespaces);
     for learner in learners() {
         learner.says("start 7", 0);
         let inside = |line: &str, code: i32| learner.says(&format!("shell worker1 -- swarmlab {line}"), code);
@@ -496,6 +505,7 @@ fn node_shell_offers_lab_commands_but_no_host_commands() {
 
 #[test]
 fn interrupted_and_concurrent_starts_are_safe() {
+    needs!(Namespaces);
     let learner = learners().last().unwrap();
     learner.says("start 7", 0);
     learner.says("solve 3", 0);
@@ -528,6 +538,7 @@ fn interrupted_and_concurrent_starts_are_safe() {
 
 #[test]
 fn stop_finds_the_cluster_of_a_lab_with_a_long_id() {
+    needs!(Namespaces);
     let learner = learners().last().unwrap();
     let id = "week-12-rolling-updates-in-depth";
     for path in ["book/src/chapter-7.md", "labs/chapter-7"] {
@@ -540,6 +551,7 @@ fn stop_finds_the_cluster_of_a_lab_with_a_long_id() {
 
 #[test]
 fn run_and_verify_pass_on_a_chapter() {
+    needs!(Namespaces);
     for learner in learners() {
         let printed = learner.says("run 7 --format plain", 0);
         contains(&printed, &["Reach it", "Your own browser sees it."]);
@@ -570,6 +582,7 @@ fn invalid_host_commands_are_reported_with_file_and_line() {
 
 #[test]
 fn solve_waits_for_a_starting_task_instead_of_resetting() {
+    needs!(Namespaces);
     let running = "path = '/tasks'\nwhere = { '/Status/State' = 'running' }\nexpect = { count = 1 }";
     let lab = LAB.replace("path = \"/services\"\nexpect = { count = 1 }", running);
     for learner in Learner::all(CHAPTER, &lab) {
@@ -585,6 +598,7 @@ fn solve_waits_for_a_starting_task_instead_of_resetting() {
 
 #[test]
 fn cluster_env_points_docker_at_a_playground() {
+    needs!(Namespaces);
     for learner in learners() {
         let up = learner.says("cluster up mine --managers 1 --workers 1", 0);
         contains(
@@ -613,6 +627,7 @@ fn cluster_env_points_docker_at_a_playground() {
 
 #[test]
 fn naming_a_later_step_does_not_return_to_a_demo() {
+    needs!(Namespaces);
     for learner in Learner::all(CHAPTER, LAB) {
         learner.says("start chapter-7", 0);
         learner.says("fault partition worker1", 0);
@@ -626,6 +641,7 @@ fn naming_a_later_step_does_not_return_to_a_demo() {
 
 #[test]
 fn sigterm_stops_a_run_whose_stderr_is_closed() {
+    needs!(Namespaces);
     let chapter = "# A lab\n```console {step=wait}\nmanager1$ touch /root/waits; sleep 600\n```\n";
     let lab =
         "format_version = 1\ntitle = \"A lab\"\n[cluster]\nworkers = 0\n[[step]]\nid = \"wait\"\ntimeout = \"10m\"\n";

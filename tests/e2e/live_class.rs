@@ -134,6 +134,7 @@ impl Drop for Class {
 
 #[test]
 fn teacher_sees_progress_and_raised_hands() {
+    needs!(Namespaces);
     // Run the test for all users in parallel, because it spends most of its time waiting.
     std::thread::scope(|scope| {
         for learner in Learner::all(CHAPTER, LAB) {

@@ -19,6 +19,7 @@ fn reach(c: &Cluster, text: &str) {
 
 #[test]
 fn containers_on_a_user_defined_network_reach_each_other() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let d = |text: &str| c.ok(&line(text));
         let id = d("network create --subnet 10.77.0.0/24 --label tier=front own");
@@ -71,6 +72,7 @@ fn containers_on_a_user_defined_network_reach_each_other() {
 
 #[test]
 fn published_ports_reach_only_their_containers() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let d = |text: &str| c.ok(&line(text));
         d("run -d --name web -p 8080:80 WEB");
@@ -115,6 +117,7 @@ fn published_ports_reach_only_their_containers() {
 
 #[test]
 fn networks_names_and_ports_outlive_the_daemon() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let d = |text: &str| c.ok(&line(text));
     d("network create own");
@@ -144,6 +147,7 @@ fn networks_names_and_ports_outlive_the_daemon() {
 
 #[test]
 fn containers_attach_to_overlays_and_tasks_publish_host_mode_ports() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 1);
     let d = |text: &str| c.ok(&line(text));
     d("network create -d overlay --attachable --subnet 10.88.0.0/24 att");
@@ -160,7 +164,9 @@ fn containers_attach_to_overlays_and_tasks_publish_host_mode_ports() {
         let page = c.until(&format!("worker1 exec far curl -s -m 3 http://{name}/"), |out| !out.is_empty());
         assert!(page.contains("hostname"), "{page}");
     }
-    assert!(far("exec far ip route").out.contains("default via 172.18.0.1"), "the default route uses docker_gwbridge");
+    let routes = far("exec far cat /proc/net/route").out;
+    let default_route = format!("\t00000000\t{:08X}\t", u32::from_ne_bytes([172, 18, 0, 1]));
+    assert!(routes.contains(&default_route), "the default route uses docker_gwbridge: {routes}");
     c.refused(&line("network rm att"), 1, "");
     d("network disconnect att both");
     assert!(!d("exec both ls /sys/class/net").contains("eth1"));
@@ -184,6 +190,7 @@ fn containers_attach_to_overlays_and_tasks_publish_host_mode_ports() {
 
 #[test]
 fn prune_keeps_docker_gwbridge_while_in_a_swarm() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let d = |text: &str| c.ok(&line(text));
     let page = line("run --rm --network host TOOLS curl -s -m 3 http://127.0.0.1:8080/");

@@ -2,6 +2,11 @@
 //!
 //! They clean up after themselves and only need unprivileged user namespaces. When run as root, every test that
 //! iterates over users runs twice: as root and as an ordinary user.
+//!
+//! A test that boots a cluster starts with `needs!(Namespaces)`, and names there whatever else it needs.
+
+#[macro_use]
+extern crate test_skip;
 
 mod build;
 mod classroom;
@@ -40,6 +45,7 @@ mod registry;
 mod release_0_1_0;
 mod remote;
 mod remote_clients;
+mod run_output;
 mod runner;
 mod sandbox;
 mod secret;

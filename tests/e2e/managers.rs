@@ -5,6 +5,7 @@ use crate::support::{Cluster, CommandResult};
 
 #[test]
 fn leader_fails_over_and_the_old_leader_rejoins() {
+    needs!(Namespaces);
     let c = Cluster::one(3, 0);
     let list = "node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'";
     c.until(&format!("manager1 {list}"), |out| out.matches("Reachable").count() == 2);
@@ -32,6 +33,7 @@ fn leader_fails_over_and_the_old_leader_rejoins() {
 
 #[test]
 fn force_new_cluster_recovers_from_quorum_loss() {
+    needs!(Namespaces);
     let c = Cluster::one(3, 0);
     let list = "node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'";
     c.until(&format!("manager1 {list}"), |out| out.matches("Reachable").count() == 2);
@@ -71,6 +73,7 @@ fn force_new_cluster_recovers_from_quorum_loss() {
 
 #[test]
 fn backup_restores_a_locked_swarm_on_another_node() {
+    needs!(Namespaces);
     let c = Cluster::one(3, 1);
     c.until("manager1 node ls --format {{.ManagerStatus}}", |out| out.matches("Reachable").count() == 2);
     c.ok("manager1 swarm update --autolock");

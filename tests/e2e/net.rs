@@ -7,6 +7,7 @@ use crate::support::{Cluster, users};
 
 #[test]
 fn bare_node_shows_its_interfaces_and_faults() {
+    needs!(Namespaces);
     for user in users() {
         user.ok(&["cluster", "up", "c", "--plain", "2", "--engine", "bare"]);
         let page = user.sh("node1", "netview");
@@ -36,6 +37,7 @@ fn bare_node_shows_its_interfaces_and_faults() {
 
 #[test]
 fn overlay_kernel_state_is_shown_by_network_name() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         c.ok("manager1 network create -d overlay --attachable inside");
         c.ok("manager1 service create -q --name web --network inside --replicas 2 --detach=false swarmlab/web:1.0");

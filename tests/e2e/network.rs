@@ -35,6 +35,7 @@ fn shares(c: &Cluster, node: &str, container: &str, url: &str, tasks: usize, cou
 
 #[test]
 fn tasks_on_different_nodes_find_and_reach_each_other_by_name() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 2) {
         c.ok("manager1 network create -d overlay --subnet 10.5.0.0/24 shop");
         c.ok("manager1 service create -d --name web --network name=shop,alias=store --replicas 4 swarmlab/web:1.0");
@@ -71,6 +72,7 @@ fn tasks_on_different_nodes_find_and_reach_each_other_by_name() {
 
 #[test]
 fn every_node_of_a_network_shows_its_services_tasks_and_nodes() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         c.ok("manager1 network create -d overlay --subnet 10.5.0.0/24 shop");
         c.ok("manager1 network create -d overlay idle");
@@ -120,6 +122,7 @@ fn every_node_of_a_network_shows_its_services_tasks_and_nodes() {
 
 #[test]
 fn a_published_port_answers_on_every_node_and_spreads_evenly() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 2) {
         c.ok("manager1 service create -d --name web --publish 8080:80 --replicas 2 --constraint node.role==worker swarmlab/web:1.0");
         c.running("web", "2/2");
@@ -146,6 +149,7 @@ fn a_published_port_answers_on_every_node_and_spreads_evenly() {
 
 #[test]
 fn services_keep_running_without_a_manager() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 2);
     c.ok("manager1 network create -d overlay shop");
     c.ok("manager1 service create -d --name web --network shop --replicas 2 --constraint node.role==worker swarmlab/web:1.0");
@@ -164,6 +168,7 @@ fn services_keep_running_without_a_manager() {
 
 #[test]
 fn failed_second_attachment_leaves_no_dns_record_on_the_first_network() {
+    needs!(Namespaces, Program("ip"));
     let c = Cluster::one(1, 0);
     c.user.sh("manager1", "ip link add taken type vxlan id 5000 dstport 4789");
     c.ok("manager1 network create -d overlay --attachable first");

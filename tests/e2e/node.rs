@@ -5,6 +5,7 @@ use crate::support::Cluster;
 
 #[test]
 fn nodes_are_listed_shown_labelled_promoted_demoted_and_removed() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 2) {
         let list = c.until("manager1 node ls --format '{{.Hostname}} {{.Status}} {{.ManagerStatus}}'", |out| {
             out.matches("Ready").count() == 3

@@ -58,6 +58,7 @@ fn on(c: &Cluster, node: &str, service: &str) -> Vec<String> {
 
 #[test]
 fn services_run_in_every_partition_without_quorum_and_the_swarm_recovers() {
+    needs!(Namespaces);
     let nodes = ["manager1", "manager2", "manager3", "worker1", "worker2"];
     for c in Cluster::each(3, 2) {
         shop(&c, &nodes, 4);
@@ -118,6 +119,7 @@ fn services_run_in_every_partition_without_quorum_and_the_swarm_recovers() {
 
 #[test]
 fn no_node_keeps_stale_task_addresses_after_a_partition() {
+    needs!(Namespaces);
     let nodes = ["manager1", "worker1", "worker2"];
     for c in Cluster::each(1, 2) {
         shop(&c, &nodes, 2);
@@ -161,6 +163,7 @@ fn no_node_keeps_stale_task_addresses_after_a_partition() {
 
 #[test]
 fn blocked_gossip_only_breaks_connections_to_unknown_tasks_and_recovers() {
+    needs!(Namespaces);
     let nodes = ["manager1", "worker1", "worker2"];
     for c in Cluster::each(1, 2) {
         shop(&c, &nodes, 2);

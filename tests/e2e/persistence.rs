@@ -64,6 +64,7 @@ fn expect_nothing_left(account: &Account) {
 
 #[test]
 fn a_lab_survives_logout_and_power_loss_whether_stopped_or_running() {
+    needs!(Namespaces);
     for account in accounts() {
         start_and_work(&account);
         account.expect("stop", 0, &[]);
@@ -94,6 +95,7 @@ fn a_lab_survives_logout_and_power_loss_whether_stopped_or_running() {
 
 #[test]
 fn start_reports_disks_that_are_gone_unless_they_were_discarded() {
+    needs!(Namespaces);
     let account = accounts().last().unwrap();
     account.expect("start 7", 0, &[]);
     account.expect("stop", 0, &[]);
@@ -111,6 +113,7 @@ fn start_reports_disks_that_are_gone_unless_they_were_discarded() {
 
 #[test]
 fn a_lab_in_the_runtime_directory_moves_to_another_file_system_with_its_owners() {
+    needs!(Namespaces);
     for mut account in accounts() {
         // Keep the disks in the runtime directory, as release 0.1.0 did.
         account.state_dir = Some(account.runtime());
@@ -134,6 +137,7 @@ fn a_lab_in_the_runtime_directory_moves_to_another_file_system_with_its_owners()
 
 #[test]
 fn a_lab_in_swarmlab_state_dir_survives_power_loss() {
+    needs!(Namespaces);
     let mut account = accounts().last().unwrap();
     account.state_dir = Some(account.runtime());
     start_and_work(&account);
@@ -152,6 +156,7 @@ fn a_lab_in_swarmlab_state_dir_survives_power_loss() {
 
 #[test]
 fn a_lab_still_starts_and_warns_if_the_home_directory_cannot_hold_disks() {
+    needs!(Namespaces);
     let account = accounts().last().unwrap();
     account.write(account.labs(), "a file is in the way");
     account.expect("start 7", 0, &["may be lost when you log out", "SWARMLAB_STATE_DIR"]);
@@ -161,6 +166,7 @@ fn a_lab_still_starts_and_warns_if_the_home_directory_cannot_hold_disks() {
 
 #[test]
 fn throw_away_clusters_do_not_touch_the_persistent_directory() {
+    needs!(Namespaces);
     let account = accounts().last().unwrap();
     for line in ["run 7", "verify 7", "cluster up --managers 1 --workers 0", "cluster down"] {
         account.expect(line, 0, &[]);

@@ -32,6 +32,7 @@ fn doctor<const N: usize>(mut command: Command, ids: [&str; N]) -> [String; N] {
 
 #[test]
 fn doctor_runs_a_service_and_leaves_nothing() {
+    needs!(Namespaces);
     for user in users() {
         assert_eq!(doctor(user.command(&[]), ["cluster", "container", "published-port"]), ["ok"; 3]);
         assert_eq!(user.traces(), [""; 0]);
@@ -40,9 +41,7 @@ fn doctor_runs_a_service_and_leaves_nothing() {
 
 #[test]
 fn labs_run_with_unusual_mounts_and_doctor_says_whether_limits_apply() {
-    if !nix::unistd::geteuid().is_root() {
-        return test_skip::skip("root");
-    }
+    needs!(Root);
     let read_only = "grep ' cgroup2\\? ' /proc/mounts | cut -d ' ' -f 2 | xargs -n 1 mount -o remount,bind,ro";
     for (mounts, limits) in [
         ("mount -o remount,bind,noatime /proc; mount -o remount,bind,noatime /sys", "ok"),
@@ -62,6 +61,7 @@ fn labs_run_with_unusual_mounts_and_doctor_says_whether_limits_apply() {
 
 #[test]
 fn connections_take_turns_on_a_kernel_without_fib_and_numgen() {
+    needs!(Namespaces);
     let chapter = r"# A lab
 
 ```console {step=create}
@@ -102,6 +102,7 @@ ip daddr @local-addresses jump published
 
 #[test]
 fn a_private_lab_from_windows_runs_under_any_umask() {
+    needs!(Namespaces);
     let chapter = "\u{feff}# A lab\n\n```console {step=script}\nmanager1$ sh /lab/hello.sh \\\n> again\nhello again\n0022\n```\n\n\
                    ```exercise {step=file}\nMake a file.\n```\n";
     let lab = format!(
@@ -155,6 +156,7 @@ fn run_all_reports_a_machine_problem_once() {
 
 #[test]
 fn a_slow_machine_gets_longer_and_is_never_the_learners_fault() {
+    needs!(Namespaces);
     let chapter = "# A lab\n\n```console {step=command}\nmanager1$ sleep 2\n```\n\n\
                    ```console {step=check}\nmanager1$ setsid sh -c 'sleep 2; touch /root/late' >/dev/null 2>&1 & sleep 0.3\n```\n\n\
                    ```console {step=endless}\nmanager1$ sleep 600\n```\n\n```console {step=wrong}\nmanager1$ false\n```\n";
@@ -179,6 +181,7 @@ fn a_slow_machine_gets_longer_and_is_never_the_learners_fault() {
 
 #[test]
 fn every_command_of_a_settling_step_sees_a_finished_update() {
+    needs!(Namespaces);
     let chapter = "# A lab\n\n```console {step=update}\n\
         manager1$ docker service create --quiet --name web --replicas 2 swarmlab/web:1.0 >/dev/null\n\
         manager1$ docker service update --detach --force --update-delay 2s web\nweb\n\
@@ -191,6 +194,7 @@ fn every_command_of_a_settling_step_sees_a_finished_update() {
 
 #[test]
 fn a_large_cluster_learns_no_arp_entries_for_its_nodes() {
+    needs!(Namespaces);
     let user = users().pop().unwrap();
     user.ok(&["cluster", "up", "c", "--managers", "1", "--workers", "11"]);
     // The third column has the flags: 0x2 for a learned entry, and 0x6 for a permanent one.

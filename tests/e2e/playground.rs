@@ -9,6 +9,7 @@ use crate::support::{Cluster, CommandResult, eventually, processes, users};
 
 #[test]
 fn files_and_directories_are_copied_to_a_node_and_back() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         let home = c.user.folder("home");
         fs::create_dir_all(home.join("my app/empty")).unwrap();
@@ -47,6 +48,7 @@ fn files_and_directories_are_copied_to_a_node_and_back() {
 
 #[test]
 fn a_shared_directory_is_writable_on_every_node_and_survives_the_cluster() {
+    needs!(Namespaces);
     for user in users() {
         let (c, is_root) = (Cluster { user }, nix::unistd::geteuid().is_root());
         let shared = c.user.folder("work, here");
@@ -68,9 +70,7 @@ fn a_shared_directory_is_writable_on_every_node_and_survives_the_cluster() {
 /// The "internet" is an address in a network namespace of this test, where the whole cluster runs.
 #[test]
 fn only_a_cluster_that_asks_for_it_has_a_route_out() {
-    if !test_skip::require_root() || !test_skip::require_program("slirp4netns") {
-        return;
-    }
+    needs!(Root, Tun, Program("slirp4netns"), Program("ip"));
     let script = r#"set -e
         ip link set lo up
         ip address add 192.0.2.7/32 dev lo

@@ -26,6 +26,7 @@ fn with_registry(options: &str) -> Cluster {
 
 #[test]
 fn an_image_that_one_node_has_pushed_runs_on_all_of_them() {
+    needs!(Namespaces);
     let c = with_registry("");
     let pushed = c.ok("manager1 push 127.0.0.1:5000/team/made:1");
     let digest = pushed.split(' ').find(|word| word.starts_with("sha256:")).unwrap();
@@ -56,6 +57,7 @@ fn an_image_that_one_node_has_pushed_runs_on_all_of_them() {
 
 #[test]
 fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
+    needs!(Namespaces);
     let c =
         with_registry("--constraint node.hostname==manager1 --mount type=volume,source=kept,target=/var/lib/registry");
     c.ok("manager1 push 127.0.0.1:5000/team/made:1");
@@ -81,9 +83,7 @@ fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
 
 #[test]
 fn both_clients_push_and_pull_with_the_same_output() {
-    if !test_skip::require_program("docker") {
-        return;
-    }
+    needs!(Namespaces, Program("docker"));
     let c = with_registry("");
     c.ok("manager1 push 127.0.0.1:5000/team/made:1");
     for line in [
@@ -112,6 +112,7 @@ fn both_clients_push_and_pull_with_the_same_output() {
 
 #[test]
 fn nodes_use_registry_credentials_without_exposing_them() {
+    needs!(Namespaces);
     let c = with_registry(
         "--secret users -e REGISTRY_AUTH=htpasswd -e REGISTRY_AUTH_HTPASSWD_REALM=lab -e REGISTRY_AUTH_HTPASSWD_PATH=/run/secrets/users",
     );

@@ -100,6 +100,7 @@ fn expect_refusals(account: &Account, path: &Path, line: &str) {
 
 #[test]
 fn progress_a_stopped_lab_and_its_backup_are_resumed() {
+    needs!(Namespaces);
     let account = learner();
     account.expect("start", 0, &["Moved the disks of lab-chapter-7", "Resumed chapter-7 where you left off"]);
     let status = json(&account, &["status", "--format", "json"]);
@@ -127,6 +128,7 @@ fn progress_a_stopped_lab_and_its_backup_are_resumed() {
 
 #[test]
 fn damaged_or_newer_progress_and_lab_state_are_refused_and_left_untouched() {
+    needs!(Namespaces);
     let account = learner();
     expect_refusals(&account, &account.home.join(PROGRESS), "start");
     let lab = account.runtime().join(LAB);
@@ -141,12 +143,14 @@ fn damaged_or_newer_progress_and_lab_state_are_refused_and_left_untouched() {
 
 #[test]
 fn a_lab_file_runs() {
+    needs!(Namespaces);
     let account = account();
     account.expect("run 7 --labs course --format plain", 0, &["`/root/greeting` says hello."]);
 }
 
 #[test]
 fn a_handout_opens_and_recorded_commands_are_submitted() {
+    needs!(Namespaces);
     let mut account = account();
     account.cwd = account.home.join("handout");
     account.expect("start shop", 0, &["Open the shop", "kettle"]);
@@ -184,6 +188,7 @@ fn missing_keys(old: &Value, new: &Value, path: &str, missing: &mut Vec<String>)
 
 #[test]
 fn an_assignment_gives_its_sheet_and_zip_the_same_grades_without_trusting_the_old_cache() {
+    needs!(Namespaces);
     let account = account();
     let replays = account.home.join("assignment/grades/replays");
     let cached = || -> Vec<(PathBuf, String)> {

@@ -29,6 +29,7 @@ fn names(c: &Cluster) -> String {
 
 #[test]
 fn remote_run_leaves_the_swarm_unchanged() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
         let before = c.ok(OTHERS);
@@ -49,6 +50,7 @@ fn remote_run_leaves_the_swarm_unchanged() {
 
 #[test]
 fn interrupted_remote_run_removes_its_objects() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let mut running = run(&c, &[]).stdout(Stdio::null()).stderr(Stdio::null()).spawn().unwrap();
     c.until("manager1 service ls --format {{.Name}}", |out| out.contains("web"));
@@ -93,6 +95,7 @@ words = "It sees what it made."
 
 #[test]
 fn untrusted_chapter_can_only_access_its_own_remote_objects() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
     let home = c.user.folder("strange");

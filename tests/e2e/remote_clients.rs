@@ -73,6 +73,7 @@ fn listen(config: rustls::ServerConfig, socket: PathBuf) -> u16 {
 
 #[test]
 fn remote_swarm_is_reachable_over_tls_and_ssh() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
     let home = c.user.folder("home");

@@ -63,6 +63,7 @@ fn sleeper(user: &User, node: &str) -> String {
 
 #[test]
 fn a_command_returns_its_output_and_exit_code() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         let output = user.run(&["cluster", "exec", "c", "node2", "sh", "-c", "echo out; echo err >&2; exit 7"]);
@@ -80,6 +81,7 @@ fn a_command_returns_its_output_and_exit_code() {
 /// also mounts v1.
 #[test]
 fn nodes_boot_with_only_cgroup_v2() {
+    needs!(Namespaces);
     const ALONE: &str = "umount -R /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec \"$@\"";
     let user = users().remove(0);
     let run = |args: &[&str]| {
@@ -102,6 +104,7 @@ fn nodes_boot_with_only_cgroup_v2() {
 
 #[test]
 fn nodes_reach_each_other_by_name_and_share_nothing_else() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         assert_eq!(user.sh("node1", "hostname; cat /etc/hostname"), "node1\nnode1\n");
@@ -122,6 +125,7 @@ fn nodes_reach_each_other_by_name_and_share_nothing_else() {
 
 #[test]
 fn a_clusters_name_is_taken_while_it_runs_and_free_afterwards() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         let again = user.run(&["cluster", "up", "c", "--plain", "1", "--engine", "bare"]);
@@ -136,6 +140,7 @@ fn a_clusters_name_is_taken_while_it_runs_and_free_afterwards() {
 
 #[test]
 fn killing_the_runner_leaves_nothing() {
+    needs!(Namespaces);
     for user in users() {
         let mut runner = foreground(&user);
         let marker = sleeper(&user, "node1");
@@ -161,6 +166,7 @@ fn booting(user: &User) -> Child {
 
 #[test]
 fn a_boot_that_is_interrupted_leaves_nothing() {
+    needs!(Namespaces);
     for user in users() {
         let mut runner = booting(&user);
         runner.kill().unwrap();
@@ -173,6 +179,7 @@ fn a_boot_that_is_interrupted_leaves_nothing() {
 
 #[test]
 fn booting_cluster_can_be_stopped() {
+    needs!(Namespaces);
     for user in users() {
         let mut runner = booting(&user);
         assert_eq!(user.ok(&["cluster", "down", "c"]), "c is down.\n");
@@ -184,6 +191,7 @@ fn booting_cluster_can_be_stopped() {
 
 #[test]
 fn killing_sandbox_init_leaves_nothing() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         let marker = sleeper(&user, "node2");
@@ -195,6 +203,7 @@ fn killing_sandbox_init_leaves_nothing() {
 
 #[test]
 fn next_start_cleans_up_after_a_killed_guard_and_runner() {
+    needs!(Namespaces);
     for user in users() {
         let mut runner = foreground(&user);
         let marker = sleeper(&user, "node1");
@@ -215,6 +224,7 @@ fn next_start_cleans_up_after_a_killed_guard_and_runner() {
 
 #[test]
 fn killing_a_node_init_stops_only_that_node() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         let markers = [sleeper(&user, "node1"), sleeper(&user, "node2")];
@@ -245,6 +255,7 @@ fn killing_a_node_init_stops_only_that_node() {
 
 #[test]
 fn a_killed_node_keeps_its_disk_and_address_when_started_again() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         user.sh("node1", "echo kept > /root/f; echo lost > /tmp/f");
@@ -259,6 +270,7 @@ fn a_killed_node_keeps_its_disk_and_address_when_started_again() {
 
 #[test]
 fn paused_node_is_stopped_until_resumed() {
+    needs!(Namespaces);
     for user in users() {
         up(&user);
         let marker = sleeper(&user, "node1");

@@ -26,6 +26,7 @@ fn holding(folder: &Path, text: &str, found: &mut Vec<String>) {
 
 #[test]
 fn secrets_reach_their_tasks_and_are_never_on_disk_in_plain_text() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 1) {
         let made = c.feed("manager1 secret create -l tier=back pw -", VALUE.as_bytes());
         assert_eq!(made.code, Some(0), "{made:?}");
@@ -72,6 +73,7 @@ fn secrets_reach_their_tasks_and_are_never_on_disk_in_plain_text() {
 
 #[test]
 fn configs_are_readable_and_templated_per_task() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 1);
     let create = |name: &str, flags: &str, content: &str| {
         let done = c.feed(&format!("manager1 config create {flags} {name} -"), content.as_bytes());

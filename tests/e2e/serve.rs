@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::{Map, Value, json};
 
-use crate::support::{Browser, Learner, Message, Socket, eventually};
+use crate::support::{Browser, Learner, Message, Socket, eventually, has_xterm_js};
 
 const CHAPTER: &str = "# A lab
 
@@ -186,6 +186,10 @@ fn learners() -> impl Iterator<Item = Learner> {
 
 #[test]
 fn a_page_runs_its_steps_and_has_terminals() {
+    needs!(Namespaces);
+    if !has_xterm_js() {
+        return;
+    }
     for learner in learners() {
         let book = Book::open(&learner, &["serve", "7", "--port", "0"]);
         let mut page = book.page();
@@ -252,6 +256,9 @@ fn a_page_runs_its_steps_and_has_terminals() {
 
 #[test]
 fn only_pages_of_the_book_can_reach_its_labs() {
+    if !has_xterm_js() {
+        return;
+    }
     let learner = learners().next().unwrap();
     let book = Book::open(&learner, &["serve", "--port", "0"]);
     let key = book.address.trim_end_matches('/').rsplit('/').next().unwrap();

@@ -5,6 +5,7 @@ use crate::support::Cluster;
 
 #[test]
 fn service_is_created_scaled_updated_rolled_back_and_removed() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 2) {
         c.ok("manager1 service create -q --name web --replicas 3 --update-monitor 0s --update-parallelism 0 swarmlab/web:1.0");
         let nodes = c.until("manager1 service ps web --format {{.Node}} -f desired-state=running", |out| {
@@ -41,6 +42,7 @@ fn service_is_created_scaled_updated_rolled_back_and_removed() {
 
 #[test]
 fn tasks_follow_constraints_and_restart_policies() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 1);
     let states =
         |name: &str| format!("manager1 service ps {name} --no-trunc --format '{{{{.CurrentState}}}} {{{{.Error}}}}'");
@@ -75,6 +77,7 @@ fn tasks_follow_constraints_and_restart_policies() {
 
 #[test]
 fn unenforced_limits_produce_warnings() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let done = c.docker("manager1 service create -d --name web --limit-memory 64m --limit-pids 9 swarmlab/web:1.0");
     let warnings = done.err.matches("WARNING: Your kernel does not support").count();
@@ -86,6 +89,7 @@ fn unenforced_limits_produce_warnings() {
 
 #[test]
 fn a_service_without_a_name_gets_one() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     for _ in 0..2 {
         c.ok("manager1 service create -d swarmlab/tools:1.0 sleep 1000");
@@ -96,6 +100,7 @@ fn a_service_without_a_name_gets_one() {
 
 #[test]
 fn a_stack_that_lacks_a_file_changes_nothing() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let stack = b"services: {web: {image: 'swarmlab/web:1.0', configs: [menu]}}\nconfigs: {menu: {file: /none}}";
     let done = c.feed("manager1 stack deploy -c - shop", stack);

@@ -7,6 +7,7 @@ const NO_MANAGER: &str = "This node is not a swarm manager.";
 
 #[test]
 fn swarm_is_created_joined_and_left() {
+    needs!(Namespaces);
     let c = Cluster::plain(3);
     c.refused("node1 node ls", 1, NO_MANAGER);
     c.refused("node1 swarm leave", 1, "This node is not part of a swarm");
@@ -51,6 +52,7 @@ fn swarm_is_created_joined_and_left() {
 
 #[test]
 fn tokens_and_unlock_keys_of_another_swarm_are_rejected() {
+    needs!(Namespaces);
     let c = Cluster::plain(3);
     let lock = |node: &str, address: &str| {
         let made = c.ok(&format!("{node} swarm init --autolock --advertise-addr {address}"));
@@ -81,6 +83,7 @@ fn tokens_and_unlock_keys_of_another_swarm_are_rejected() {
 
 #[test]
 fn settings_of_the_swarm_are_kept_and_wrong_ones_refused() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 swarm update --task-history-limit 2 --dispatcher-heartbeat 7s");
     let spec = c.ok("manager1 info --format '{{json .Swarm.Cluster.Spec}}'");
@@ -92,6 +95,7 @@ fn settings_of_the_swarm_are_kept_and_wrong_ones_refused() {
 
 #[test]
 fn standalone_container_leaves_overlays_when_its_node_leaves() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 1);
     c.ok("manager1 network create -d overlay --attachable shop");
     c.ok("worker1 run -d --name till --network shop swarmlab/tools:1.0 sleep 1000");

@@ -7,6 +7,7 @@ const SIZE: (u16, u16) = (30, 120);
 
 #[test]
 fn container_tty_forwards_size_signals_and_exit_code() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let docker = |args: &[&str]| Terminal::open(c.command("manager1", args), SIZE);
         let mut terminal = docker(&["run", "-it", "--rm", "--name", "one", "swarmlab/tools:1.0", "sh"]);
@@ -57,6 +58,7 @@ fn container_tty_forwards_size_signals_and_exit_code() {
 
 #[test]
 fn service_progress_is_shown_until_convergence_or_ctrl_c() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     let create = |args: &[&str]| {
         let args = [&["service", "create"], args].concat();

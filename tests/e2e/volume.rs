@@ -5,6 +5,7 @@ use crate::support::Cluster;
 
 #[test]
 fn named_volume_outlives_containers_and_is_populated_from_the_image() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let run =
             |flags: &str, script: &str| c.ok(&format!("manager1 run --rm {flags} swarmlab/tools:1.0 sh -c '{script}'"));
@@ -44,6 +45,7 @@ fn named_volume_outlives_containers_and_is_populated_from_the_image() {
 
 #[test]
 fn each_node_has_a_volume_of_its_own_for_the_same_service() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 1);
     c.ok("manager1 service create -q --name store --constraint node.hostname==worker1 \
          --mount type=volume,source=data,target=/srv --mount type=tmpfs,target=/scratch,tmpfs-size=1m,tmpfs-mode=700 \
@@ -65,6 +67,7 @@ fn each_node_has_a_volume_of_its_own_for_the_same_service() {
 
 #[test]
 fn volume_options_define_the_mount() {
+    needs!(Namespaces);
     for c in Cluster::each(1, 0) {
         let run = |volume: &str, script: &str| {
             c.docker(&format!("manager1 run --rm -v {volume}:/x swarmlab/tools:1.0 sh -c '{script}'"))
@@ -107,6 +110,7 @@ fn volume_options_define_the_mount() {
 /// The expected messages are those of Docker 20.10.
 #[test]
 fn bad_mounts_are_rejected_with_docker_messages() {
+    needs!(Namespaces);
     let c = Cluster::one(1, 0);
     for (mount, words) in [
         ("type=bind,src=rel,dst=/a", "invalid bind mount source, must be an absolute path: rel"),

@@ -13,16 +13,10 @@ use test_skip::{require_docker_cli, require_program, require_root};
 type Result<T = ()> = std::result::Result<T, String>;
 
 fn main() -> ExitCode {
-    let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
-    if has_flag("--list") {
-        // `cargo nextest` passes `--ignored` to get a list of the ignored tests. This test isn't ignored, so print its
-        // name only if that flag is absent.
-        if !has_flag("--ignored") {
-            println!("official: test");
-        }
+    if !test_skip::is_selected() {
         return ExitCode::SUCCESS;
     }
-    let programs = ["dockerd", "unshare", "setpriv", "tar", "ldd"];
+    let programs = ["dockerd", "ip", "unshare", "setpriv", "tar", "ldd"];
     if !(require_root() && programs.into_iter().all(require_program) && require_docker_cli()) {
         return ExitCode::SUCCESS;
     }

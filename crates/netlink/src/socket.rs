@@ -365,9 +365,9 @@ mod tests {
 
     #[test]
     fn a_kernel_error_is_reported_and_the_socket_stays_usable() {
-        // Deleting a nonexistent interface makes the kernel return an error.
+        // Looking up a nonexistent interface makes the kernel return an error, and needs no privileges.
         let socket = Socket::open(Family::Route).unwrap();
-        let error = socket.execute(&crate::route::delete_link("nobody-has-it")).unwrap_err();
+        let error = socket.link("nobody-has-it").unwrap_err();
         assert!(error.is_not_found(), "{error}");
         let lists = socket.ask(&crate::route::list_links()).unwrap();
         assert!(!lists.is_empty(), "the socket should still list the loopback interface after an error");

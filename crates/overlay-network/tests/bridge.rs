@@ -19,6 +19,8 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
         tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap().block_on(inside());
         return;
     }
+    test_skip::needs!(Namespaces);
+
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
     let mut again = Command::new(std::env::current_exe().unwrap());
     again.args(["--exact", test, "--nocapture", "--test-threads=1"]).env(MARK, "1");
@@ -47,6 +49,7 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{out}{err}");
     assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
+    test_skip::forward(&err);
 }
 
 /// A process with its own network namespace, standing in for a container.

@@ -27,6 +27,8 @@ fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
         });
         return;
     }
+    test_skip::needs!(Namespaces);
+
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
     let mut child = Command::new(std::env::current_exe().unwrap());
     child.args(["--exact", test, "--nocapture", "--test-threads=1"]).env(MARK, "1");

@@ -75,6 +75,7 @@ fn on_the_wire(wire: &Capture, [from, to]: &[Container; 2], at: IpAddr) -> (Vec<
 
 #[test]
 fn only_encrypted_traffic_is_unreadable_on_the_wire() {
+    test_skip::needs!(Tun);
     in_namespaces("only_encrypted_traffic_is_unreadable_on_the_wire", async || {
         let lab = Lab::new().await;
         let (mut nodes, places, [encrypted_net, open]) = two_nodes(&lab).await;
@@ -105,6 +106,7 @@ fn only_encrypted_traffic_is_unreadable_on_the_wire() {
 
 #[test]
 fn a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection() {
+    test_skip::needs!(Tun);
     in_namespaces("a_rotation_of_keys_and_a_restart_of_a_daemon_lose_no_connection", async || {
         let lab = Lab::new().await;
         let (mut nodes, places, [encrypted_net, _]) = two_nodes(&lab).await;
@@ -167,6 +169,7 @@ fn listen(container: &Path, at: IpAddr) -> UdpSocket {
 
 #[test]
 fn injected_plaintext_does_not_enter_an_encrypted_network() {
+    test_skip::needs!(Tun);
     in_namespaces("injected_plaintext_does_not_enter_an_encrypted_network", async || {
         let lab = Lab::new().await;
         let (nodes, [here, there], [encrypted_net, open]) = two_nodes(&lab).await;
@@ -191,6 +194,7 @@ fn injected_plaintext_does_not_enter_an_encrypted_network() {
 
 #[test]
 fn without_a_tun_device_an_encrypted_network_is_refused_with_the_remedy() {
+    test_skip::needs!(Tun);
     in_namespaces("without_a_tun_device_an_encrypted_network_is_refused_with_the_remedy", async || {
         let lab = Lab::new().await;
         let mut node = lab.node(1).await;
@@ -212,6 +216,7 @@ fn without_a_tun_device_an_encrypted_network_is_refused_with_the_remedy() {
 
 #[test]
 fn a_node_without_a_key_cannot_join_an_encrypted_network() {
+    test_skip::needs!(Tun);
     in_namespaces("a_node_without_a_key_cannot_join_an_encrypted_network", async || {
         let lab = Lab::new().await;
         let mut node = lab.node(1).await;

@@ -69,12 +69,24 @@ fn relevant(mut seen: Observed, plan: &NetPlan) -> Observed {
 
 #[test]
 fn the_model_does_what_the_kernel_does() {
-    kernel::in_namespaces("the_model_does_what_the_kernel_does", async || {
+    compare("the_model_does_what_the_kernel_does", "0");
+}
+
+#[test]
+fn the_model_also_holds_on_a_machine_that_forwards() {
+    compare("the_model_also_holds_on_a_machine_that_forwards", "1");
+}
+
+/// `forwards` is the value of `ip_forward` that each namespace starts with, as if it had inherited it.
+fn compare(test: &str, forwards: &str) {
+    kernel::in_namespaces(test, async || {
         let dir = tempfile::tempdir().unwrap();
         let mut runner = TestRunner::deterministic();
         for case in 0..CASES {
             let pin = dir.path().join(case.to_string());
             let namespace = NetNamespace::pinned(&pin, None).unwrap();
+            let sysctls = vec![("net/ipv4/ip_forward".into(), forwards.into())];
+            namespace.apply(&NetPlan { sysctls, ..NetPlan::default() }).await.unwrap();
             let mut model = ModelNamespace::default();
             reset_sysctls(&namespace, &model).await;
             let ops = ops().new_tree(&mut runner).unwrap().current();

@@ -1,17 +1,51 @@
 //! The only way for a test to skip: it probes for a named capability, and finds it missing.
 //!
-//! On a developer's machine, a skip prints a note. CI sets [`ALLOWED`], and then a skip of any other capability fails
-//! the test, so a machine that lacks something can't turn tests green.
+//! A skip prints a line such as `SKIPPED swarm::a_test: needs git`, which the test harness doesn't capture. The first skip
+//! for each capability adds the remedy. CI reads these lines on an unprepared machine, and runs those tests again on a
+//! prepared one. There it sets [`ALLOWED`], so a machine that lacks something can't turn tests green.
 
-use std::process::Command;
+mod capability;
+#[cfg(target_os = "linux")]
+mod kernel;
+
+use std::collections::BTreeSet;
+use std::io::Write;
+use std::sync::{Mutex, PoisonError};
+
+pub use capability::Capability;
 
 /// The environment variable that lists, separated by commas, the capabilities that may be missing. If it is unset, all
 /// may be.
 pub const ALLOWED: &str = "SWARMLAB_ALLOWED_SKIPS";
 
-/// The builds of Docker's CLI that our output is compared with, by version and API version. Messages differ in other
-/// versions. conda-forge's 28.3.1, which CI installs, doesn't know its own version.
-const DOCKER_CLIS: [&str; 3] = ["28.2.", "28.3.", "unknown-version 1.51"];
+/// The words before and after a test's name in the line that reports a skip.
+const SKIPPED: &str = "SKIPPED ";
+const NEEDS: &str = ": needs ";
+
+/// Returns from the calling test if a [`Capability`] is missing, as in `needs!(Namespaces, Program("git"))`.
+#[macro_export]
+macro_rules! needs {
+    ($($name:ident $(($argument:expr))?),+) => {
+        if !($($crate::require($crate::Capability::$name $(($argument))?))&&+) {
+            return;
+        }
+    };
+}
+
+/// Returns whether this machine has `capability`, after [skipping](skip) if it doesn't.
+#[track_caller]
+pub fn require(capability: Capability<'_>) -> bool {
+    // Without namespaces, fixing anything else wouldn't help, so that is the one reason to report.
+    if matches!(capability, Capability::Root | Capability::Tun) && !require(Capability::Namespaces) {
+        return false;
+    }
+
+    let is_present = capability.probe();
+    if !is_present {
+        skip(capability.name());
+    }
+    is_present
+}
 
 /// Reports that the calling test, or a part of it, is skipped because `capability` is missing.
 ///
@@ -19,56 +53,101 @@ const DOCKER_CLIS: [&str; 3] = ["28.2.", "28.3.", "unknown-version 1.51"];
 /// If [`ALLOWED`] is set and doesn't list `capability`.
 #[track_caller]
 pub fn skip(capability: &str) {
+    static EXPLAINED: Mutex<BTreeSet<String>> = Mutex::new(BTreeSet::new());
+
     let allowed = std::env::var(ALLOWED).ok();
     assert!(
         may_skip(capability, allowed.as_deref()),
         "this machine lacks `{capability}`, and {ALLOWED} doesn't list it"
     );
-    println!("note: skipped because this machine lacks `{capability}`");
+
+    let mut note = format!("{SKIPPED}{}{NEEDS}{capability}\n", test_name());
+    if EXPLAINED.lock().unwrap_or_else(PoisonError::into_inner).insert(capability.to_owned()) {
+        note += &format!("  remedy: {}\n", capability::remedy(capability));
+    }
+    // The harness captures `eprintln!`, but not the stream itself.
+    let _ = std::io::stderr().write_all(note.as_bytes());
 }
 
 fn may_skip(capability: &str, allowed: Option<&str>) -> bool {
     allowed.is_none_or(|list| list.split(',').any(|name| name == capability))
 }
 
-/// Returns `present`, after [skipping](skip) if it is `false`.
+/// Reports the skips in a child process's standard error as the calling test's own.
 #[track_caller]
-fn require(capability: &str, present: bool) -> bool {
-    if !present {
+pub fn forward(stderr: &str) {
+    for (_, capability) in stderr.lines().filter_map(|line| line.strip_prefix(SKIPPED)?.split_once(NEEDS)) {
         skip(capability);
     }
-    present
 }
 
-/// Requires the capability `root`: permission to create namespaces and network devices.
+/// Returns the name that selects the calling test. The standard harness gives that name to the test's thread. A program
+/// without the harness is one test, named after the program.
+fn test_name() -> String {
+    if let Some(name) = std::thread::current().name().filter(|name| *name != "main") {
+        return name.to_owned();
+    }
+
+    let program = std::env::current_exe().unwrap_or_default();
+    let file_name = program.file_name().unwrap_or_default().to_string_lossy();
+    file_name.split('-').next().unwrap_or_default().to_owned()
+}
+
+/// Returns whether the command line selects a test program that has no harness. It also answers `--list`.
+pub fn is_selected() -> bool {
+    let name = test_name();
+    let args: Vec<String> = std::env::args().skip(1).collect();
+    if !selects(&args, &name) {
+        return false;
+    }
+
+    if args.iter().any(|arg| arg == "--list") {
+        println!("{name}: test");
+        return false;
+    }
+    println!("test {name} ...");
+    true
+}
+
+/// Applies the standard harness's filters to a test that isn't ignored.
+fn selects(args: &[String], name: &str) -> bool {
+    let is_exact = args.iter().any(|arg| arg == "--exact");
+    let matches = |filter: &String| if is_exact { name == filter } else { name.contains(filter.as_str()) };
+
+    let mut filters = Vec::new();
+    let mut args = args.iter();
+    while let Some(arg) = args.next() {
+        match arg.as_str() {
+            "--ignored" => return false,
+            "--skip" | "--test-threads" | "--color" | "--format" | "--logfile" | "-Z" => {
+                let value = args.next();
+                if arg == "--skip" && value.is_some_and(matches) {
+                    return false;
+                }
+            }
+            flag if flag.starts_with('-') => {}
+            _ => filters.push(arg),
+        }
+    }
+    filters.is_empty() || filters.into_iter().any(matches)
+}
+
+/// Requires [`Capability::Root`].
 #[track_caller]
 pub fn require_root() -> bool {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    require("root", can_administer(&status))
+    require(Capability::Root)
 }
 
-fn can_administer(status: &str) -> bool {
-    /// `CAP_NET_ADMIN` and `CAP_SYS_ADMIN`.
-    const NEEDED: u64 = 1 << 12 | 1 << 21;
-    let effective = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
-    effective.is_some_and(|bits| bits & NEEDED == NEEDED)
-}
-
-/// Requires a program on the `PATH`. The capability has the program's name.
+/// Requires a [`Capability::Program`].
 #[track_caller]
 pub fn require_program(name: &str) -> bool {
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    require(name, std::env::split_paths(&path).any(|directory| directory.join(name).is_file()))
+    require(Capability::Program(name))
 }
 
-/// Requires the capability `docker-28`: version 28.2 or 28.3 of Docker's CLI on the `PATH`.
+/// Requires [`Capability::DockerCli`].
 #[track_caller]
 pub fn require_docker_cli() -> bool {
-    // The client describes itself even though no engine answers.
-    let format = "{{.Client.Version}} {{.Client.DefaultAPIVersion}}";
-    let version = Command::new("docker").args(["--host", "unix:///dev/null", "version", "--format", format]).output();
-    let version = version.map(|output| output.stdout).unwrap_or_default();
-    require("docker-28", DOCKER_CLIS.iter().any(|known| version.starts_with(known.as_bytes())))
+    require(Capability::DockerCli)
 }
 
 #[cfg(test)]
@@ -84,9 +163,31 @@ mod tests {
     }
 
     #[test]
-    fn root_in_a_default_docker_container_does_not_count_as_root() {
-        assert!(can_administer("Name:\tx\nCapEff:\t000001ffffffffff\n"));
-        assert!(!can_administer("CapEff:\t00000000a80425fb\n"));
-        assert!(!can_administer(""));
+    fn a_program_without_the_harness_obeys_its_filters() {
+        let selected = |line: &str| selects(&line.split_whitespace().map(String::from).collect::<Vec<_>>(), "official");
+        for line in ["", "offi", "--exact other official", "--test-threads 2", "--skip other"] {
+            assert!(selected(line), "{line}");
+        }
+        for line in ["other", "--exact offi", "--ignored", "--skip offi"] {
+            assert!(!selected(line), "{line}");
+        }
+    }
+
+    #[test]
+    fn skips_are_visible_through_the_harness_with_one_remedy() -> std::io::Result<()> {
+        if std::env::var_os("TEST_SKIP_CHILD").is_some() {
+            require_program("nonesuch");
+            forward("other output\nSKIPPED inner: needs nonesuch\n");
+            return Ok(());
+        }
+
+        let name = "tests::skips_are_visible_through_the_harness_with_one_remedy";
+        let mut child = std::process::Command::new(std::env::current_exe()?);
+        let output = child.args([name, "--test-threads=1"]).env("TEST_SKIP_CHILD", "1").env_remove(ALLOWED).output()?;
+
+        let line = format!("SKIPPED {name}: needs nonesuch\n");
+        let expected = format!("{line}  remedy: install `nonesuch`, and put it on the PATH\n{line}");
+        assert_eq!(String::from_utf8_lossy(&output.stderr), expected);
+        Ok(())
     }
 }

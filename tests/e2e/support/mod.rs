@@ -24,6 +24,7 @@ use std::os::unix::fs::{PermissionsExt, chown};
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
+use std::sync::{Arc, Mutex, Weak};
 use std::time::{Duration, Instant};
 
 /// The UID of the ordinary user when root runs the tests. It doesn't have to exist in `/etc/passwd`.
@@ -35,10 +36,17 @@ pub fn binary() -> PathBuf {
     std::env::var_os("SWARMLAB_BIN").unwrap_or_else(|| env!("CARGO_BIN_EXE_swarmlab").into()).into()
 }
 
+/// Returns whether this build can run `swarmlab serve`, and reports a skip if it can't.
+pub fn has_xterm_js() -> bool {
+    lab_web::check_terminal().inspect_err(|_| test_skip::skip("xterm-js")).is_ok()
+}
+
 /// A user that tests run commands as. Each user has a state folder and an executable copy of the swarmlab binary.
 pub struct User {
     uid: Option<u32>,
     home: tempfile::TempDir,
+    /// Keeps the binary that the one in `home` links to.
+    _installed: Arc<tempfile::TempDir>,
     /// Environment variables that override the defaults for every command.
     pub env: Vec<(&'static str, OsString)>,
 }
@@ -52,28 +60,40 @@ pub fn users() -> Vec<User> {
     users
 }
 
+/// Returns a directory in `/tmp` with the binary in it. The running tests share one, because a copy takes 250 MB.
+fn install() -> Arc<tempfile::TempDir> {
+    static SHARED: Mutex<Weak<tempfile::TempDir>> = Mutex::new(Weak::new());
+    let mut shared = SHARED.lock().unwrap();
+    if let Some(dir) = shared.upgrade() {
+        return dir;
+    }
+
+    let dir = Arc::new(tempfile::Builder::new().prefix("e2e-").tempdir_in("/tmp").unwrap());
+    let path = dir.path().join("swarmlab");
+    let is_public = fs::metadata(binary()).unwrap().permissions().mode() & 0o055 == 0o055;
+    if !is_public || fs::hard_link(binary(), &path).is_err() {
+        // Copy the binary in a separate process. If this process wrote the file, a child that another test spawns could
+        // inherit the write descriptor, and executing a file that is open for writing fails with "Text file busy".
+        let status = Command::new("install").args(["-m", "755"]).arg(binary()).arg(&path).status().unwrap();
+        assert!(status.success(), "copying the binary: {status}");
+    }
+
+    *shared = Arc::downgrade(&dir);
+    dir
+}
+
 impl User {
     fn new(uid: Option<u32>) -> Self {
         // Ignore `TMPDIR`, because socket paths must stay short.
         let home = tempfile::Builder::new().prefix("e2e-").tempdir_in("/tmp").unwrap();
         fs::set_permissions(home.path(), fs::Permissions::from_mode(0o755)).unwrap();
-        let user = Self { uid, home, env: Vec::new() };
-        user.install(&binary());
+        let installed = install();
+        fs::hard_link(installed.path().join("swarmlab"), home.path().join("swarmlab")).unwrap();
+
+        let user = Self { uid, home, _installed: installed, env: Vec::new() };
         fs::create_dir(user.state()).unwrap();
         chown(user.state(), uid, uid).unwrap();
         user
-    }
-
-    /// Installs the binary for this user, as a hard link if possible, because a copy takes 200 MB.
-    fn install(&self, binary: &Path) {
-        let for_all = fs::metadata(binary).unwrap().permissions().mode() & 0o055 == 0o055;
-        if for_all && fs::hard_link(binary, self.binary()).is_ok() {
-            return;
-        }
-        // Copy the binary in a separate process. If this process wrote the file, a child that another test spawns could
-        // inherit the write descriptor, and executing a file that is open for writing fails with "Text file busy".
-        let installed = Command::new("install").args(["-m", "755"]).arg(binary).arg(self.binary()).status().unwrap();
-        assert!(installed.success(), "copying the binary: {installed}");
     }
 
     /// Replaces the binary with a new file, as a rebuild does.
@@ -157,7 +177,7 @@ impl User {
     pub fn traces(&self) -> Vec<String> {
         let state = self.state();
         let marker = state.to_str().unwrap();
-        let mut found: Vec<String> = fs::read_to_string("/proc/self/mountinfo")
+        let mut found: Vec<String> = fs::read_to_string("/proc/thread-self/mountinfo")
             .unwrap()
             .lines()
             .filter(|line| line.contains(marker))

@@ -33,13 +33,12 @@ fn main() -> ExitCode {
         Some("shim") => return container_runtime::shim::main(args),
         Some("lab-image") => return lab_programs::main(args),
         Some("daemon") => return daemon::main(&args.collect::<Vec<_>>()),
-        Some("--list") => return ExitCode::SUCCESS,
         _ => {}
     }
-    if !test_skip::require_root() {
-        return ExitCode::SUCCESS;
-    }
     if std::env::args().nth(1).as_deref() != Some("inside") {
+        if !(test_skip::is_selected() && test_skip::require_root()) {
+            return ExitCode::SUCCESS;
+        }
         // Use separate namespaces, so that the test doesn't affect the machine and leaves nothing behind.
         unshare(CloneFlags::CLONE_NEWNET | CloneFlags::CLONE_NEWPID | CloneFlags::CLONE_NEWNS).unwrap();
         let done = Command::new("/proc/self/exe").arg("inside").status().unwrap();

@@ -121,7 +121,11 @@ pub fn run(args: Vec<String>) -> ExitCode {
         }
         return ExitCode::SUCCESS;
     }
-    let root = nix::unistd::geteuid().is_root();
+    if !inside && !test_skip::require(test_skip::Capability::Namespaces) {
+        return ExitCode::SUCCESS;
+    }
+
+    let root = test_skip::Capability::Root.probe();
     // Run the root and rootless suites concurrently, because most cases wait on processes and use little CPU.
     let state = tempfile::tempdir().unwrap();
     let rootless = (!inside).then(|| {

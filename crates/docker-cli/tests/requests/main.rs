@@ -23,13 +23,7 @@ use std::process::ExitCode;
 const GENERATED_PER_KIND: usize = 150;
 
 fn main() -> ExitCode {
-    let has_flag = |flag: &str| std::env::args().any(|arg| arg == flag);
-    if has_flag("--list") {
-        // `cargo nextest` passes `--ignored` to get a list of the ignored tests. This test isn't ignored, so print its
-        // name only if that flag is absent.
-        if !has_flag("--ignored") {
-            println!("requests: test");
-        }
+    if !test_skip::is_selected() {
         return ExitCode::SUCCESS;
     }
     match compare() {

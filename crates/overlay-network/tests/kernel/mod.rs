@@ -28,7 +28,9 @@ pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
     if run_if_child(inside) {
         return;
     }
-    let users = users(test);
+    test_skip::needs!(Namespaces);
+
+    let users = users();
     let failed: Vec<String> = std::thread::scope(|scope| {
         let tried: Vec<_> = users.iter().map(|ordinary| scope.spawn(|| reexec(test, *ordinary))).collect();
         tried.into_iter().filter_map(|one| one.join().unwrap().err()).collect()
@@ -39,7 +41,7 @@ pub fn in_namespaces(test: &str, inside: impl AsyncFnOnce()) {
 /// Like [`in_namespaces`], but runs sequentially, for benchmarks.
 pub fn in_namespaces_in_turn(test: &str, inside: impl AsyncFnOnce()) {
     if !run_if_child(inside) {
-        users(test).into_iter().for_each(|ordinary| reexec(test, ordinary).unwrap());
+        users().into_iter().for_each(|ordinary| reexec(test, ordinary).unwrap());
     }
 }
 
@@ -56,12 +58,8 @@ fn run_if_child(inside: impl AsyncFnOnce()) -> bool {
 }
 
 /// Returns one entry per test run: `true` to run as an unprivileged user, and `false` to run as root.
-fn users(test: &str) -> Vec<bool> {
-    if nix::unistd::geteuid().is_root() {
-        return vec![false, true];
-    }
-    eprintln!("{test}: not running as root, so only testing as an unprivileged user");
-    vec![true]
+fn users() -> Vec<bool> {
+    if test_skip::Capability::Root.probe() { vec![false, true] } else { vec![true] }
 }
 
 fn reexec(test: &str, ordinary: bool) -> Result<(), String> {

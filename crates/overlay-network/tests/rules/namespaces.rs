@@ -26,9 +26,8 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     if std::env::var_os(MARK).is_some() {
         return inside();
     }
-    if !test_skip::require_program("ip") {
-        return;
-    }
+    test_skip::needs!(Namespaces, Program("ip"));
+
     let (uid, gid) = (nix::unistd::geteuid(), nix::unistd::getegid());
     let mut child = Command::new(std::env::current_exe().unwrap());
     child.args(["--exact", test, "--nocapture", "--test-threads=1", "--include-ignored"]).env(MARK, "1");
@@ -57,7 +56,8 @@ pub fn in_namespaces(test: &str, inside: impl FnOnce()) {
     let (out, err) = (String::from_utf8_lossy(&output.stdout), String::from_utf8_lossy(&output.stderr));
     assert!(output.status.success(), "{out}{err}");
     assert!(out.contains("1 passed"), "there is no test {test}:\n{out}");
-    // Print the child process's measurements and its reasons for skipping checks.
+    test_skip::forward(&err);
+    // Print the child process's measurements.
     for line in out.lines().filter_map(|line| line.split_once("note: ")) {
         println!("note: {}", line.1);
     }

@@ -1,0 +1,101 @@
+//! What a test may need from the machine, how to probe for it, and how to get it.
+
+use std::process::Command;
+
+/// The builds of Docker's CLI that our output is compared with, by version and API version. Messages differ in other
+/// versions. conda-forge's 28.3.1, which CI installs, doesn't know its own version.
+const DOCKER_CLIS: [&str; 3] = ["28.2.", "28.3.", "unknown-version 1.51"];
+
+/// Something that a test needs and a machine may lack.
+///
+/// Root runs most tests as an ordinary user too, so the kernel's features are probed as an ordinary user.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Capability<'a> {
+    /// Permission to create a user namespace, and the other namespaces and mounts inside it.
+    Namespaces,
+    /// Permission to create namespaces and network devices without a user namespace.
+    Root,
+    /// Permission to open `/dev/net/tun`. If only root has it, root gives the calling thread a device of its own, which
+    /// the threads and processes that it starts afterwards inherit.
+    Tun,
+    /// Version 28.2 or 28.3 of Docker's CLI on the `PATH`.
+    DockerCli,
+    /// A program on the `PATH`.
+    Program(&'a str),
+}
+
+impl<'a> Capability<'a> {
+    pub(crate) fn name(self) -> &'a str {
+        match self {
+            Self::Namespaces => "namespaces",
+            Self::Root => "root",
+            Self::Tun => "tun",
+            Self::DockerCli => "docker-28",
+            Self::Program(name) => name,
+        }
+    }
+
+    /// Returns whether the calling test can use the capability. Unlike [`require`](crate::require), it reports nothing.
+    pub fn probe(self) -> bool {
+        match self {
+            #[cfg(target_os = "linux")]
+            Self::Namespaces => crate::kernel::allows_namespaces(),
+            #[cfg(target_os = "linux")]
+            Self::Tun => crate::kernel::provide_tun(),
+            #[cfg(not(target_os = "linux"))]
+            Self::Namespaces | Self::Tun => false,
+            Self::Root => can_administer(&std::fs::read_to_string("/proc/self/status").unwrap_or_default()),
+            Self::DockerCli => has_docker_cli(),
+            Self::Program(name) => {
+                let path = std::env::var_os("PATH").unwrap_or_default();
+                std::env::split_paths(&path).any(|directory| directory.join(name).is_file())
+            }
+        }
+    }
+}
+
+/// Says how to get the capability with this name.
+pub(crate) fn remedy(name: &str) -> String {
+    let remedy = match name {
+        "namespaces" => {
+            "this machine forbids user namespaces. In Docker, start the container with --privileged. On Ubuntu, run \
+             `sudo sysctl kernel.apparmor_restrict_unprivileged_userns=0`, or see docs/install.md#from-source. \
+             Elsewhere, `cargo run -- doctor` names the setting"
+        }
+        "root" => "run the tests as root",
+        "tun" | "netem-or-tap" => "run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`",
+        "ipv6" => "enable IPv6 in the kernel",
+        "xterm-js" => "build with network access, or set SWARMLAB_XTERM_JS as the build's warning describes",
+        "docker-28" => "put version 28.2 or 28.3 of Docker's CLI on the PATH",
+        program => return format!("install `{program}`, and put it on the PATH"),
+    };
+    remedy.to_owned()
+}
+
+fn can_administer(status: &str) -> bool {
+    /// `CAP_NET_ADMIN` and `CAP_SYS_ADMIN`.
+    const NEEDED: u64 = 1 << 12 | 1 << 21;
+    let effective = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("CapEff:")?.trim(), 16).ok());
+    effective.is_some_and(|bits| bits & NEEDED == NEEDED)
+}
+
+fn has_docker_cli() -> bool {
+    // The client describes itself even though no engine answers.
+    let format = "{{.Client.Version}} {{.Client.DefaultAPIVersion}}";
+    let version = Command::new("docker").args(["--host", "unix:///dev/null", "version", "--format", format]).output();
+    let version = version.map(|output| output.stdout).unwrap_or_default();
+    DOCKER_CLIS.iter().any(|known| version.starts_with(known.as_bytes()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn root_in_a_default_docker_container_does_not_count_as_root() {
+        assert!(can_administer("Name:\tx\nCapEff:\t000001ffffffffff\n"));
+        assert!(!can_administer("CapEff:\t00000000a80425fb\n"));
+        assert!(!can_administer(""));
+    }
+}
