@@ -17,8 +17,11 @@ jobs:
       image: debian:bookworm
       options: --privileged --tmpfs /tmp:exec
     steps:
-      - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates curl gh git
-      - uses: actions/checkout@v6
+      - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates curl gh git procps
+      # The setting belongs to the runner's kernel, and a privileged container may change it.
+      - name: Allow user namespaces, which Ubuntu restricts
+        run: sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
+      - uses: actions/checkout@v7
       - run: |
           curl -fsSL https://sh.rustup.rs | sh -s -- -y --profile minimal
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"

@@ -17,7 +17,8 @@ concurrency:
 jobs:
   book:
     runs-on: ubuntu-latest
-    # The in-browser VM is built from this distribution's packages.
+    # The in-browser VM is built from this distribution's packages. Its labs boot inside an emulator, so this job needs no
+    # user namespaces, which hosted runners restrict.
     container: debian:bookworm
     environment:
       name: github-pages
@@ -25,12 +26,12 @@ jobs:
     steps:
       # The cache key includes the compression method, so zstd must be installed before the cache is restored.
       - run: apt-get update && apt-get install -y --no-install-recommends build-essential ca-certificates curl git zstd
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@v7
       - run: |
           curl -fsSL https://sh.rustup.rs | sh -s -- -y --profile minimal
           echo "$HOME/.cargo/bin" >>"$GITHUB_PATH"
           git config --global --add safe.directory "$GITHUB_WORKSPACE"
-      - uses: actions/cache@v5
+      - uses: actions/cache@v6
         with:
           path: ~/.cache/swarmlab-machine
           key: machine-${{ hashFiles('Cargo.lock', 'book/online/*') }}

@@ -16,12 +16,14 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 120
     steps:
-      - uses: actions/checkout@v4
-      - uses: actions/cache@v4 # Reuse the replays of earlier runs.
+      - uses: actions/checkout@v7
+      - uses: actions/cache@v6 # Reuse the replays of earlier runs.
         with:
           path: grades/replays
           key: replays-${{ github.run_id }}
           restore-keys: replays-
+      - name: Allow user namespaces, which Ubuntu restricts
+        run: sudo sysctl --ignore --write kernel.apparmor_restrict_unprivileged_userns=0
       - name: Grade
         env:
           REPOSITORIES: ${{ vars.REPOSITORIES }}
@@ -29,7 +31,7 @@ jobs:
           TOKEN: ${{ secrets.CLASSROOM_TOKEN }}
         # Limiting a cluster's resources requires root.
         run: sudo --preserve-env=REPOSITORIES,SWARMLAB_URL,TOKEN sh grade.sh
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: always()
         with:
           name: grades
