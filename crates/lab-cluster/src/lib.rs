@@ -1,6 +1,8 @@
 //! Starts clusters of nodes and gives access to them: engines, port forwarding, probes and checks of this machine.
 //!
 //! This crate knows nothing about chapters or steps.
+//!
+//! This crate is internal to the `swarmlab` binary and has no stable API.
 
 pub mod absent;
 pub mod background;

@@ -2,6 +2,8 @@
 //!
 //! Nodes have no route out. Each lab has a [`gateway`] process outside its sandbox, which takes an image's name, downloads
 //! the image into the [`Cache`] and extracts it once. Nodes see the extracted layers on a read-only mount and link to them.
+//!
+//! This crate is internal to the `swarmlab` binary and has no stable API.
 
 mod archive;
 mod cache;

@@ -1,5 +1,7 @@
 //! Everything that belongs to one learner: their progress, the active lab and its watcher, their terminals, and the student's side
 //! of a class. The front ends `lab-tui` and `lab-web` are built on it.
+//!
+//! This crate is internal to the `swarmlab` binary and has no stable API.
 
 pub mod access_key;
 pub mod active_lab;

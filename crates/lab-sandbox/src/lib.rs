@@ -20,6 +20,8 @@
 //!
 //! This file is the client API: boot or find a sandbox, run programs in its nodes and shut it down. It knows nothing
 //! about Docker. The server side is in [`guard`], `init` and `node_init`, and the messages are in `protocol`.
+//!
+//! This crate is internal to the `swarmlab` binary and has no stable API.
 
 mod backup;
 mod budget;

@@ -1,4 +1,6 @@
 //! The teacher's tools: the grader, and the server for a live class. The rules for both are in the `classroom` crate.
+//!
+//! This crate is internal to the `swarmlab` binary and has no stable API.
 
 pub mod assignment;
 pub mod grader;

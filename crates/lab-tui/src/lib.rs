@@ -10,6 +10,8 @@
 //! [`workbook`] runs the event loop and its threads. All decisions are made by pure code that is tested without a
 //! terminal. The watcher records passed steps in the progress file, as `swarmlab check` does. [`plain`] is a line-based
 //! alternative for when a full-screen interface isn't usable.
+//!
+//! This crate is internal to the `swarmlab` binary and has no stable API.
 
 mod areas;
 mod draw;

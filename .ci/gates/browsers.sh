@@ -1,0 +1,26 @@
+# shellcheck shell=bash
+# Gates for `serve`, `console` and the online book.
+
+# A chapter worked through in a real browser.
+pages() { in_browsers serve:: console::; }
+
+# A swarm inside a web page: its machine is made, or what has changed of it, and readers' clicks work on it.
+web() {
+  local machine
+  machine=$(book/online/make chapter-1 chapter-2)
+  SWARMLAB_MACHINE=$machine in_browsers web::
+}
+
+# Every chapter of the online book stays within its download limit, and passes in the emulator.
+online_chapters() {
+  local machine
+  machine=$(book/online/make)
+  chapters | xargs -n 1 -P "$(nproc)" node tests/online/run.mjs "$machine"
+}
+
+# Runs these ignored end-to-end tests in Chromium and in Firefox.
+in_browsers() {
+  local browser
+  install_programs chromium firefox:firefox-esr nginx:nginx-light
+  for browser in chromium firefox; do SWARMLAB_BROWSER=$browser cargo test --test e2e -- --ignored "$@"; done
+}

@@ -1,0 +1,67 @@
+# shellcheck shell=bash
+# Gates that run the book's chapters.
+
+# Set by .ci/run.
+: "${cache:?}" "${debug:?}" "${release:?}" "${scratch:?}" "${user:?}"
+
+# Every chapter, as its readers run it: as an ordinary user.
+labs() {
+  [ -x "$debug" ] || cargo build --quiet
+  install -m 755 "$debug" "$scratch/swarmlab"
+  each_chapter runuser --user "$user" -- env --chdir / XDG_RUNTIME_DIR= "$scratch/swarmlab" run
+}
+
+book() {
+  [ -x "$debug" ] || cargo build --quiet
+  "$debug" book build --dest "$CARGO_TARGET_DIR/book"
+  "$debug" book check --built "$CARGO_TARGET_DIR/book"
+}
+
+labs_as_root() { each_chapter "$release" run --format plain; }
+
+# As on the kernels of WSL 2 and Docker Desktop.
+labs_without_fib_and_numgen() { SWARMLAB_NFT_WITHOUT=fib,numgen each_chapter "$release" run --format plain; }
+
+labs_both_ways() { each_chapter "$release" verify --checks; }
+
+# Every exercise's wrong answers and alternatives, side by side, which keeps all CPUs busy.
+answers() { each_changed_chapter 1 "$release" verify --answers; }
+
+# Every chapter passes on Docker Engine 26, in a virtual machine whose kernel has IPVS and ESP.
+oracle() { each_changed_chapter "$(nproc)" tests/oracle/run "$release"; }
+
+# The last first: they take longest.
+chapters() { for lab in labs/*/lab.toml; do basename "$(dirname "$lab")"; done | sort -rV; }
+
+# Runs `COMMAND CHAPTER` for every chapter, a few at a time since a lab mostly waits; prints what each said in order.
+each_chapter() {
+  local failed=0 chapter
+  # shellcheck disable=SC2016 # The inner shell expands these.
+  chapters | xargs -P 3 -I '{}' sh -c '"$@" "{}" >"'"$scratch"'/{}" 2>&1; echo $? >"'"$scratch"'/{}.code"' -- "$@"
+  for chapter in $(chapters); do
+    cat "$scratch/$chapter"
+    [ "$(cat "$scratch/$chapter.code")" = 0 ] || { echo "FAILED: $* $chapter"; failed=1; }
+  done
+  return $failed
+}
+
+# Prints a checksum of what a chapter's result depends on: the source that the release was built from, and the chapter's files.
+chapter_inputs() {
+  local built unused=$'\tcrates/([^/]*/tests|lab-tui|lab-web|swarm-sim)/'
+  built=$("$release" --version | sed 's/.*(\(.*\))$/\1/')
+  {
+    git ls-tree -r "$built" -- Cargo.toml Cargo.lock build.rs src crates | grep -vE "$unused" &&
+      git ls-files -z -co --exclude-standard -- "labs/$1/" "book/src/$1.md" "tests/${gate:?}/" | xargs -0 sha256sum
+  } | sha256sum | cut -c 1-16
+}
+
+# Runs `COMMAND CHAPTER` for every chapter that hasn't passed this gate with the same inputs: JOBS COMMAND...
+each_changed_chapter() {
+  local jobs=$1 chapter record
+  shift
+  # shellcheck disable=SC2016 # The inner shell expands these.
+  for chapter in $(chapters); do
+    record=$cache/gates/$gate.$chapter.$(chapter_inputs "$chapter")
+    if [ -e "$record" ]; then echo "$chapter has already passed" >&2; else printf '%s\0' "$chapter" "$record"; fi
+  done | xargs -0 -r -n 2 -P "$jobs" bash -c '"${@:1:$#-1}" && touch "${@: -1}"' -- "$@"
+}

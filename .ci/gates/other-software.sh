@@ -1,0 +1,53 @@
+# shellcheck shell=bash
+# Gates that run swarmlab together with real registries, images, Kubernetes and Docker.
+
+# Set by .ci/run.
+: "${cache:?}" "${release:?}" "${scratch:?}" "${user:?}"
+
+# The registry client against a real registry and a real proxy, on loopback.
+registries() {
+  install_programs docker-registry tinyproxy:tinyproxy-bin
+  cargo test --test distribution -- --ignored
+}
+
+# Real software and the book's sections with it, in images pulled by an ordinary user from a registry on loopback.
+real_software() {
+  conda_environment traefik-3.7 traefik=3.7
+  tests/real-software/run "$release" "$user" "$cache/traefik-3.7/bin/traefik"
+}
+
+# A real Kubernetes API server accepts what `export kubernetes` writes.
+kubernetes() {
+  conda_environment kubernetes-1.34 kubernetes-server=1.34 kubernetes-client=1.34 etcd
+  PATH=$PATH:$cache/kubernetes-1.34/bin cargo test -p kubernetes-export --test api_server -- --ignored
+}
+
+# The Job that `class ci --for kubernetes` writes grades a class in containers of the release's image.
+shards() {
+  start_docker "$scratch/shards"
+  DOCKER_HOST=unix://$scratch/shards/docker.sock packaging/tests/shards
+  kill "$(cat "$scratch/shards/pid")"
+  wait
+}
+
+# Nodes as containers of the learner's own Docker.
+own_docker() {
+  local home=$scratch/docker chapter
+  cargo clippy --quiet --features docker -- -D warnings
+  start_docker "$home"
+  for chapter in 1 2 5; do
+    DOCKER_HOST=unix://$home/docker.sock "$release" run "$chapter" --engine docker --format plain
+  done
+  [ -z "$(curl --silent --unix-socket "$home/docker.sock" 'http://docker/containers/json?all=1' | jq -r '.[].Names[]')" ]
+  kill "$(cat "$home/pid")"
+  wait
+}
+
+# Starts Docker Engine on a network of its own, with its files and socket in this directory.
+start_docker() {
+  local home=$1
+  mkdir -p "$home"
+  unshare --net dockerd --data-root "$home/data" --exec-root "$home/exec" --pidfile "$home/pid" \
+    -H "unix://$home/docker.sock" >"$home/log" 2>&1 &
+  curl --silent --show-error --retry 60 --retry-delay 1 --retry-all-errors --unix-socket "$home/docker.sock" http://docker/_ping
+}

@@ -1,0 +1,27 @@
+# shellcheck shell=bash
+# Gates that build a release and install it.
+
+# Set by .ci/run.
+: "${scratch:?}"
+
+# Everything that a release consists of, with two of the online book's labs. The later gates use its x86-64 binary.
+release() {
+  CHAPTERS='chapter-1 chapter-2' packaging/build
+  # by the command that book.toml gives to mdBook: the preprocessor answers for the renderer that it serves
+  cargo run --quiet -- preprocessor supports html
+}
+
+packages() { packaging/tests/install; }
+
+virtual_machines() { packaging/tests/machines; }
+
+# Every crate builds from its own package, and `cargo install` works from a Git address.
+from_source() {
+  # In a directory that it has used before, Cargo would verify against the crates that it packaged then.
+  CARGO_TARGET_DIR=$scratch/packages CARGO_PROFILE_DEV_DEBUG=0 cargo package --quiet --locked --workspace
+  (cd "$scratch" && packages/debug/swarmlab list | grep chapter-16)
+  rm -rf "$scratch/packages"
+  cargo install --quiet --locked --debug --git "file://$PWD" --root "$scratch/installed" swarmlab
+  (cd "$scratch" && installed/bin/swarmlab --version | grep -F "($(git -C "$OLDPWD" rev-parse --short=8 HEAD))")
+  (cd "$scratch" && installed/bin/swarmlab run chapter-1 --format plain)
+}

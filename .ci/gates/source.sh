@@ -1,0 +1,82 @@
+# shellcheck shell=bash
+# Gates that check the source and compile it in other ways, without running it.
+
+# Set by .ci/run.
+: "${cache:?}" "${scratch:?}"
+
+pure_crates=(swarm-types swarm-gossip network-plan swarm-manager swarm-agent swarm-sim docker-api dockerfile go-template
+  image-reference lab classroom)
+
+format() { cargo fmt --all --check; }
+
+lint() { cargo clippy --workspace --all-targets --quiet -- -D warnings; }
+
+docs() { RUSTDOCFLAGS='-D warnings' cargo doc --workspace --no-deps --lib --quiet; }
+
+scripts() { .ci/check-scripts; }
+
+# Our workflows, and the templates of those that `class ci` generates.
+workflows() {
+  local templates=crates/lab-teach/src/grader/ci
+  actionlint .github/workflows/*.yml book/online/pages.yml "$templates/github.yml"
+  sed 's/@NUMBERS@/1, 2/' "$templates/github-shards.yml" | actionlint -
+}
+
+# Licences, sources and security advisories of the dependencies. deny.toml has the rules and the exceptions.
+dependencies() {
+  cargo deny check --hide-inclusion-graph licenses bans sources
+  if GIT_TERMINAL_PROMPT=0 timeout 120 cargo deny fetch db 2>"$scratch/fetch"; then
+    cargo deny check --hide-inclusion-graph advisories
+  else
+    tail -n 3 "$scratch/fetch"
+    printf '\nSKIPPED advisories: this machine lacks advisory-db\n' >>"$scratch/flaky"
+  fi
+}
+
+# The program compiles with the oldest Rust that Cargo.toml claims.
+oldest_rust() {
+  local version
+  version=$(sed -n 's/^rust-version = "\(.*\)"$/\1/p' Cargo.toml)
+  conda_environment "rust-$version" "rust=$version"
+  PATH=$cache/rust-$version/bin:$PATH CARGO_TARGET_DIR=$CARGO_TARGET_DIR/rust-$version \
+    CARGO_TARGET_X86_64_UNKNOWN_LINUX_GNU_LINKER=cc cargo check --locked --quiet --workspace
+}
+
+wasm() { cargo check --quiet --target wasm32-unknown-unknown "${pure_crates[@]/#/--package=}"; }
+
+# The program for the machine in the book's pages, of 32 bits and another C library: only whether it compiles, so no C compiler is asked.
+small() {
+  CC_i686_unknown_linux_musl=true AR_i686_unknown_linux_musl=true \
+    cargo check --quiet --target i686-unknown-linux-musl --bin swarmlab
+}
+
+# A build for another operating system stops with our explanation, and with no other error. No C compiler is involved.
+other_systems() {
+  local target selection
+  for target in x86_64-apple-darwin x86_64-pc-windows-gnu; do
+    for selection in --bin=swarmlab --workspace; do
+      if TARGET_CC=true TARGET_AR=true cargo check --quiet --target "$target" "$selection" 2>"$scratch/refusal"; then return 1; fi
+      cat "$scratch/refusal"
+      grep -q 'swarmlab needs Linux' "$scratch/refusal"
+      if grep -q '^error\[' "$scratch/refusal"; then return 1; fi
+    done
+  done
+}
+
+# Without xterm.js, a build warns and a release fails. The next build gets it.
+without_xterm_js() (
+  export CARGO_TARGET_DIR=$scratch/xterm-js
+  local log=$scratch/xterm-js.log
+  cargo fetch --quiet --locked
+
+  unshare --net env -u SWARMLAB_XTERM_JS cargo check --offline --package xterm-js 2>"$log"
+  grep "^warning: .*can't get xterm.js" "$log"
+
+  if unshare --net env -u SWARMLAB_XTERM_JS SWARMLAB_REQUIRE_XTERM_JS=1 cargo check --offline --package xterm-js 2>"$log"; then
+    return 1
+  fi
+  grep "^error: .*can't get xterm.js" "$log"
+
+  cargo check --quiet --package xterm-js
+  grep -q Terminal "$CARGO_TARGET_DIR"/debug/build/xterm-js-*/out/xterm.js
+)
