@@ -14,13 +14,17 @@ pub(crate) enum Privilege {
     Machine,
     /// The root user of a user namespace that also maps other users.
     Namespace,
-    /// The root user of a user namespace that has no other usable users.
+    /// The root user of a user namespace that has no other usable users, or an ordinary user.
     Alone,
 }
 
 impl Privilege {
     /// Detects the privilege of the current process.
     pub fn current() -> Self {
+        if !nix::unistd::geteuid().is_root() {
+            return Self::Alone;
+        }
+
         let read = |name: &str| fs::read_to_string(format!("/proc/self/{name}")).unwrap_or_default();
         Self::of(&read("uid_map"), &read("gid_map"), &read("setgroups"))
     }
