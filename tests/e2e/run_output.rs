@@ -85,7 +85,7 @@ fn a_run_is_brief_until_something_fails() {
     shows_once(&output, &["[1/5] ", "  ✓ Two tasks are running.\n", "tasks on", "  │ web       ·         ●●\n"]);
     shows_once(&output, &["[2-3/5] ", "  skip ", "  112\n  (18 more lines with --verbose)\n\n[5/5] "]);
     shows_once(&output, &["  230\n  FAIL  There is tea.\n    asked ", "expected", "waiting until: There is tea."]);
-    shows_once(&output, &["\nFAIL  chapter-7: 2 of 5 steps passed, 1 failed, 2 skipped, 4 checks passed in "]);
+    shows_once(&output, &["\nFAIL  chapter-7: 2 of 5 steps passed, 1 failed, 2 skipped, 5 checks passed in "]);
     shows_once(&output, &["  swarmlab run chapter-7 --step wrong --verbose"]);
 
     let (steps, _) = output.split_once("\nFAIL  chapter-7").unwrap();
