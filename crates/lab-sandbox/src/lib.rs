@@ -78,7 +78,7 @@ pub use mapped_root::spawn_as_mapped_root;
 pub use program::{allows_programs, build_identity, cache as cache_dir};
 pub use protocol::{DownNode, FaultState, Who, poll_timeout};
 use protocol::{Reply, Request};
-pub use root::{DAEMON_STATE, HOST_DIR, IMAGE_LAYERS, NODE_STATE};
+pub use root::{DAEMON_STATE, HOST_DIR, IMAGE_LAYERS, NODE_MARKER, NODE_STATE};
 
 /// How long a boot may take to set up all nodes' namespaces. It takes about 50 ms on an idle machine.
 const BOOT_TIMEOUT: Duration = Duration::from_secs(60);

@@ -16,7 +16,7 @@ use crate::mounts::{
     pivot,
 };
 use crate::root::{
-    CGROUP, DAEMON_STATE, HOST_DIR, IMAGE_LAYERS, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev,
+    CGROUP, DAEMON_STATE, HOST_DIR, IMAGE_LAYERS, NODE_MARKER, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev,
     mount_cgroups, mount_devpts,
 };
 use crate::{NodeSpec, SandboxError, SandboxSpec, internet, io_error, state};
@@ -80,6 +80,7 @@ pub fn enter(spec: &SandboxSpec, node: &NodeSpec, part: Part) -> Result<(), Sand
     make_dir(Path::new("/run/lock"))?;
     link("/run", "/var/run")?;
     link("/run/lock", "/var/lock")?;
+    fs::write(NODE_MARKER, "").map_err(io_error(format!("create {NODE_MARKER}")))?;
     make_dir(Path::new(NODE_STATE))?;
     let inside = if part == Part::Host { shared } else { &*state };
     bind(&inside.join(state::INSIDE), Path::new(NODE_STATE), MsFlags::empty())?;

@@ -30,6 +30,9 @@ pub const SHARED: &str = "/.handed";
 pub const TOOLS: &str = "/swarmlab/bin";
 /// The mount point, inside a node, of the only subdirectory of the node's state directory that its users may access.
 pub const NODE_STATE: &str = "/run/swarmlab";
+/// A file that exists in every node of a lab, and nowhere else. It is in `/run`, so that the journal of an
+/// assignment doesn't take it for a student's file.
+pub const NODE_MARKER: &str = "/run/swarmlab-lab-node";
 /// The mount point of the sockets that a node's daemon may use, but its shells and containers may not.
 pub const DAEMON_STATE: &str = "/run/swarmlab-daemon";
 /// The mount point of the image layers that all of a user's labs share. Only the nodes' daemons see it.

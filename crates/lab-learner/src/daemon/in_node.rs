@@ -8,11 +8,11 @@ use std::path::Path;
 use std::process::ExitCode;
 
 use super::control_socket::{self, Request, Response};
-use lab_sandbox::NODE_STATE;
+use lab_sandbox::{NODE_MARKER, NODE_STATE};
 
-/// Whether this process runs in a node.
+/// Whether this process runs in a lab's node. A machine that runs `swarmlab node` isn't one.
 pub fn is_node() -> bool {
-    Path::new(NODE_STATE).join("docker.sock").exists()
+    Path::new(NODE_MARKER).exists()
 }
 
 /// Runs a command line inside a node. Returns `None` for commands that work anywhere: `--help`, `--version` and
