@@ -8,6 +8,7 @@ use lab_programs::{Console, Docker};
 
 use lab_cluster::engine::{self, Cluster, Role};
 use lab_cluster::tunnel;
+use lab_learner::access_key::{self, Access};
 use lab_learner::active_lab::ActiveLab;
 use lab_runner::error::CliError;
 use lab_runner::listener;
@@ -44,7 +45,9 @@ fn execute(args: Args) -> Result<(), CliError> {
     let bind_error = |error| CliError::usage(format!("cannot listen for connections: {port_prefix}{error}"));
     let listener = listener::bind_local(args.port, PORT).map_err(bind_error)?;
     let port = listener.local_addr().map_err(bind_error)?.port();
-    let key = lab_learner::access_key::load_or_create()?;
+
+    let access = if args.allow_changes { Access::ChangeSwarm } else { Access::ViewSwarm };
+    let key = access_key::load_or_create(access)?;
     say!("The console for {name} is running at:\n\n  http://127.0.0.1:{port}/{key}/\n");
     let permission = if args.allow_changes { "view and change the swarm" } else { "view the swarm" };
     say!("Anyone who has this address can {permission}, so keep it private. Press Ctrl-C to stop the console.");

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 
 use crate::commands::args::LabsDir;
-use lab_learner::access_key;
+use lab_learner::access_key::{self, Access};
 use lab_learner::progress_file::ProgressFile;
 use lab_runner::book;
 use lab_runner::content::Content;
@@ -72,7 +72,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
         let built = book::build(&content, Some(folder.path()), named.is_none())?;
         Files::read(&built).map_err(CliError::io("cannot read the built book"))?
     };
-    let key = access_key::load_or_create()?;
+    let key = access_key::load_or_create(Access::Shell)?;
     runtime.block_on(async {
         let place = args.port.map_or_else(|| args.listen.to_string(), |port| format!("{}, port {port}", args.listen));
         let bind_error = |error| CliError::usage(format!("cannot listen for connections on {place}: {error}"));
@@ -87,7 +87,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
         say!("");
         let is_public = args.listen != Ipv4Addr::LOCALHOST;
         let hosts = AllowedHosts { port, is_public, names: args.allow_host.clone() };
-        say!("Anyone who has this address can use your labs, so keep it private. Press Ctrl-C to stop the server.");
+        let permission = if named.is_none() { "open a shell on this machine" } else { "use your labs" };
+        say!("Anyone who has this address can {permission}, so keep it private. Press Ctrl-C to stop the server.");
         let _ = std::io::stdout().flush();
         let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
         tokio::select! {

@@ -8,6 +8,7 @@
 #[macro_use]
 extern crate test_skip;
 
+mod access_keys;
 mod build;
 mod classroom;
 mod clients;

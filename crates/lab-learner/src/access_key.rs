@@ -1,8 +1,9 @@
-//! The secret in the URLs of `swarmlab serve` and `swarmlab console`.
+//! The secrets in the URLs of `swarmlab serve` and `swarmlab console`. Each kind of access has its own key, so sharing
+//! one address never grants more than its page allows.
 
 use std::fs;
-use std::io::Write;
-use std::os::unix::fs::OpenOptionsExt;
+use std::io::{self, Write};
+use std::path::Path;
 
 use classroom::room::code::digits;
 
@@ -10,23 +11,59 @@ use crate::progress_file::ProgressFile;
 use crate::progress_file::student::random;
 use lab_runner::error::CliError;
 
-/// The length of the access key in characters (125 bits).
+/// The length of an access key in characters (125 bits).
 const KEY_LENGTH: usize = 25;
+/// The file of the key that releases up to 0.2.0 used for every page. It may have been shared, so it is never read.
+const RETIRED_KEY: &str = "page.key";
 
-/// Returns the access key that is part of every web page's URL. The key is stored on disk, so that a page that is open
-/// in the browser can reconnect after the server restarts.
-pub fn load_or_create() -> Result<String, CliError> {
-    let path = ProgressFile::access_key_path()?;
-    let saved = fs::read_to_string(&path).unwrap_or_default();
+/// What a key allows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Access {
+    /// Using `swarmlab serve`, which includes a shell on this machine.
+    Shell,
+    /// Viewing a swarm in `swarmlab console`.
+    ViewSwarm,
+    /// Changing a swarm in `swarmlab console --allow-changes`.
+    ChangeSwarm,
+}
+
+impl Access {
+    fn file_name(self) -> &'static str {
+        match self {
+            Self::Shell => "serve.key",
+            Self::ViewSwarm => "console-view.key",
+            Self::ChangeSwarm => "console-change.key",
+        }
+    }
+}
+
+/// Returns the key for this kind of access. The key is stored on disk, so that a page that is open in the browser can
+/// reconnect after the server restarts.
+pub fn load_or_create(access: Access) -> Result<String, CliError> {
+    let dir = ProgressFile::access_key_dir()?;
+
+    // An older swarmlab on this machine would still accept the retired key.
+    if fs::remove_file(dir.join(RETIRED_KEY)).is_ok() {
+        eprintln!("`serve` and `console` now have separate keys, so their earlier addresses no longer work.");
+    }
+
+    let saved = fs::read_to_string(dir.join(access.file_name())).unwrap_or_default();
     if saved.len() == KEY_LENGTH && saved.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
         return Ok(saved);
     }
-    let io = CliError::io("cannot save the access key");
-    let key = digits(u128::from_be_bytes(random().map_err(CliError::io("cannot generate an access key"))?), KEY_LENGTH);
-    fs::create_dir_all(path.parent().unwrap_or(&path)).map_err(&io)?;
-    // Recreate the file, so that only its owner can read it.
-    let _ = fs::remove_file(&path);
-    let file = fs::File::options().write(true).create_new(true).mode(0o600).open(&path);
-    file.and_then(|mut file| file.write_all(key.as_bytes())).map_err(&io)?;
+
+    let bytes = random().map_err(CliError::io("cannot generate an access key"))?;
+    let key = digits(u128::from_be_bytes(bytes), KEY_LENGTH);
+    save(&dir, access, &key).map_err(CliError::io("cannot save the access key"))?;
     Ok(key)
+}
+
+/// Replaces the key's file with one that only its owner can read.
+fn save(dir: &Path, access: Access, key: &str) -> io::Result<()> {
+    fs::create_dir_all(dir)?;
+    let mut file = tempfile::NamedTempFile::new_in(dir)?;
+    file.write_all(key.as_bytes())?;
+    file.persist(dir.join(access.file_name()))?;
+    Ok(())
 }

@@ -247,9 +247,9 @@ impl ProgressFile {
         Ok(folder()?.join("class"))
     }
 
-    /// Returns the path of the access key for the pages of `swarmlab serve`.
-    pub fn access_key_path() -> Result<PathBuf, ProgressError> {
-        Ok(folder()?.join("page.key"))
+    /// Returns the directory of the [access keys](crate::access_key).
+    pub fn access_key_dir() -> Result<PathBuf, ProgressError> {
+        folder()
     }
 
     /// Returns the directory of extra programs for the `lab$` shell, which runs on the learner's own machine.
