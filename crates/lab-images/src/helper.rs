@@ -1,5 +1,5 @@
 //! The child process that extracts and reads layers. It runs as a sandbox's root user, because a layer's files belong to
-//! many users.
+//! many users. For a user who can't create a sandbox, and so needs `--engine docker`, it runs as that user.
 
 use std::ffi::OsString;
 use std::io::{self, BufWriter, Read, Write};
@@ -41,7 +41,14 @@ impl Job {
         let mut command = Command::new("/proc/self/exe");
         command.arg0("swarmlab").args([MODE, &serde_json::to_string(self).map_err(failed)?]).env_clear();
         command.stdin(stdin).stdout(stdout).stderr(Stdio::piped());
-        let output = lab_sandbox::spawn_as_mapped_root(command).map_err(failed)?.wait_with_output().map_err(failed)?;
+
+        let child = if lab_sandbox::has_mapped_root() {
+            lab_sandbox::spawn_as_mapped_root(command).map_err(failed)?
+        } else {
+            command.spawn().map_err(failed)?
+        };
+
+        let output = child.wait_with_output().map_err(failed)?;
         match String::from_utf8_lossy(&output.stderr).trim() {
             _ if output.status.success() => Ok(output.stdout),
             "" => Err(failed(format_args!("the process that handles layers failed ({})", output.status))),

@@ -46,6 +46,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
         (Some("guard"), Some(dir)) => guard(&dir),
         (Some("machine"), Some(socket_dir)) => share::machine(&socket_dir),
         (Some("probe"), Some(dir)) => probe::main(&dir),
+        (Some("capable"), None) => exit_code(nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWUTS)),
         (Some("forwarding"), Some(dir)) => exit_code(forwarding::watch(&dir)),
         (Some("remove"), Some(dir)) => {
             exit_code(state::remove_tree(&dir).map_err(io_error(format!("remove {}", dir.display()))))

@@ -6,6 +6,7 @@ use std::os::fd::AsRawFd;
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::LazyLock;
 
 use nix::libc;
 use nix::unistd::Pid;
@@ -32,6 +33,14 @@ pub fn run_as_mapped_root(mode: &str, paths: &[&Path]) -> Result<(), SandboxErro
         true => Ok(()),
         false => Err(SandboxError::Remote(format!("{mode}: {}", String::from_utf8_lossy(&output.stderr).trim()))),
     }
+}
+
+/// Returns whether [`spawn_as_mapped_root`] works for this user. It doesn't where user namespaces are forbidden or, as
+/// on Ubuntu 24.04, have no capabilities.
+pub fn has_mapped_root() -> bool {
+    static WORKS: LazyLock<bool> =
+        LazyLock::new(|| process::privileged() || run_as_mapped_root("capable", &[]).is_ok());
+    *WORKS
 }
 
 /// Starts a command as a user who can create and access the files of all users in a sandbox. That is the machine's root

@@ -77,6 +77,9 @@ struct Unpacker<'a> {
     root: OwnedFd,
     purpose: Purpose<'a>,
     privilege: Privilege,
+    /// Whether the owner must keep access to a layer's files, because this process isn't root. The recorded headers
+    /// have the original modes.
+    needs_owner_access: bool,
     bytes: u64,
     /// The maximum total size of the extracted files. The archive itself can be far smaller because of sparse files.
     max_bytes: u64,
@@ -86,7 +89,16 @@ struct Unpacker<'a> {
 
 impl<'a> Unpacker<'a> {
     fn new(root: OwnedFd, purpose: Purpose<'a>, privilege: Privilege, limits: &Limits) -> Self {
-        Unpacker { root, purpose, privilege, bytes: 0, max_bytes: limits.layer_bytes, times: BTreeMap::new() }
+        let needs_owner_access = matches!(purpose, Purpose::Layer(_)) && !nix::unistd::geteuid().is_root();
+        Unpacker {
+            root,
+            purpose,
+            privilege,
+            needs_owner_access,
+            bytes: 0,
+            max_bytes: limits.layer_bytes,
+            times: BTreeMap::new(),
+        }
     }
 
     fn all(mut self, tar: impl Read, limits: &Limits) -> Result<u64> {
@@ -317,7 +329,10 @@ impl<'a> Unpacker<'a> {
         let link = h.entry_type() == tar::EntryType::Symlink;
         if !link {
             let mode = self.options().and_then(|options| options.mode).or(h.mode().ok()).unwrap_or(0o644);
-            let mode = Mode::from_bits_truncate(mode & 0o7777);
+            let mut mode = Mode::from_bits_truncate(mode & 0o7777);
+            if self.needs_owner_access {
+                mode |= if directory { Mode::S_IRWXU } else { Mode::S_IRUSR };
+            }
             fchmodat(parent.as_fd(), name, mode, FchmodatFlags::FollowSymlink).context(what)?;
         }
         let mtime = h.mtime().unwrap_or(0).min(i64::MAX as u64);

@@ -43,9 +43,9 @@ impl SharedLayers {
         Self::new(parent, Self::keeps_owners())
     }
 
-    /// Returns whether this process's user namespace has the user IDs that images use.
+    /// Returns whether this process is root in a user namespace that has the user IDs that images use.
     pub fn keeps_owners() -> bool {
-        Privilege::current().has_users()
+        nix::unistd::geteuid().is_root() && Privilege::current().has_users()
     }
 
     /// Returns the directory of a layer, whether or not it exists.
