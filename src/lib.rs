@@ -21,9 +21,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-#[cfg(feature = "docker")]
-use lab_cluster::engine;
-use lab_cluster::{absent, copy, editor, forward, netview, probe};
+use lab_cluster::{absent, copy, editor, engine, forward, netview, probe};
 use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
@@ -58,6 +56,7 @@ pub fn main() -> ExitCode {
         (_, Some("sandbox-init")) => lab_sandbox::guard::main(rest),
         #[cfg(feature = "docker")]
         (_, Some(engine::docker::MODE)) => engine::docker::containers::main(rest),
+        (_, Some(lab_sandbox::container_disks::ERASE_MODE)) => engine::docker::erase_main(rest),
         (_, Some("node-daemon")) => node_daemon::main(strings(rest)),
         (_, Some("shim")) => container_runtime::shim::main(strings(rest)),
         (_, Some("lab-image")) => lab_programs::main(strings(rest)),

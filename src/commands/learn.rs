@@ -44,7 +44,7 @@ fn execute(args: Args) -> Result<(), CliError> {
         chapter: args.chapter.as_deref(),
         at: None,
         fresh: args.fresh,
-        engine: "embedded",
+        engine: None,
         consent: Consent::default(),
         join: &args.join,
         listen: args.listen.address()?,

@@ -20,9 +20,9 @@ pub struct Args {
     /// Chapter id, number or name (`chapter-3`, `3`), or an exercise if run in an assignment folder [default: the most
     /// recent one]
     chapter: Option<String>,
-    /// Engine that runs the cluster: embedded, docker or dockerd
-    #[arg(long, default_value = "embedded")]
-    engine: String,
+    /// Engine that runs the cluster: embedded, docker or dockerd [default: the lab's own, or embedded]
+    #[arg(long)]
+    engine: Option<String>,
     /// Discard your progress in the chapter and start over
     #[arg(long)]
     fresh: bool,
@@ -49,7 +49,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
         chapter: args.chapter.as_deref(),
         at: args.at.as_deref(),
         fresh: args.fresh,
-        engine: &args.engine,
+        engine: args.engine.as_deref(),
         consent: args.consent,
         join: &args.join,
         listen: args.listen.address()?,

@@ -37,11 +37,14 @@ mod managers;
 mod net;
 mod network;
 mod node;
+#[cfg(feature = "docker")]
+mod own_docker;
 mod partition;
 mod persistence;
 mod platforms;
 mod playground;
 mod prepared;
+mod private_machine;
 mod registry;
 mod release_0_1_0;
 mod release_0_2_0;

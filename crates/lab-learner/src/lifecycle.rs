@@ -28,8 +28,8 @@ pub struct OpenRequest<'a> {
     pub at: Option<&'a str>,
     /// Whether to discard the learner's progress in the chapter.
     pub fresh: bool,
-    /// The engine for a new cluster.
-    pub engine: &'a str,
+    /// The engine for a new cluster. The default is the engine that the lab already has, or else `embedded`.
+    pub engine: Option<&'a str>,
     /// Whether the learner has already agreed to lose work.
     pub consent: Consent,
     /// The live class to join, if any.
@@ -102,7 +102,11 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         );
     }
     let reused = running.as_ref().filter(|_| !request.fresh && at.is_none() && !unfinished);
-    let engine_name = reused.map_or_else(|| request.engine.to_owned(), |cluster| cluster.engine().to_owned());
+    let engine_name = match (reused, request.engine) {
+        (Some(cluster), _) => cluster.engine().to_owned(),
+        (None, Some(requested)) => requested.to_owned(),
+        (None, None) => default_engine(&lab.id, previous.open().ok().filter(|_| leaves_other_lab)),
+    };
     engine::by_name(&engine_name)?;
     if at.is_some() && !request.fresh && !unfinished {
         request.consent.confirm_loss(&user_objects::of_lab(&lab, &previous))?;
@@ -148,6 +152,12 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         active.report(ProgressEvent::Prepared(at.as_ref()))?;
     }
     Ok((active, at))
+}
+
+/// Returns the engine that wrote a lab's disks. A lab without disks inherits the engine of the lab that it replaces.
+fn default_engine(lab: &str, replaced: Option<&Open>) -> String {
+    let inherited = replaced.map_or("embedded", |open| &open.engine);
+    engine::engine_of_disks(&cluster_name(lab)).unwrap_or_else(|| inherited.to_owned())
 }
 
 /// The lab and step to open.
@@ -229,12 +239,17 @@ pub fn close(discard: bool) -> Result<(ProgressFile, String), CliError> {
             format!("Shut down the cluster of {chapter}. Run `swarmlab start` to resume where you left off.")
         }
         Err(EngineError::NoSuchCluster { .. }) if stopped.is_some() => {
-            engine::discard(&cluster_name(&chapter))?;
             format!("Deleted the cluster of {chapter}; your progress is kept.")
         }
         Err(EngineError::NoSuchCluster { .. }) => format!("The cluster of {chapter} was not running."),
         Err(error) => return Err(error.into()),
     };
+
+    // A running cluster deletes its disks as it exits, but can't report a failure, so this applies to it too.
+    if discard {
+        engine::discard(&cluster_name(&chapter))?;
+    }
+
     let progress_file = ProgressFile::edit(|progress_file| {
         if discard {
             progress_file.forget_disks(&chapter);

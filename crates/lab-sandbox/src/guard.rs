@@ -37,7 +37,7 @@ pub const LOCK_FD: i32 = 4;
 /// How often the guard process checks that the lab's state directory still exists. Polling is needed because inotify
 /// reports nothing when the directory disappears at logout: its file system is only unmounted lazily, and stays alive
 /// while the sandbox uses it.
-const ORPHAN_CHECK: Duration = Duration::from_secs(1);
+pub(crate) const ORPHAN_CHECK: Duration = Duration::from_secs(1);
 
 /// The entry point of `swarmlab sandbox-init`. `args` are the arguments after the subcommand.
 pub fn main(args: &[OsString]) -> ExitCode {
@@ -59,7 +59,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
     }
 }
 
-fn exit_code(result: Result<(), impl std::fmt::Display>) -> ExitCode {
+pub(crate) fn exit_code(result: Result<(), impl std::fmt::Display>) -> ExitCode {
     result.inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
 }
 
@@ -83,7 +83,8 @@ fn guard(dir: &Path) -> ExitCode {
         // The process that was booting the sandbox has exited.
         return exit_code(state::clean_up(dir));
     };
-    let disk_dir = spec.disks.clone();
+    // If this sandbox holds only a share of the lab, the switch decides what becomes of the disks.
+    let disk_dir = spec.disks.clone().filter(|_| spec.share.is_none());
     let launched = launch(dir, spec, &socket).inspect_err(|error| {
         let _ = protocol::send(socket.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
     });
@@ -116,14 +117,18 @@ fn guard(dir: &Path) -> ExitCode {
 /// Waits until the sandbox's init process exits or its state directory is deleted, as happens at logout. Returns `true`
 /// if the directory was deleted.
 fn outlives_state_dir(child: Pid, dir: &Path, lock: &fs::File) -> bool {
-    let identity = |file: fs::Metadata| (file.dev(), file.ino());
-    let lock_identity = lock.metadata().map(identity).ok();
     while !state::wait_for_exit(child, Instant::now() + ORPHAN_CHECK) {
-        if fs::metadata(dir.join("lock")).map(identity).ok() != lock_identity {
+        if is_orphaned(dir, lock) {
             return true;
         }
     }
     false
+}
+
+/// Returns whether the state directory that `lock` belongs to is no longer at `dir`.
+pub(crate) fn is_orphaned(dir: &Path, lock: &fs::File) -> bool {
+    let identity = |file: fs::Metadata| (file.dev(), file.ino());
+    fs::metadata(dir.join("lock")).map(identity).ok() != lock.metadata().map(identity).ok()
 }
 
 /// Starts the sandbox's init process in new namespaces and returns its PID and cgroups.

@@ -27,6 +27,7 @@ mod backup;
 mod budget;
 mod cgroup;
 mod connection;
+pub mod container_disks;
 pub mod disks;
 pub mod embedded;
 mod etc;
@@ -147,6 +148,10 @@ pub struct SandboxSpec {
     pub trusted: bool,
     /// Whether to reuse the disks of a stopped sandbox with this name, if there is one.
     pub resume: bool,
+    /// Whether the disks may be kept after the sandbox exits, and so must be in the disk directory even if the nodes
+    /// run in containers.
+    #[serde(default)]
+    pub persistent: bool,
     /// The [disk directory](disks), or `None` if the disks are in the state directory.
     #[serde(default)]
     pub disks: Option<PathBuf>,
@@ -166,7 +171,7 @@ impl SandboxSpec {
 }
 
 /// The swarmlab subcommand that supervises a sandbox from outside: it creates the nodes and cleans up afterwards.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Supervisor {
     /// The arguments. The state directory is appended to them.
     pub mode: &'static [&'static str],

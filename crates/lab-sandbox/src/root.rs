@@ -116,6 +116,11 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
         let doors = below(&root, &doors());
         make_dir(&doors)?;
         bind(&share.doors, &doors, MsFlags::empty())?;
+        for name in crate::share::SOCKET_DIRS {
+            let mount_point = state::node_dir(&state, &share.node).join(name);
+            make_dir(&mount_point)?;
+            bind(&doors.join(name), &mount_point, MsFlags::empty())?;
+        }
     }
     if let Some(disk) = spec.budget.and_then(|budget| budget.disk) {
         size_disks(&state, spec, &disk)?;

@@ -19,7 +19,7 @@ use overlay_network::NetNamespace;
 use serde::{Deserialize, Serialize};
 
 use crate::protocol::{self, Reply};
-use crate::{Sandbox, SandboxError, SandboxSpec, io_error};
+use crate::{Sandbox, SandboxError, SandboxSpec, io_error, state};
 
 /// The file name of the socket on which the lab's coordinator (`switch`) accepts the connection from the node's
 /// container. The socket is in [`Share::doors`].
@@ -28,6 +28,8 @@ pub const SWITCH_SOCKET: &str = "switch.sock";
 pub const SANDBOX_SOCKET: &str = "sandbox.sock";
 /// The name of the socket of the node's init process. It is in the socket directory, [`Share::doors`].
 pub const NODE_SOCKET: &str = "init.sock";
+/// The subdirectories of [`Share::doors`] through which the node reaches the lab daemon and the image gateway.
+pub(crate) const SOCKET_DIRS: [&str; 2] = [state::INSIDE, state::DAEMON_ONLY];
 
 /// The file name of the error log that is written by the node's container. The log is in the socket directory,
 /// [`Share::doors`].
@@ -52,7 +54,8 @@ pub fn machine(socket_dir: &Path) -> ExitCode {
     let serve = || -> Result<(), SandboxError> {
         let switch = protocol::connect(&socket_dir.join(SWITCH_SOCKET))
             .map_err(io_error("connect to the process that coordinates the lab's nodes"))?;
-        let Some((spec, _)) = protocol::recv::<SandboxSpec>(switch.as_fd())? else { return Ok(()) };
+        // The disks stay locked until this machine exits, even if the coordinator is killed.
+        let Some((spec, _disk_lock)) = protocol::recv::<SandboxSpec>(switch.as_fd())? else { return Ok(()) };
         let sandbox = match Sandbox::boot(&spec) {
             Ok(sandbox) => sandbox,
             Err(error) => {

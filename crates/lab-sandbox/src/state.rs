@@ -15,7 +15,7 @@ use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::Pid;
 
 pub use crate::process::privileged;
-use crate::{SandboxError, SandboxSpec, budget, cgroup, io_error, mapped_root, program, protocol};
+use crate::{SandboxError, SandboxSpec, budget, cgroup, container_disks, io_error, mapped_root, program, protocol};
 
 /// The name of a file whose presence tells the cleanup to keep a sandbox's disks after the sandbox exits. The engine
 /// defines the file's contents.
@@ -80,14 +80,10 @@ pub fn node_dir(dir: &Path, node: &str) -> PathBuf {
     dir.join("nodes").join(node)
 }
 
-/// Changes a file's owner to the owner of its directory, which is the lab's root user if swarmlab runs as root.
-/// Symlinks are not followed.
-pub fn hand_over(path: &Path) -> io::Result<()> {
-    let owner = fs::symlink_metadata(path.parent().unwrap_or(path))?.uid();
-    if owner == nix::unistd::geteuid().as_raw() {
-        return Ok(());
-    }
-    std::os::unix::fs::lchown(path, Some(owner), Some(owner))
+/// Lets a node's root user connect to a socket in [`INSIDE`]. That user may have any ID on this machine, so the socket
+/// is opened to everyone, and the state directory keeps others out. The node's users can't replace the socket.
+pub fn hand_over(socket: &Path) -> io::Result<()> {
+    fs::set_permissions(socket, fs::Permissions::from_mode(0o666))
 }
 
 /// Makes a pipe world-accessible, so that a sandbox's users can reopen it through `/dev/stdout`. Other files are
@@ -204,7 +200,7 @@ pub fn keep_only_disks(dir: &Path) -> Result<(), SandboxError> {
         Ok(())
     };
     let nodes = dir.join("nodes");
-    clear(dir, &["nodes", "lock", BACKUP, KEPT])
+    clear(dir, &["nodes", "lock", BACKUP, KEPT, container_disks::MARKER])
         .and_then(|()| fs::read_dir(&nodes)?.try_for_each(|node| clear(&node?.path(), &DISKS)))
         .map_err(io_error(format!("clean up {}", dir.display())))
 }
@@ -301,6 +297,10 @@ pub fn clean_up(dir: &Path) -> Result<(), SandboxError> {
 
 /// Removes a dead sandbox's cgroups and files.
 pub fn remove(dir: &Path) -> Result<(), SandboxError> {
+    if container_disks::is_marked(dir) {
+        container_disks::erase(dir)?;
+    }
+
     cgroup::remove_recorded(dir);
     program::forget(dir);
     // Rename the directory before deleting it. A new sandbox can then use the same name immediately, and this deletion
@@ -408,6 +408,7 @@ mod tests {
             data_at,
             trusted: false,
             resume,
+            persistent: true,
             disks: None,
             budget: None,
             share: None,

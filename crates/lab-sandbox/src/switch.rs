@@ -3,19 +3,19 @@
 //! machine's [sandbox](super::share). The caller provides the machines.
 
 use std::fs;
-use std::os::fd::{AsFd, AsRawFd, OwnedFd};
+use std::os::fd::{AsFd, AsRawFd, BorrowedFd, OwnedFd};
 use std::os::unix::fs::{DirBuilderExt, symlink};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use nix::poll::{PollFd, PollFlags, PollTimeout};
+use nix::poll::{PollFd, PollFlags};
 
 use crate::fault::Fault;
 use crate::forwarded::Forwards;
 use crate::protocol::{self, FaultState, Reply, Request};
-use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SWITCH_SOCKET, Share, make_world_accessible};
-use crate::{SandboxError, SandboxSpec, etc, guard, io_error, process, program, root, state};
+use crate::share::{LOG, NODE_SOCKET, SANDBOX_SOCKET, SOCKET_DIRS, SWITCH_SOCKET, Share, make_world_accessible};
+use crate::{SandboxError, SandboxSpec, disks, etc, guard, io_error, process, program, root, state};
 
 /// The time limit for each of two startup phases: for a node's machine to start and connect, and for that machine to
 /// boot its sandbox.
@@ -41,37 +41,38 @@ pub trait Machines {
 /// Runs the lab in `dir` until it shuts down. `uplink` is the name of the interface that connects the machines.
 pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::process::ExitCode {
     let Some((runner, lock)) = guard::inherited() else { return std::process::ExitCode::from(2) };
-    let mut begin = || -> Result<(Switch, OwnedFd), SandboxError> {
-        let Some((mut spec, _)) = protocol::recv::<SandboxSpec>(runner.as_fd())? else {
-            return Err(SandboxError::Remote("the process that started the lab has exited".into()));
-        };
-        let switch = Switch::start(dir, uplink, &mut spec, machines)?;
-        Ok((switch, protocol::listen_at(&dir.join("init.sock"))?))
+    let lock = fs::File::from(lock);
+    let Ok(Some((mut spec, disk_lock))) = protocol::recv::<SandboxSpec>(runner.as_fd()) else {
+        // The process that was booting the lab has exited.
+        return guard::exit_code(state::clean_up(dir));
     };
-    match begin() {
-        Ok((switch, listener)) => {
-            if protocol::send(runner.as_fd(), &Reply::Done, &[]).is_ok() {
-                serve(&Arc::new(switch), &listener, &runner);
-            }
-            machines.remove();
-        }
-        Err(error) => {
-            // Clean up before replying, because the process that is booting the lab may retry immediately.
-            machines.remove();
-            let _ = protocol::send(runner.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
-        }
+    let disk_dir = spec.disks.clone();
+
+    // Disks that are in the state directory are protected by its lock.
+    let machines_lock = disk_lock.first().map_or(lock.as_fd(), AsFd::as_fd);
+    let served = Switch::start(dir, uplink, &mut spec, machines, machines_lock).and_then(|switch| {
+        let listener = protocol::listen_at(&dir.join("init.sock"))?;
+        protocol::send(runner.as_fd(), &Reply::Done, &[])?;
+
+        let switch = Arc::new(switch);
+        serve(&switch, &listener, &runner, &|| guard::is_orphaned(dir, &lock));
+        switch.power_off();
+        Ok(())
+    });
+
+    // Remove the machines before replying, because the process that is booting the lab may retry immediately.
+    machines.remove();
+    if let Err(error) = served {
+        let _ = protocol::send(runner.as_fd(), &Reply::Failed { message: error.to_string() }, &[]);
     }
-    let cleanup = state::clean_up(dir);
-    drop(runner);
+
+    let released = disk_dir.as_deref().map_or(Ok(()), disks::release);
+    // After a logout, a directory at the same path belongs to another lab.
+    let cleaned = if guard::is_orphaned(dir, &lock) { Ok(()) } else { state::clean_up(dir) };
+
     // As in the guard, the lock lasts until this process exits.
     std::mem::forget(lock);
-    match cleanup {
-        Ok(()) => std::process::ExitCode::SUCCESS,
-        Err(error) => {
-            eprintln!("couldn't remove the state directory: {error}");
-            std::process::ExitCode::FAILURE
-        }
-    }
+    guard::exit_code(released.and(cleaned))
 }
 
 struct Machine {
@@ -93,6 +94,7 @@ impl Switch {
         uplink: &str,
         spec: &mut SandboxSpec,
         machines: &mut dyn Machines,
+        disk_lock: BorrowedFd<'_>,
     ) -> Result<Self, SandboxError> {
         let mut doors = Vec::new();
         let mut listeners = Vec::new();
@@ -115,7 +117,7 @@ impl Switch {
             let inner_dir = PathBuf::from(DOORS);
             let share = Share { node: node.clone(), uplink: uplink.to_owned(), gateway: number == 0, doors: inner_dir };
             let machine_spec = SandboxSpec { share: Some(share), resume: false, ..spec.clone() };
-            protocol::send(connection.as_fd(), &machine_spec, &[])?;
+            protocol::send(connection.as_fd(), &machine_spec, &[disk_lock])?;
             started.push(Machine { node, doors, connection });
         }
         for machine in &started {
@@ -131,6 +133,13 @@ impl Switch {
             )));
         }
         Ok(Self { machines: started, forwards: Mutex::default() })
+    }
+
+    /// Disconnects the machines, which makes them exit even if their provider doesn't respond.
+    fn power_off(&self) {
+        for machine in &self.machines {
+            let _ = nix::sys::socket::shutdown(machine.connection.as_raw_fd(), nix::sys::socket::Shutdown::Both);
+        }
     }
 
     /// Sends a request to the sandbox that holds `node`.
@@ -241,11 +250,23 @@ fn create_socket_dir(node: &Path) -> Result<PathBuf, SandboxError> {
     // Create a symlink to the node's socket at the path where clients expect the socket.
     symlink(Path::new("doors").join(NODE_SOCKET), node.join("init.sock"))
         .map_err(io_error("create a symlink to the node's socket"))?;
+
+    for name in SOCKET_DIRS {
+        let shared = socket_dir.join(name);
+        state::create_node_dir(&shared)?;
+        make_world_accessible(&shared)?;
+
+        let link = node.join(name);
+        state::remove_tree(&link)
+            .and_then(|()| symlink(Path::new("doors").join(name), &link))
+            .map_err(io_error(format!("create {}", link.display())))?;
+    }
     Ok(socket_dir)
 }
 
-/// Serves requests until shutdown, or until the process that booted the lab exits without detaching.
-fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
+/// Serves requests until shutdown, or until the process that booted the lab exits without detaching. The lab also
+/// powers off if its state directory is deleted, or if a machine exits, as when Docker restarts.
+fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd, is_orphaned: &dyn Fn() -> bool) {
     let Ok((end, shutdown_pipe)) = process::pipe() else { return };
     let shutdown_pipe = Arc::new(shutdown_pipe);
     let mut attached = true;
@@ -255,13 +276,17 @@ fn serve(switch: &Arc<Switch>, listener: &OwnedFd, runner: &OwnedFd) {
         if attached {
             fds.push(PollFd::new(runner.as_fd(), PollFlags::POLLIN));
         }
-        match nix::poll::poll(&mut fds, PollTimeout::NONE) {
+        // A machine sends nothing after its boot, so its connection becomes readable only when it exits.
+        let first_machine = fds.len();
+        fds.extend(switch.machines.iter().map(|machine| PollFd::new(machine.connection.as_fd(), PollFlags::POLLIN)));
+
+        match nix::poll::poll(&mut fds, protocol::poll_timeout(guard::ORPHAN_CHECK)) {
             Ok(_) => {}
             Err(nix::errno::Errno::EINTR) => continue,
             Err(_) => return,
         }
         let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
-        if ready[0] {
+        if ready[0] || ready[first_machine..].contains(&true) || is_orphaned() {
             return;
         }
         if attached && ready[2] {

@@ -47,8 +47,10 @@ impl Users {
     /// Chooses the user mapping for a sandbox. Existing disks keep their ID range, even if the disks or the state
     /// directory have moved.
     pub fn of(dir: &Path, spec: &SandboxSpec) -> Self {
-        let owner = fs::metadata(spec.disks.as_deref().unwrap_or(dir).join("nodes")).map(|nodes| nodes.uid());
-        let used = owner.ok().filter(|uid| {
+        let disks = spec.disks.as_deref().unwrap_or(dir);
+        let data = spec.local_nodes().next().map(|node| state::node_dir(disks, &node.name).join(state::DISKS[0]));
+        let owner = data.and_then(|data| fs::metadata(data).ok()).map(|data| data.uid());
+        let used = owner.filter(|uid| {
             (FIRST_RESERVED_ID..FIRST_RESERVED_ID + MAX_RANGES * IDS_PER_SANDBOX).contains(uid)
                 && uid % IDS_PER_SANDBOX == 0
         });
@@ -209,7 +211,7 @@ impl StagingMounts {
         if let Some(disks) = &mut spec.disks {
             let nodes = mount_point.join("nodes");
             fs::create_dir(&nodes).map_err(io_error("create a mount point"))?;
-            mount(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND)?;
+            mount(Some(&disks.join("nodes")), &nodes, None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
             *disks = PathBuf::from(STAGING);
         }
         nix::unistd::chdir(dir).map_err(io_error("enter the state directory"))?;

@@ -137,12 +137,12 @@ pub fn boot(
     let internet = spec.internet.then(|| lab_sandbox::internet::find_program().ok_or_else(missing)).transpose()?;
     let started = Instant::now();
     let nodes = spec.nodes();
-    let BootDisks { dir, saved } = match (spec.persistent, daemon.keeps_disks() && !spec.strict) {
-        (true, _) => stopped::prepare(spec, &*daemon)?,
-        (false, true) => {
-            BootDisks { dir: DiskStore::open().map_err(explain)?.temporary_dir_of(&spec.name), saved: None }
-        }
-        (false, false) => BootDisks::default(),
+    let BootDisks { dir, saved } = if spec.persistent {
+        stopped::prepare(spec, &*daemon)?
+    } else if spec.strict {
+        BootDisks::default()
+    } else {
+        BootDisks { dir: DiskStore::open().map_err(explain)?.temporary_dir_of(&spec.name), saved: None }
     };
     let wants_cache = daemon.uses_image_cache() && spec.images != ImageAccess::default();
     // The lab works without a cache, and a pull then explains that there is no registry access.
@@ -159,13 +159,16 @@ pub fn boot(
         data_at: layout.data_at,
         trusted: layout.trusted,
         resume: saved.is_some(),
+        persistent: spec.persistent,
         disks: dir,
         budget: spec.strict.then_some(Budget::STRICT),
         share: None,
     };
     let read = |snapshot: &Path| SavedState::read(snapshot).map_err(|error| SandboxError::Refused(error.to_string()));
     let mut saved = spec.snapshot.as_deref().map_or(Ok(saved), read)?;
-    let sandbox = Sandbox::boot_with(&layout.supervisor, &wanted, spec.snapshot.as_deref()).map_err(explain)?;
+    let sandbox = Sandbox::boot_with(&layout.supervisor, &wanted, spec.snapshot.as_deref());
+    // The findings of `doctor` are about sandboxes that this user creates, not about those that Docker creates.
+    let sandbox = if layout.supervisor == Supervisor::GUARD { sandbox.map_err(explain)? } else { sandbox? };
     progress(Progress::Sandbox { nodes: nodes.len() });
     let cluster = SandboxCluster {
         record: Record {
@@ -194,7 +197,7 @@ pub fn boot(
     }
     // Saving the state marks the disks to be kept. Do that only after the boot has succeeded, so that an interrupted
     // first boot leaves no disks behind.
-    if spec.persistent && cluster.daemon.keeps_disks() {
+    if spec.persistent {
         SavedState::while_running(&cluster).write(&cluster.sandbox.disk_dir()?)?;
     }
     if spec.lifetime == Lifetime::Detached {
@@ -503,10 +506,12 @@ impl Cluster for SandboxCluster {
     }
 
     fn halt(&self) -> Result<(), EngineError> {
-        if !self.daemon.keeps_disks() {
-            return self.shutdown();
+        let disk_dir = self.sandbox.disk_dir()?;
+        if !self.daemon.stores_disks_in(&disk_dir) {
+            return Err(EngineError::NotResumable);
         }
-        SavedState::at_stop(self).write(&self.sandbox.disk_dir()?)?;
+
+        SavedState::at_stop(self).write(&disk_dir)?;
         self.sandbox.shutdown()?;
         self.stop_helpers();
         // If swarmlab 0.1.0 booted this lab, its disks are still in the runtime directory, so move them.

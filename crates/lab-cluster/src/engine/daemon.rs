@@ -26,8 +26,8 @@ pub trait Daemon: Send + Sync {
     /// Returns how to start the daemon, or `None` if the engine has none.
     fn command(&self, node: &NodePlan) -> Result<Option<Start>, SandboxError>;
 
-    /// Returns `true` if the nodes' disks survive when the cluster is stopped.
-    fn keeps_disks(&self) -> bool {
+    /// Returns `true` if a running cluster's disks are in its disk directory, and so can survive a stop.
+    fn stores_disks_in(&self, _disk_dir: &Path) -> bool {
         true
     }
 

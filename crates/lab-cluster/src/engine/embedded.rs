@@ -9,7 +9,7 @@ use super::cluster::{self, Layout};
 use super::daemon::{self, Daemon, Start};
 use super::{Cluster, ClusterSpec, DaemonSettings, Engine, EngineError, NodePlan, Progress};
 use crate::machine;
-use lab_sandbox::{SandboxError, Supervisor};
+use lab_sandbox::{SandboxError, Supervisor, container_disks};
 
 /// The daemon's data directory in a node.
 const STATE: &str = "/var/lib/swarmlab";
@@ -91,16 +91,16 @@ impl Daemon for NodeDaemon {
         }
     }
 
-    fn keeps_disks(&self) -> bool {
-        *self == Self::Here
+    fn stores_disks_in(&self, disk_dir: &Path) -> bool {
+        *self == Self::Here || container_disks::is_marked(disk_dir)
     }
 
     fn uses_image_cache(&self) -> bool {
-        *self == Self::Here
+        true
     }
 
     fn checkpoint(&self) -> Option<Vec<String>> {
-        self.keeps_disks().then(|| ["swarmlab", "node-daemon", "--checkpoint", STATE].map(str::to_owned).into())
+        (*self == Self::Here).then(|| ["swarmlab", "node-daemon", "--checkpoint", STATE].map(str::to_owned).into())
     }
 
     fn command(&self, node: &NodePlan) -> Result<Option<Start>, SandboxError> {

@@ -36,7 +36,7 @@ pub use daemon::log_tail;
 pub use dockerd::Dockerd;
 pub use embedded::Embedded;
 pub use node_shell::{NodeShell, resize};
-pub use stopped::{discard, halted, was_interrupted};
+pub use stopped::{discard, engine_of_disks, halted, was_interrupted};
 
 pub use lab_images::{Access as ImageAccess, Source as ImageSource};
 pub use lab_sandbox::{Direction, DownNode, Fault, FaultState, Forward, Forwards, Port, Protocol, Running, riddle};
@@ -271,6 +271,12 @@ pub enum EngineError {
         /// Docker's message, or the transport error.
         why: String,
     },
+    /// The cluster's disks would be lost if it stopped. That is so if release 0.2.0 booted it with `--engine docker`.
+    #[error(
+        "this cluster is still running, because its disks are in memory and stopping it would delete your files and \
+         services. Copy what you need with `swarmlab cp`, then run `swarmlab stop --discard`; your progress is kept"
+    )]
+    NotResumable,
     /// No such node in this cluster.
     #[error("no node `{node}` in this cluster{}", suggestion(node, known))]
     NoSuchNode {
@@ -518,10 +524,10 @@ pub trait Cluster: Send + Sync {
         Ok(false)
     }
 
-    /// Powers off all nodes and keeps their disks for a later boot. An engine that can't keep disks shuts the cluster
-    /// down.
+    /// Powers off all nodes and keeps their disks for a later boot. If the disks can't be kept, fails and
+    /// leaves the cluster running.
     fn halt(&self) -> Result<(), EngineError> {
-        self.shutdown()
+        Err(EngineError::NotResumable)
     }
 
     /// Kills every process and removes all state. Idempotent.

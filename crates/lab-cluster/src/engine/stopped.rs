@@ -23,6 +23,12 @@ pub fn was_interrupted(name: &str) -> bool {
     store.is_some_and(|store| matches!(SavedState::read(&store.dir_of(name)), Ok(Some(saved)) if saved.running))
 }
 
+/// Returns the engine that wrote this cluster's disks, if it has readable disks that record one.
+pub fn engine_of_disks(name: &str) -> Option<String> {
+    let dir = DiskStore::open().ok()?.dir_of(name);
+    SavedState::read(&dir).ok()??.engine
+}
+
 /// Deletes the disks of a cluster that isn't running, if it has any.
 pub fn discard(name: &str) -> Result<(), EngineError> {
     Ok(DiskStore::open()?.discard(name)?)
@@ -40,7 +46,7 @@ pub struct BootDisks {
 /// Finds a persistent cluster's disks if the cluster is resuming. Otherwise deletes its old disks.
 pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, EngineError> {
     let store = DiskStore::open()?;
-    if let Some(why) = store.volatile().filter(|_| daemon.keeps_disks()) {
+    if let Some(why) = store.volatile() {
         eprintln!(
             "This lab's disks may be lost when you log out or reboot, because {why}. To keep them, set \
              SWARMLAB_STATE_DIR to a directory on a local disk."
@@ -51,7 +57,7 @@ pub fn prepare(spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<BootDisks, Eng
     }
     move_to_persistent(&store);
     let saved = if spec.resume { resumable(&store.dir_of(&spec.name), spec, daemon)? } else { None };
-    Ok(BootDisks { dir: store.separate_dir_of(&spec.name).filter(|_| daemon.keeps_disks()), saved })
+    Ok(BootDisks { dir: store.separate_dir_of(&spec.name), saved })
 }
 
 /// Reads a lab's saved state and checks that this cluster can boot from its disks. Nothing is changed.
@@ -62,7 +68,9 @@ fn resumable(dir: &Path, spec: &ClusterSpec, daemon: &dyn Daemon) -> Result<Opti
     );
     let saved = SavedState::read(dir).map_err(|error| SandboxError::Refused(error.with_remedy(&rebuild)))?;
     let Some(saved) = saved else { return Ok(None) };
-    if !daemon.keeps_disks() || saved.engine.as_ref().is_some_and(|engine| engine != daemon.engine()) {
+    // Release 0.1.0 didn't record the engine, and kept disks on every engine except `docker`.
+    let is_compatible = saved.engine.as_ref().map_or(daemon.stores_disks_in(dir), |engine| engine == daemon.engine());
+    if !is_compatible {
         let engine = saved.engine.as_deref().unwrap_or("embedded");
         return Err(SandboxError::Refused(format!(
             "this lab's disks were created with `--engine {engine}` and can't be used with `--engine {}`. \

@@ -1,5 +1,5 @@
 //! Implements `swarmlab docker-containers DIR`, which supervises a lab that runs on the `docker` engine. It uses
-//! `testcontainers` to create a nearly empty image, an internal network and one container per node.
+//! `testcontainers` to create one container per node.
 //!
 //! If this process dies, the containers exit and remove themselves. Only the network is left behind, and it is removed
 //! when the next lab starts.
@@ -8,26 +8,25 @@ use std::collections::HashMap;
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
-use futures_util::{TryStreamExt, future};
-use sha2::{Digest, Sha256};
-use testcontainers::bollard::models::{DeviceMapping, HostConfig, Ipam, IpamConfig, NetworkCreateRequest};
-use testcontainers::bollard::query_parameters::{CreateImageOptionsBuilder, ListNetworksOptionsBuilder};
-use testcontainers::bollard::{Docker, body_full};
+use futures_util::future;
+use testcontainers::bollard::models::{DeviceMapping, HostConfig};
 use testcontainers::core::{Mount, client::docker_client_instance};
 use testcontainers::runners::AsyncRunner;
 use testcontainers::{ContainerAsync, GenericImage, ImageExt};
 use tokio::runtime::Runtime;
 
+use super::objects::{self, DISKS_LABEL, IMAGE, docker_error};
 use lab_sandbox::switch::{self, DOORS, Machines, PROGRAM, Parts};
-use lab_sandbox::{SandboxError, SandboxSpec};
+use lab_sandbox::{SandboxError, SandboxSpec, container_disks, state};
 
 /// The interface that Docker gives a container on its only network.
 const UPLINK: &str = "eth0";
-/// The image's name. Its tag is a hash of its contents.
-const IMAGE: &str = "swarmlab/machine";
-/// The label on swarmlab's networks.
-const LABEL: &str = "org.swarmlab.lab";
+/// How long the cleanup waits for Docker, which may be shutting down.
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(20);
+/// The disk directory inside the container of a persistent lab's node. Other clusters have their disks in [`STATE`].
+const DISKS: &str = "/disks";
 /// The path of the state directory inside a node's container. A tmpfs is mounted there, because the node needs overlay
 /// mounts and those can't be created on the container's own file system.
 const STATE: &str = "/state";
@@ -50,13 +49,15 @@ pub fn main(args: &[OsString]) -> ExitCode {
         return ExitCode::from(2);
     };
     let lab = format!("swarmlab-{}", dir.file_name().unwrap_or_default().to_string_lossy());
-    let mut containers = Containers { runtime, dir: dir.clone(), lab, started: Vec::new() };
+    let mut containers = Containers { runtime, dir: dir.clone(), disk_dir: dir.clone(), lab, started: Vec::new() };
     switch::main(&dir, UPLINK, &mut containers)
 }
 
 struct Containers {
     runtime: Runtime,
     dir: PathBuf,
+    /// The lab's disk directory on this machine.
+    disk_dir: PathBuf,
     /// The network's name and the prefix of the containers' names.
     lab: String,
     started: Vec<ContainerAsync<GenericImage>>,
@@ -69,107 +70,69 @@ impl Machines for Containers {
             let target = Path::new(BIND_ROOT).join(number.to_string());
             parts.shown.push((std::mem::replace(outside, target.clone()), target));
         }
-        let tag = self.runtime.block_on(prepare(&self.lab, &parts))?;
-        let starts = socket_dirs.iter().map(|(node, dir)| machine(&self.lab, &tag, node, dir, &parts).start());
-        for started in self.runtime.block_on(future::join_all(starts)) {
-            self.started.push(started.map_err(|error| docker_error("start a container", &error))?);
+        // The cache's files have this user's IDs, which the nodes don't share, so the nodes get copies of the layers.
+        spec.image_layers = None;
+        self.disk_dir = spec.disks.take().unwrap_or_else(|| self.dir.clone());
+
+        let tag = self.runtime.block_on(self.prepare(&parts))?;
+        if spec.persistent {
+            container_disks::mark(&self.disk_dir)?;
+            spec.disks = Some(DISKS.into());
         }
-        Ok(())
+
+        let mut starts = Vec::new();
+        for (node, socket_dir) in socket_dirs {
+            let mut request = machine(&self.lab, &tag, node, socket_dir, &parts);
+            request = request.with_label(DISKS_LABEL, self.disk_dir.to_string_lossy());
+            if spec.persistent {
+                request = self.disk_mounts(node).into_iter().fold(request, ImageExt::with_mount);
+            }
+            starts.push(request.start());
+        }
+
+        // Keep every container that did start, because one can only be dropped inside the runtime.
+        let mut result = Ok(());
+        for started in self.runtime.block_on(future::join_all(starts)) {
+            match started {
+                Ok(container) => self.started.push(container),
+                Err(error) => result = Err(docker_error("start a container", &error)),
+            }
+        }
+        result
     }
 
     fn remove(&mut self) {
-        let started = std::mem::take(&mut self.started);
-        self.runtime.block_on(async {
-            // Ignore errors, because a container that has exited has already removed itself.
-            future::join_all(started.into_iter().map(ContainerAsync::rm)).await;
-            if let Ok(docker) = docker_client_instance().await {
-                let _ = docker.remove_network(&self.lab).await;
-            }
-        });
+        // Dropping a handle would ask Docker to remove the container again, without a time limit.
+        std::mem::forget(std::mem::take(&mut self.started));
+
+        let clean_up = async {
+            let Ok(docker) = docker_client_instance().await else { return };
+            objects::remove_containers(&docker, &self.disk_dir).await;
+            let _ = docker.remove_network(&self.lab).await;
+        };
+        let _ = self.runtime.block_on(async { tokio::time::timeout(CLEANUP_TIMEOUT, clean_up).await });
     }
 }
 
-fn docker_error(what: &str, why: &dyn std::fmt::Display) -> SandboxError {
-    SandboxError::Refused(format!("Docker failed to {what}: {why}"))
-}
+impl Containers {
+    /// Removes what an earlier boot has left, creates the image and the network, and returns the image's tag.
+    async fn prepare(&self, parts: &Parts) -> Result<String, SandboxError> {
+        let docker = docker_client_instance().await.map_err(|error| docker_error("respond", &error))?;
+        objects::remove_containers(&docker, &self.disk_dir).await;
+        objects::forget_networks(&docker).await;
 
-/// Imports the image if necessary, creates the network and returns the image's tag.
-async fn prepare(lab: &str, parts: &Parts) -> Result<String, SandboxError> {
-    let docker = docker_client_instance().await.map_err(|error| docker_error("respond", &error))?;
-    let archive = image(parts).map_err(|error| docker_error("get the files for the node image", &error))?;
-    let tag = format!("{:.12x}", Sha256::digest(&archive));
-    if docker.inspect_image(&format!("{IMAGE}:{tag}")).await.is_err() {
-        let options = CreateImageOptionsBuilder::default().from_src("-").repo(IMAGE).tag(&tag).build();
-        let import = docker.create_image(Some(options), Some(body_full(archive.into())), None);
-        import.try_collect::<Vec<_>>().await.map_err(|error| docker_error("import the node image", &error))?;
+        objects::create_network(&docker, &self.lab).await?;
+        objects::import_image(&docker, parts).await
     }
-    forget_networks(&docker).await;
-    let network = NetworkCreateRequest {
-        name: lab.to_owned(),
-        // Make the network internal, so that nodes can reach only each other. The network's bridge gets no IP address,
-        // so the nodes can't reach this machine either.
-        internal: Some(true),
-        options: Some(HashMap::from([("com.docker.network.bridge.inhibit_ipv4".to_owned(), "true".to_owned())])),
-        ipam: Some(Ipam {
-            config: Some(vec![IpamConfig {
-                subnet: Some("10.77.0.0/24".into()),
-                gateway: Some("10.77.0.1".into()),
-                // The lab assigns the nodes' addresses itself, but Docker also gives each container an address. Limit
-                // Docker to a separate range, so that the addresses don't collide.
-                ip_range: Some("10.77.0.128/25".into()),
-                ..IpamConfig::default()
-            }]),
-            ..Ipam::default()
-        }),
-        labels: Some(HashMap::from([(LABEL.to_owned(), lab.to_owned())])),
-        ..NetworkCreateRequest::default()
-    };
-    docker.create_network(network).await.map_err(|error| {
-        let why = error.to_string();
-        // Docker has no error code for overlapping subnets, so check the message.
-        if why.contains("overlaps") {
-            return SandboxError::Refused(format!(
-                "{why}: is another lab running on this Docker Engine? Only one lab can run at a time; run `docker network ls` to see the other lab's name"
-            ));
-        }
-        docker_error("create a network", &why)
-    })?;
-    Ok(tag)
-}
 
-/// Removes the Docker networks left over from labs that were killed. Running labs are unaffected, because Docker
-/// refuses to remove a network that is in use.
-async fn forget_networks(docker: &Docker) {
-    let filters = HashMap::from([("label", vec![LABEL])]);
-    let options = ListNetworksOptionsBuilder::default().filters(&filters).build();
-    for network in docker.list_networks(Some(options)).await.unwrap_or_default() {
-        if let Some(name) = network.name {
-            let _ = docker.remove_network(&name).await;
-        }
+    /// Returns the mounts that give a node's container its own disks, and no other node's.
+    fn disk_mounts(&self, node: &str) -> [Mount; 2] {
+        state::DISKS.map(|disk| {
+            let source = state::node_dir(&self.disk_dir, node).join(disk);
+            let target = state::node_dir(Path::new(DISKS), node).join(disk);
+            Mount::bind_mount(source.to_string_lossy(), target.to_string_lossy())
+        })
     }
-}
-
-/// Builds the node image as a tar archive of empty directories and symlinks. All other files are bind-mounted into the
-/// containers.
-fn image(parts: &Parts) -> std::io::Result<Vec<u8>> {
-    let mut archive = tar::Builder::new(Vec::new());
-    let header = |kind, mode| {
-        let mut header = tar::Header::new_gnu();
-        header.set_entry_type(kind);
-        header.set_mode(mode);
-        header.set_size(0);
-        header
-    };
-    for folder in ["dev", "home", "machine", "mnt", "proc", "root", "run", "sys", "tmp", "var"] {
-        archive.append_data(&mut header(tar::EntryType::Directory, 0o755), folder, std::io::empty())?;
-    }
-    let mut links = parts.links.clone();
-    links.sort();
-    for (name, target) in links {
-        let name = name.strip_prefix("/").unwrap_or(&name);
-        archive.append_link(&mut header(tar::EntryType::Symlink, 0o777), name, target)?;
-    }
-    archive.into_inner()
 }
 
 /// Describes the Docker container that one node runs in.
