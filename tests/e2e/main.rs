@@ -45,6 +45,7 @@ mod platforms;
 mod playground;
 mod prepared;
 mod private_machine;
+mod reference_pages;
 mod registry;
 mod release_0_1_0;
 mod release_0_2_0;
