@@ -182,6 +182,19 @@ fn a_lab_resumes_after_a_logout_and_after_its_processes_are_killed() {
 }
 
 #[test]
+fn nodes_can_read_their_files_whatever_the_users_umask() {
+    with_docker(|_| {
+        // The private machine's thread has its own umask.
+        nix::sys::stat::umask(nix::sys::stat::Mode::from_bits_truncate(0o077));
+        let account = learner(users().pop().unwrap());
+        account.write("labs/chapter-7/fixtures/menu", "tea");
+
+        account.expect("start 7 --engine docker", 0, &[]);
+        account.expect_on_manager("id -un && cat /lab/menu", "root\ntea");
+    });
+}
+
+#[test]
 fn a_lab_on_the_dockerd_engine_resumes_too() {
     if test_skip::require_program("dockerd") {
         private_machine::run(|| {

@@ -48,6 +48,9 @@ pub fn main(dir: &Path, uplink: &str, machines: &mut dyn Machines) -> std::proce
     };
     let disk_dir = spec.disks.clone();
 
+    // The nodes run as other users, and must be able to read their copy of `/etc`. The state directory is private.
+    nix::sys::stat::umask(nix::sys::stat::Mode::from_bits_truncate(0o022));
+
     // Disks that are in the state directory are protected by its lock.
     let machines_lock = disk_lock.first().map_or(lock.as_fd(), AsFd::as_fd);
     let served = Switch::start(dir, uplink, &mut spec, machines, machines_lock).and_then(|switch| {
