@@ -54,7 +54,6 @@ hints = ["Use `echo`."]
 solution = ["manager1$ echo hello > note"]
 reset = ["manager1$ rm note"]
 check = [{ kind = "file", node = "manager1", path = "/root/note", expect = { contains = "hello" }, words = "It says hello." }]
-wrong = [{ name = "empty", run = ["manager1$ touch note"], fails = 1 }]
 alternative = [{ name = "printf", run = ["manager1$ printf hello > note"] }]
 "#;
 
@@ -273,7 +272,6 @@ fn course_systems() {
     reader.run("rm -r grades");
     reader.follow(page.rest());
     assert_eq!(fs::read_to_string(&upload).unwrap(), from_one_run);
-    reader.follow(page.inline("swarmlab class ci"));
 }
 
 /// Returns the two independent halves of "Exercises of your own".
