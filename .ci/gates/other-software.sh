@@ -30,10 +30,15 @@ shards() {
   wait
 }
 
+# A lab whose nodes are containers stops, resumes and uses the image cache.
+docker_labs() {
+  cargo clippy --quiet --all-targets --features docker -- -D warnings
+  cargo test --features docker --test e2e -- own_docker::
+}
+
 # Nodes as containers of the learner's own Docker.
 own_docker() {
   local home=$scratch/docker chapter
-  cargo clippy --quiet --features docker -- -D warnings
   start_docker "$home"
   for chapter in 1 2 5; do
     DOCKER_HOST=unix://$home/docker.sock "$release" run "$chapter" --engine docker --format plain

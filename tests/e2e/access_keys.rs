@@ -4,13 +4,18 @@
 use std::os::unix::fs::MetadataExt;
 
 use crate::server::Server;
-use crate::support::{Account, users};
+use crate::support::{Account, has_xterm_js, users};
 
 /// The key that release 0.2.0 printed for both `console` and `serve`.
 const SHARED_KEY: &str = include_str!("../fixtures/release-0.2.0/page.key");
 
 #[test]
 fn each_page_accepts_only_its_own_key_and_none_accepts_the_released_one() {
+    needs!(Namespaces);
+    if !has_xterm_js() {
+        return;
+    }
+
     let account = Account::new(users().pop().unwrap());
     let shared_key_file = account.write(".local/state/swarmlab/page.key", SHARED_KEY);
     account.expect("new course", 0, &[]);

@@ -15,9 +15,7 @@ const ADDRESS: Ipv4Addr = Ipv4Addr::new(192, 168, 1, 5);
 /// processes and threads that it starts inherit those. Skips the test without root.
 #[track_caller]
 pub fn run(test: impl FnOnce() + Send) {
-    if !test_skip::require_root() {
-        return;
-    }
+    needs!(Root);
 
     std::thread::scope(|scope| {
         scope.spawn(|| {

@@ -11,7 +11,7 @@ use std::fs;
 use std::io::Write;
 
 use crate::private_machine;
-use crate::support::eventually;
+use crate::support::{eventually, has_xterm_js};
 use page::Page;
 use reader::Reader;
 
@@ -86,6 +86,7 @@ fn the_glossary_and_the_timetable_have_no_commands() {
 
 #[test]
 fn introduction() {
+    needs!(Namespaces);
     let mut page = Page::new(text("introduction"))
         .except("docker load", "it needs Docker and a release's image")
         .except("docker run --rm -it", "it needs Docker and a release's image");
@@ -98,6 +99,7 @@ fn introduction() {
 
 #[test]
 fn from_docker_run() {
+    needs!(Namespaces);
     let mut page = Page::new(text("from-docker-run"));
     let mut reader = Reader::new();
     reader.use_playground("");
@@ -111,6 +113,7 @@ fn from_docker_run() {
 
 #[test]
 fn troubleshooting() {
+    needs!(Namespaces);
     let mut reader = Reader::new();
     reader.use_playground("");
     reader.run(CREATE_SHOP);
@@ -119,6 +122,7 @@ fn troubleshooting() {
 
 #[test]
 fn first_real_cluster() {
+    needs!(Namespaces);
     let mut page = Page::new(text("first-real-cluster"))
         .replace("192.168.7.11", "10.77.0.11")
         .except("apt-get install", "it upgrades Docker's packages");
@@ -142,6 +146,7 @@ fn own_software() {
     /// Machine code that calls `pause()` in a loop.
     const WAIT: [u8; 12] = [0xb8, 34, 0, 0, 0, 0x0f, 0x05, 0xeb, 0xf7, 0x90, 0x90, 0x90];
 
+    needs!(Namespaces);
     let mut page = Page::new(text("own-software"))
         .except("swarmlab cluster up play --internet", "it needs slirp4netns; `playground` tests it");
 
@@ -213,6 +218,7 @@ fn several_machines() {
 
 #[test]
 fn grading() {
+    needs!(Namespaces);
     let mut page = Page::new(text("grading"));
     let mut teacher = Reader::new();
     let next_steps = teacher.run(&page.take());
@@ -240,9 +246,7 @@ fn grading() {
 
 #[test]
 fn course_systems() {
-    if !test_skip::require_root() {
-        return;
-    }
+    needs!(Root);
     let mut reader = Reader::new();
     let assignment = "format_version = 1\nid = 'week-1'\ntitle = 'Week 1'\n\
                       exercise = [{ id = 'note', from = 'note/note', points = 1 }]";
@@ -281,6 +285,7 @@ fn own_exercises() -> (&'static str, &'static str) {
 
 #[test]
 fn own_exercises_in_an_assignment() {
+    needs!(Namespaces);
     let mut page = Page::new(own_exercises().0);
     let mut reader = Reader::new();
     reader.follow(page.until("swarmlab class add mailer"));
@@ -292,6 +297,11 @@ fn own_exercises_in_an_assignment() {
 
 #[test]
 fn own_exercises_in_a_whole_lab() {
+    needs!(Namespaces);
+    if !has_xterm_js() {
+        return;
+    }
+
     private_machine::run(|| {
         let mut page = Page::new(own_exercises().1);
         let mut reader = Reader::new();
@@ -308,6 +318,7 @@ fn own_exercises_in_a_whole_lab() {
 
 #[test]
 fn authors() {
+    needs!(Namespaces);
     let example = "it is an example of a recording, with a token of another swarm";
     let mut page = Page::new(text("authors"))
         .replace("--step ID", "--step note")

@@ -94,6 +94,7 @@ fn unpack(account: &Account, archive: &str, to: &str) {
 
 #[test]
 fn progress_a_stopped_lab_its_cached_image_and_its_backup_are_resumed() {
+    needs!(Namespaces);
     let account = with_own_cache(learner());
     unpack(&account, "image-cache.tar.gz", ".cache/swarmlab");
     account.expect("image ls", 0, &["waits:1"]);
@@ -119,6 +120,7 @@ fn progress_a_stopped_lab_its_cached_image_and_its_backup_are_resumed() {
 
 #[test]
 fn homework_continues_with_its_journal_and_its_recorded_commands() {
+    needs!(Namespaces);
     let mut account = learner();
     account.cwd = account.home.join("handout");
     account.expect("start", 0, &["Resumed note where you left off"]);
@@ -138,6 +140,7 @@ fn commands(sheet: &str) -> Vec<&str> {
 
 #[test]
 fn an_assignment_gets_the_same_grades_in_the_same_format() {
+    needs!(Namespaces);
     let account = account();
     account.expect("grade assignment/submissions --trusted", 0, &["Replaying 3 answers"]);
 
@@ -184,6 +187,7 @@ fn an_open_class_continues_with_its_code_and_students() {
 #[test]
 #[cfg(target_arch = "x86_64")]
 fn an_image_archive_loads_and_the_settings_apply() {
+    needs!(Namespaces);
     let account = with_own_cache(account());
     account.expect("image load images.tar.gz", 0, &["Loaded waits:1"]);
     account.expect("image ls", 0, &["waits:1", "sha256:552f809da7d3", "2GB"]);

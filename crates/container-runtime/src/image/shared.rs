@@ -45,7 +45,7 @@ impl SharedLayers {
 
     /// Returns whether this process is root in a user namespace that has the user IDs that images use.
     pub fn keeps_owners() -> bool {
-        nix::unistd::geteuid().is_root() && Privilege::current().has_users()
+        Privilege::current().has_users()
     }
 
     /// Returns the directory of a layer, whether or not it exists.
