@@ -88,6 +88,9 @@ fn with_alt(mut bytes: Vec<u8>, modifiers: KeyModifiers) -> Vec<u8> {
 
 /// Encodes pasted text. With bracketed paste, the program doesn't run any of it until the user presses Enter.
 pub fn paste(text: &str, modes: Modes) -> Vec<u8> {
+    // Most terminals send a line break as CR, and text from Windows has CR LF.
+    let text = text.replace("\r\n", "\n").replace('\r', "\n");
+
     // Remove control characters, so that the text can't end the bracketed paste early.
     let text: String = text.chars().filter(|c| !c.is_control() || matches!(c, '\n' | '\t')).collect();
     match modes.bracketed_paste {
@@ -185,6 +188,14 @@ mod tests {
         assert_eq!(String::from_utf8_lossy(&plain), "\x15docker service create --name web nginx");
         let marked = command(line, Modes { bracketed_paste: true, ..Modes::default() });
         assert_eq!(String::from_utf8_lossy(&marked), format!("\x15\x1b[200~{line}\x1b[201~"));
+    }
+
+    #[test]
+    fn pasted_text_keeps_every_kind_of_line_break() {
+        let text = "a\rb\r\nc\n\td\r\r";
+        let bracketed = Modes { bracketed_paste: true, ..Modes::default() };
+        assert_eq!(paste(text, bracketed), b"\x1b[200~a\nb\nc\n\td\n\n\x1b[201~");
+        assert_eq!(paste(text, Modes::default()), b"a\rb\rc\r\td\r\r");
     }
 
     #[test]
