@@ -337,6 +337,16 @@ fn machine_speed() -> Finding {
     }
 }
 
+/// Returns why containers can't run as users other than root, with the remedy, or `None` if they can.
+pub fn lacks_user_ids() -> Option<String> {
+    let finding = (!state::privileged()).then(users).filter(|finding| finding.severity != Severity::Ok)?;
+    Some(format!(
+        "this step needs subordinate user IDs ({}); follow the advice on `user-ids` in `swarmlab doctor`, then stop and \
+         start the lab",
+        finding.what
+    ))
+}
+
 fn users() -> Finding {
     let name = nix::unistd::User::from_uid(nix::unistd::geteuid()).ok().flatten().map(|user| user.name);
     let owners = [name.unwrap_or_default(), nix::unistd::geteuid().to_string()];
@@ -360,7 +370,7 @@ fn users() -> Finding {
     Finding::note(
         "user-ids",
         format!("{missing}: containers have no user but root, so images such as nginx, Redis and PostgreSQL fail"),
-        format!("the book's labs work without it; for other images: {remedy}"),
+        format!("the book's required steps work without it; for other images: {remedy}"),
     )
 }
 

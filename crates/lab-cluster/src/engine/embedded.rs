@@ -23,6 +23,9 @@ impl Engine for Embedded {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
+        if feature == "user-ids" {
+            return machine::lacks_user_ids();
+        }
         let Some(image) = lab::required_image(feature) else { return machine::kernel_lacks(feature) };
         match lab_images::uncached(&[image.to_owned()]).map(|missing| missing.is_empty()) {
             Ok(true) => None,

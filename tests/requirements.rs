@@ -1,0 +1,79 @@
+//! Checks that every step of the book declares the features and images that its commands and stack files use.
+#![allow(clippy::unwrap_used)]
+
+use std::collections::BTreeSet;
+use std::fs;
+
+use lab::{Lab, Step, StepKind};
+use lab_runner::content::Content;
+
+const ROOT: &str = env!("CARGO_MANIFEST_DIR");
+/// Text in a command or stack file, and the feature that it uses.
+const USES: [(&str, &str); 4] = [
+    ("fault delay", "delay"),
+    ("--opt encrypted", "encryption"),
+    ("encrypted: ", "encryption"),
+    ("--user ", "user-ids"),
+];
+/// The outside images that stay root. All others switch to a user of their own.
+const ROOT_IMAGES: [&str; 1] = ["traefik:v3.7"];
+
+fn labs() -> Vec<Lab> {
+    Content::Folder(ROOT.into()).all().unwrap().into_iter().map(|(_, lab)| lab).collect()
+}
+
+/// Returns a step's commands, and the files in `/lab` that they run or deploy.
+fn source(lab: &Lab, step: &Step) -> String {
+    let mut text = String::new();
+    for command in step.commands_to_run().iter().filter(|command| !command.line.starts_with("cat /lab/")) {
+        text += &command.line;
+        for name in command.line.split_whitespace().filter_map(|word| word.strip_prefix("/lab/")) {
+            // The name may be that of a directory.
+            text += &fs::read_to_string(format!("{ROOT}/labs/{}/fixtures/{name}", lab.id)).unwrap_or_default();
+        }
+    }
+    text
+}
+
+fn used_features(source: &str, images: &BTreeSet<&str>) -> Vec<String> {
+    let uses = USES.iter().filter(|(text, _)| source.contains(text));
+    let mut features: Vec<String> = uses.map(|(_, feature)| (*feature).to_owned()).collect();
+
+    for image in images.iter().filter(|image| source.contains(**image)) {
+        features.push(format!("image:{image}"));
+        if !ROOT_IMAGES.contains(image) && !source.contains("user: root") {
+            features.push("user-ids".to_owned());
+        }
+    }
+    features
+}
+
+fn declares(lab: &Lab, step: &Step, feature: &String) -> bool {
+    lab.prerequisites(&step.id).into_iter().chain([step]).any(|step| step.requires.contains(feature))
+}
+
+#[test]
+fn every_step_declares_what_it_uses() {
+    let labs = labs();
+    let required = labs.iter().flat_map(|lab| &lab.steps).flat_map(|step| &step.requires);
+    let images: BTreeSet<&str> = required.filter_map(|feature| lab::required_image(feature)).collect();
+
+    for lab in &labs {
+        for step in &lab.steps {
+            for feature in used_features(&source(lab, step), &images) {
+                assert!(declares(lab, step, &feature), "{}/{} doesn't require {feature}", lab.id, step.id);
+            }
+        }
+    }
+}
+
+#[test]
+fn no_exercise_passes_only_because_its_checks_are_skipped() {
+    for lab in labs() {
+        for step in lab.steps.iter().filter(|step| step.kind == StepKind::Exercise) {
+            let mut goals = step.checks.iter().filter(|check| check.always.is_none());
+            let one_runs = goals.any(|check| check.requires.iter().all(|feature| declares(&lab, step, feature)));
+            assert!(one_runs, "{}/{} must require what its checks require", lab.id, step.id);
+        }
+    }
+}
