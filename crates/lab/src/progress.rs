@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::{Evidence, Known, Lab, Step, StepKind, Typed};
+use crate::{Check, Evidence, Known, Lab, Step, StepKind, Tracker, Typed, Unmet};
 
 /// The learner's progress on a step.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,6 +107,27 @@ pub enum ProgressEvent<'a> {
     Announced,
 }
 
+impl<'a> ProgressEvent<'a> {
+    /// Returns the step whose state the event may change.
+    fn subject(self) -> Option<&'a Step> {
+        match self {
+            Self::Selected(step)
+            | Self::HintRequested { step, .. }
+            | Self::MovedPast(step)
+            | Self::Started(step)
+            | Self::Failing(step)
+            | Self::CheckFailed(step)
+            | Self::Passed(step, _)
+            | Self::Noticed(step, _)
+            | Self::Typed(step, _)
+            | Self::Solved(step)
+            | Self::Replayed(step)
+            | Self::Reset(step) => Some(step),
+            Self::Fault(_) | Self::Prepared(_) | Self::Announced => None,
+        }
+    }
+}
+
 /// A learner's progress through one chapter. Steps are identified by their ids.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 #[non_exhaustive]
@@ -120,6 +141,10 @@ pub struct Progress {
     pub prepared_for: Option<String>,
     /// A demo that was marked as done automatically, and that the learner hasn't been told about yet.
     pub unannounced: Option<String>,
+    /// The steps that this machine can't run, from [`Capabilities::unavailable`](crate::Capabilities::unavailable).
+    /// They never become the current step, and no event changes their state. This isn't stored, because a step stops
+    /// being optional as soon as its requirements are met.
+    pub optional: BTreeMap<String, Vec<Unmet>>,
 }
 
 impl Progress {
@@ -137,13 +162,31 @@ impl Progress {
     /// Returns the default step for commands that don't name one: the step that the cluster was prepared for, or else
     /// the next unfinished step.
     pub fn current<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
-        let first_open = |steps: &'l [Step]| steps.iter().find(|step| self.is_open(step));
+        let first_open = |steps: &'l [Step]| self.required(steps).find(|step| self.is_open(step));
         self.prepared_step(lab).or_else(|| first_open(self.remaining_steps(lab))).or_else(|| first_open(&lab.steps))
+    }
+
+    /// Returns the current step, or `None` if the learner has reached the end of the chapter. Earlier steps may then
+    /// still be unfinished.
+    pub fn upcoming<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
+        let last = self.last_step(lab).map_or(0, |step| step.number);
+        self.prepared_step(lab).or_else(|| self.current(lab).filter(|step| step.number >= last))
+    }
+
+    /// Returns whether this machine can't run a step.
+    pub fn is_optional(&self, step: &Step) -> bool {
+        self.optional.contains_key(&step.id)
+    }
+
+    /// Returns the steps to poll, like [`Tracker::asks`], but as if the optional steps weren't in the chapter.
+    pub fn watched<'l>(&self, lab: &'l Lab) -> Vec<(&'l Step, Vec<&'l Check>)> {
+        let steps: Vec<&Step> = self.required(&lab.steps).collect();
+        Tracker::asks_among(&steps, &|id| self.known(id))
     }
 
     /// Returns the step that the cluster was prepared for, unless it has been finished since.
     pub fn prepared_step<'l>(&self, lab: &'l Lab) -> Option<&'l Step> {
-        lab.step(self.prepared_for.as_ref()?)
+        lab.step(self.prepared_for.as_ref()?).filter(|step| !self.is_optional(step))
     }
 
     /// Returns the step that the learner worked on last.
@@ -166,6 +209,10 @@ impl Progress {
 
     /// Applies an event about a step of `lab`.
     pub fn apply(&mut self, lab: &Lab, event: ProgressEvent<'_>) {
+        if event.subject().is_some_and(|step| self.is_optional(step)) {
+            return;
+        }
+
         match event {
             ProgressEvent::Selected(step) => {
                 if self.prepared_step(lab).is_some_and(|prepared| step.number > prepared.number) {
@@ -225,6 +272,10 @@ impl Progress {
         self.steps.entry(step.id.clone()).or_default()
     }
 
+    fn required<'l>(&self, steps: &'l [Step]) -> impl DoubleEndedIterator<Item = &'l Step> {
+        steps.iter().filter(|step| !self.is_optional(step))
+    }
+
     fn is_open(&self, step: &Step) -> bool {
         self.step(step).state == StepState::Open
     }
@@ -238,13 +289,17 @@ impl Progress {
         // Forget earlier observations, because they were of a cluster that no longer exists.
         self.unannounced = None;
         self.steps.values_mut().for_each(|progress| progress.seen_failing = false);
-        self.prepared_for = step.map(|step| step.id.clone());
-        self.last = self.prepared_for.clone().or(self.last.take());
+        self.prepared_for = step.filter(|step| !self.is_optional(step)).map(|step| step.id.clone());
+        self.last = step.map(|step| step.id.clone()).or(self.last.take());
     }
 
     fn failing(&mut self, lab: &Lab, step: &Step) {
-        let mut open = lab.steps[..step.number - 1].iter().rev().take_while(|before| self.is_open(before));
-        if step.kind == StepKind::Demo && !open.any(|before| before.kind == StepKind::Exercise) {
+        let follows_open_exercise = self
+            .required(&lab.steps[..step.number - 1])
+            .rev()
+            .take_while(|before| self.is_open(before))
+            .any(|before| before.kind == StepKind::Exercise);
+        if step.kind == StepKind::Demo && !follows_open_exercise {
             self.step_mut(step).seen_failing = true;
         }
     }
@@ -253,7 +308,7 @@ impl Progress {
     /// A step with several faults is only recorded once, for its first fault.
     fn fault(&mut self, lab: &Lab, action: &str) {
         let same_verb = |fault: &str| fault.split(' ').next() == action.split(' ').next();
-        let owner = self.remaining_steps(lab).iter().find(|step| match self.step(step).struck {
+        let owner = self.required(self.remaining_steps(lab)).find(|step| match self.step(step).struck {
             true => step.faults().count() > 1 && step.faults().any(|fault| fault == action),
             false => step.faults().any(same_verb),
         });
@@ -287,7 +342,7 @@ impl Progress {
     /// Returns the unfinished demos before `step`. The search goes backwards, and stops at a finished demo or at the
     /// step that the cluster was prepared for.
     fn demos_before<'l>(&self, lab: &'l Lab, step: &Step) -> Vec<&'l Step> {
-        let before = lab.steps[..step.number - 1].iter().rev();
+        let before = self.required(&lab.steps[..step.number - 1]).rev();
         let before = before.take_while(|step| self.prepared_for.as_ref() != Some(&step.id));
         let since = before.take_while(|step| step.kind == StepKind::Exercise || self.is_open(step));
         since.filter(|step| step.kind == StepKind::Demo).collect()

@@ -70,8 +70,12 @@ impl Tracker {
     /// Returns the steps to poll, each with the checks to run. For the demos after the last finished step, these checks
     /// detect completion. For exercises that haven't begun, they detect the starting state.
     pub fn asks<'l>(lab: &'l Lab, known: &dyn Fn(&str) -> Known) -> Vec<(&'l Step, Vec<&'l Check>)> {
-        let front = lab.steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
-        let ahead = lab.steps.iter().skip(front);
+        Self::asks_among(&Vec::from_iter(&lab.steps), known)
+    }
+
+    pub(crate) fn asks_among<'l>(steps: &[&'l Step], known: &dyn Fn(&str) -> Known) -> Vec<(&'l Step, Vec<&'l Check>)> {
+        let front = steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
+        let ahead = steps.iter().copied().skip(front);
         let mut faults_injected = true;
         let ahead = ahead.take_while(move |step| {
             let watched = faults_injected;
@@ -79,7 +83,7 @@ impl Tracker {
             watched
         });
         let demos = ahead.filter(|step| step.kind == StepKind::Demo).map(|step| (step, observable_checks(step)));
-        let given = lab.steps.iter().filter(|step| !step.given.is_empty());
+        let given = steps.iter().copied().filter(|step| !step.given.is_empty());
         let given = given.filter(|step| !known(&step.id).begun && !known(&step.id).done);
         demos
             .filter(|(_, checks)| !checks.is_empty())

@@ -400,9 +400,11 @@ impl<'a> Executor<'a> {
     }
 
     fn skip_reason(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {
-        let engine = self.cluster.engine();
-        let reason = skip.get(engine).map(|reason| format!("this can't run with `--engine {engine}`: {reason}"));
-        reason.or_else(|| requires.iter().find_map(|feature| (self.lacks)(feature)))
+        self.capabilities().unmet(skip, requires).into_iter().next().map(|unmet| unmet.reason)
+    }
+
+    fn capabilities(&self) -> lab::Capabilities<'a> {
+        lab::Capabilities::new(self.cluster.engine(), self.lacks)
     }
 
     /// Sleeps until the next observation is due. State is polled over a socket, so there is no event to wait for.

@@ -68,7 +68,7 @@ impl Executor<'_> {
     /// Runs the steps in `before`, and then waits for the starting state of `step`, if one is given. `started` is
     /// called as each step starts.
     ///
-    /// If the engine can't run a step, that step is skipped in a learner's lab, but causes an error during grading.
+    /// If the engine can't run a step, a learner's lab skips it and the steps that depend on it, but grading fails.
     pub fn prepare(
         &mut self,
         before: &[&Step],
@@ -85,10 +85,11 @@ impl Executor<'_> {
         // Shorten the heartbeat only when grading, because a learner would see the change in `docker info`.
         let mut loses_nodes = self.grades
             && before.iter().flat_map(|earlier| earlier.commands_to_run()).any(|command| command.node == LAB_NODE);
+        let unavailable = self.capabilities().unavailable(before.iter().copied());
         for earlier in before {
             started(earlier);
             loses_nodes = loses_nodes && !self.shorten_heartbeat();
-            if self.skip_reason(&earlier.skip, &earlier.requires).is_none() {
+            if !unavailable.contains_key(&earlier.id) {
                 self.redo(earlier)?.map_err(|cause| StartError::EarlierStep { step: earlier.id.clone(), cause })?;
             }
         }
