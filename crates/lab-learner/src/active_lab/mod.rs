@@ -257,13 +257,18 @@ impl ActiveLab {
         self.failing_precondition(cluster, step)
     }
 
-    /// Returns the first of a demo's prerequisites that isn't done yet. Returns `None` for a step that declares its own
-    /// starting state.
+    /// Returns the first of a demo's prerequisites that isn't done yet and whose result is missing from the cluster.
+    /// Returns `None` for a step that declares its own starting state.
     pub fn open_prerequisite(&self, step: &Step) -> Option<&Step> {
-        let before = self.lab.prerequisites(&step.id).into_iter();
-        before
-            .filter(|_| step.given.is_empty())
-            .find(|before| before.is_observable() && self.state(&before.id) == StepState::Open)
+        if !step.given.is_empty() {
+            return None;
+        }
+
+        // The learner may have used other commands than the book's, or been faster than the watcher.
+        let is_in_place = |before: &Step| self.cluster().is_ok_and(|cluster| self.passes_now(&*cluster, before));
+        let mut prerequisites = self.lab.prerequisites(&step.id).into_iter();
+        prerequisites
+            .find(|before| before.is_observable() && self.state(&before.id) == StepState::Open && !is_in_place(before))
     }
 
     /// Returns the nodes that are down. Returns no nodes if the step or one of its prerequisites injects faults,
