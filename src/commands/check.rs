@@ -35,7 +35,7 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let mut active = ActiveLab::open(args.of.labs.path())?;
-    let mut step = active.select_step(args.of.step.as_deref())?;
+    let Some(mut step) = step::select(&mut active, args.of.step.as_deref())? else { return Ok(ExitCode::SUCCESS) };
     let homework = active.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.show_checks) {
         return Err(CliError::usage(
@@ -102,8 +102,11 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             }
             say!("\nNot yet. Run `swarmlab hint {}` for help.", shown_step.number);
             active.report(ProgressEvent::CheckFailed(&step))?;
-            if step.kind == StepKind::Demo {
-                say!("If you've already moved on, run `swarmlab check {}` to check the next step.", step.number + 1);
+
+            let progress = active.progress();
+            let next = active.lab.steps.iter().skip(step.number).find(|next| !progress.is_optional(next));
+            if let Some(next) = next.filter(|_| step.kind == StepKind::Demo) {
+                say!("If you've already moved on, run `swarmlab check {}` to check the next step.", next.number);
             }
         }
         (Status::Error, _) if !down_nodes.is_empty() => say!("\nThe checks can't run right now."),

@@ -16,7 +16,7 @@ pub fn run(args: Args) -> ExitCode {
 
 fn execute(args: &Args) -> Result<(), CliError> {
     let mut active = ActiveLab::open(args.labs.path())?;
-    let step = active.select_step(args.step.as_deref())?;
+    let Some(step) = super::step::select(&mut active, args.step.as_deref())? else { return Ok(()) };
     let homework = active.homework(&step)?;
     if homework.as_ref().is_some_and(|homework| !homework.class.assignment.hints) {
         return Err(CliError::usage(

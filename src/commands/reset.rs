@@ -20,7 +20,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     let _lock = restore::lock_lab()?;
     let mut active = ActiveLab::open(args.labs.path())?;
     let named = args.step.clone().or_else(|| active.last().map(|step| step.id.clone()));
-    let step = active.select_step(named.as_deref())?;
+    let Some(step) = step::select(&mut active, named.as_deref())? else { return Ok(()) };
     record_or_warn(Recorder::collect);
     restore::reset_step(&mut active, &step, args.consent)?;
     record_or_warn(|recorder| recorder.reset(&step.reset));

@@ -20,7 +20,7 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let _lock = restore::lock_lab()?;
     let mut active = ActiveLab::open(args.labs.path())?;
-    let step = active.select_step(args.step.as_deref())?;
+    let Some(step) = step::select(&mut active, args.step.as_deref())? else { return Ok(ExitCode::SUCCESS) };
     let report = solve(&mut active, &step, args.consent)?;
     if let Some(reason) = &report.reason {
         say!("    {reason}");

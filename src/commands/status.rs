@@ -46,7 +46,10 @@ fn execute(args: &Args) -> Result<(), CliError> {
 
 fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&(Forwards, FaultState)>) {
     let (lab, paint) = (&active.lab, Paint::stdout());
-    let finished = lab.steps.iter().filter(|s| !mark(active, s).is_empty()).count();
+    let optional = active.optional();
+    let required: Vec<&Step> = lab.steps.iter().filter(|step| optional.get(step).is_none()).collect();
+    let finished = required.iter().filter(|step| !mark(active, step).is_empty()).count();
+    let noun = if required.len() < lab.steps.len() { "required step" } else { "step" };
     let (earned, possible) = active.points();
     let points = if possible > 0 { format!(", {earned} of {possible} points") } else { String::new() };
     match homework {
@@ -55,7 +58,7 @@ fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&(Forwar
             "{}: {}\n  {finished} of {} finished{points}",
             lab.id,
             paint.bold(&lab.title),
-            count(lab.steps.len(), "step")
+            count(required.len(), noun)
         ),
     }
     let name = if homework.is_some() { String::new() } else { format!(" {}", lab.id) };
@@ -87,6 +90,8 @@ fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&(Forwar
     }
     let current = active.current().map(|s| s.number);
     let width = lab.steps.iter().map(|s| s.title.chars().count()).max().unwrap_or(0);
+    let label = |step: &Step| if optional.get(step).is_some() { "optional" } else { mark(active, step) };
+    let label_width = lab.steps.iter().map(|step| label(step).len()).fold("skipped".len(), usize::max);
     let mut section = None;
     for step in &lab.steps {
         if section != Some(&step.section) {
@@ -96,13 +101,19 @@ fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&(Forwar
             section = Some(&step.section);
         }
         let here = if current == Some(step.number) { ">" } else { " " };
-        let line = format!("{here} {:7} {:>3}  {:width$}  {}", mark(active, step), step.number, step.title, note(step));
+        let line =
+            format!("{here} {:label_width$} {:>3}  {:width$}  {}", label(step), step.number, step.title, note(step));
         let line = line.trim_end();
         match (active.state(&step.id), current == Some(step.number)) {
             (_, true) => say!("{}", paint.bold(line)),
             (StepState::Open, _) => say!("{line}"),
             _ => say!("{}", paint.dim(line)),
         }
+    }
+
+    super::step::print_optional(active, &lab.steps);
+    if let Some(ending) = active.ending() {
+        super::step::print_ending(&ending);
     }
 }
 
@@ -135,10 +146,12 @@ fn note(step: &Step) -> String {
 }
 
 fn document(active: &ActiveLab, state: Option<&(Forwards, FaultState)>) -> Value {
+    let optional = active.optional();
     let step = |step: &Step| {
         json!({
             "id": step.id, "number": step.number, "title": step.title, "section": step.section,
             "kind": step.kind.name(), "points": step.points, "state": active.state(&step.id).name(),
+            "optional": optional.get(step),
         })
     };
     let ports: Vec<Value> = state.iter().flat_map(|(forwards, _)| &forwards.ports).map(forward_json).collect();

@@ -1,15 +1,38 @@
 //! Prints a step's instructions at the end of `start`, `check`, `solve` and `reset`.
 
-use lab::{Lab, Step, StepKind};
+use lab::{Step, StepKind};
 
 use lab_learner::active_lab::{ActiveLab, heading};
-use lab_learner::progress_file::StepState;
+use lab_learner::ending::Ending;
+use lab_learner::optional::{HEADLINE, Notice};
+use lab_runner::content::Content;
+use lab_runner::error::CliError;
 use lab_runner::report::Paint;
-use lab_runner::text::{columns, wrap};
+use lab_runner::text::{columns, wrap, wrap_to_terminal};
+
+/// Selects the named or current step for a command to work on. If this machine can't run it, explains why and returns
+/// `None`. If no step is left, prints the chapter's result before it fails.
+pub fn select(active: &mut ActiveLab, named: Option<&str>) -> Result<Option<Step>, CliError> {
+    if named.is_none() && active.current().is_none() {
+        print_next(active);
+    }
+
+    let step = active.select_step(named)?;
+    let optional = active.optional();
+    let Some(notice) = optional.get(&step) else { return Ok(Some(step)) };
+
+    say!("{}", heading(&active.shown(&step)));
+    print_notice(active, notice);
+    Ok(None)
+}
 
 /// Prints a demo's commands or an exercise's instructions.
 pub fn print(active: &ActiveLab, step: &Step) {
     say!("\n{}", heading(&active.shown(step)));
+    if let Some(notice) = active.optional().get(step) {
+        return print_notice(active, notice);
+    }
+
     match step.kind {
         StepKind::Demo => {
             for line in active.lines(step) {
@@ -34,64 +57,54 @@ pub fn no_swarm_message(step: &Step) -> String {
     )
 }
 
-/// Formats numbers as ranges, such as `5, 7 to 9 and 12`.
-fn format_ranges(all: &[usize]) -> String {
-    let mut runs: Vec<(usize, usize)> = Vec::new();
-    for number in all {
-        match runs.last_mut() {
-            Some((_, last)) if *last + 1 == *number => *last = *number,
-            _ => runs.push((*number, *number)),
-        }
-    }
-    let run = |(first, last): &(usize, usize)| match last - first {
-        0 => format!("{first}"),
-        1 => format!("{first}, {last}"),
-        _ => format!("{first} to {last}"),
-    };
-    let words = runs.iter().map(run).collect::<Vec<_>>().join(", ");
-    words.rsplit_once(", ").map_or(words.clone(), |(before, last)| format!("{before} and {last}"))
-}
-
-fn next_chapter(active: &ActiveLab) -> Option<Lab> {
-    let next = active.content.ids().ok()?.into_iter().skip_while(|id| *id != active.lab.id).nth(1)?;
-    Some(active.content.lab(&next).ok()?.1)
-}
-
-/// Prints the next unfinished step, or a summary if the chapter is finished.
+/// Prints the optional steps that the learner is about to pass, and then the next step or the chapter's result.
 pub fn print_next(active: &ActiveLab) {
-    let last = active.progress().last_step(&active.lab).map_or(0, |step| step.number);
-    if let Some(step) = active.current().filter(|step| step.number >= last) {
-        return print(active, step);
-    }
-    let steps_in = |state: StepState| active.lab.steps.iter().filter(move |s| active.state(&s.id) == state);
-    let skipped = steps_in(StepState::Skipped).count();
-    let note = if skipped > 0 { format!(", and swarmlab did {skipped} for you") } else { String::new() };
-    let (earned, possible) = active.points();
-    say!(
-        "\nThat was the last step of {}. You did {} of its {} steps{note}. You earned {earned} of {possible} points.",
-        active.lab.id,
-        steps_in(StepState::Done).count(),
-        active.lab.steps.len()
-    );
-    let open: Vec<usize> = steps_in(StepState::Open).map(|step| step.number).collect();
-    if let Some(first) = open.first() {
-        say!(
-            "Steps not done yet: {}. Run `swarmlab check {first}` to go back to the first unfinished step.",
-            format_ranges(&open)
-        );
-    }
-    if let Some(next) = next_chapter(active) {
-        say!("The next chapter is {}. Run `swarmlab stop`, then `swarmlab start {}`.", next.title, next.id);
+    let progress = active.progress();
+    let next = progress.upcoming(&active.lab);
+
+    let from = progress.last_step(&active.lab).map_or(0, |step| step.number);
+    let to = next.map_or(active.lab.steps.len(), |step| step.number);
+    print_optional(active, active.lab.steps.get(from..to).unwrap_or_default());
+
+    if let Some(step) = next {
+        print(active, step);
+    } else if let Some(ending) = active.ending() {
+        print_ending(&ending);
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
+/// Explains those of `steps` that are optional.
+pub fn print_optional(active: &ActiveLab, steps: &[Step]) {
+    for paragraph in active.optional().paragraphs(steps) {
+        say!("");
+        print_sentences(&paragraph);
+    }
+}
 
-    #[test]
-    fn consecutive_numbers_are_formatted_as_ranges() {
-        assert_eq!(format_ranges(&[5, 7, 8, 9, 12]), "5, 7 to 9 and 12");
-        assert_eq!((format_ranges(&[4]), format_ranges(&[4, 5])), ("4".to_owned(), "4 and 5".to_owned()));
+/// Prints a chapter's result and how to continue.
+pub fn print_ending(ending: &Ending) {
+    say!("");
+    print_sentences(&ending.summary);
+
+    if let Some(first) = ending.first_open {
+        say!("Run `swarmlab check {first}` to go back to the first unfinished step.");
+    }
+    if let Some(next) = &ending.next {
+        say!("The next chapter is {}.\nRun `swarmlab stop`, then `swarmlab start {}`.", next.title, next.id);
+    }
+}
+
+fn print_notice(active: &ActiveLab, notice: &Notice) {
+    if matches!(active.content, Content::Assignment(_)) {
+        say!("This machine can't run this exercise, but it still counts toward your grade.");
+    } else {
+        say!("{HEADLINE}");
+    }
+    print_sentences(&notice.explanation);
+}
+
+fn print_sentences(sentences: &[String]) {
+    for sentence in sentences {
+        say!("{}", wrap_to_terminal(sentence));
     }
 }

@@ -6,17 +6,18 @@
 //!
 //! Progress is keyed by chapter and step ID. It is never used for grading, which replays commands on a fresh cluster.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::{fs, io};
 
-use lab::{Lab, Progress, ProgressEvent};
+use lab::{Capabilities, Lab, Progress, ProgressEvent};
 pub use lab::{StepProgress, StepState};
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
+use lab_cluster::engine;
 use lab_runner::content::Content;
 use student::Student;
 
@@ -317,9 +318,25 @@ impl ProgressFile {
         self.chapters.get(chapter).and_then(|c| c.get(step)).cloned().unwrap_or_default()
     }
 
-    /// Returns the progress through a chapter.
-    pub fn progress(&self, chapter: &str) -> Progress {
+    /// Returns the engine of a chapter's lab, or the default engine if another chapter was opened since.
+    pub fn engine(&self, chapter: &str) -> &str {
+        self.last().filter(|open| open.chapter == chapter).map_or("embedded", |open| &open.engine)
+    }
+
+    /// Returns the progress through a chapter, with the steps that this machine can't run right now.
+    pub fn progress(&self, lab: &Lab) -> Progress {
+        let chapter = &lab.id;
+        let engine_name = self.engine(chapter);
+        let engine = engine::by_name(engine_name).ok();
+
+        // Many steps require the same image, so look up each feature once.
+        let features: BTreeSet<&str> = lab.steps.iter().flat_map(|step| &step.requires).map(String::as_str).collect();
+        let missing: BTreeMap<&str, String> =
+            features.into_iter().filter_map(|feature| Some((feature, engine.as_ref()?.lacks(feature)?))).collect();
+        let lacks = |feature: &str| missing.get(feature).cloned();
+
         let mut progress = Progress::default();
+        progress.optional = Capabilities::new(engine_name, &lacks).unavailable(&lab.steps);
         progress.steps = self.chapters.get(chapter).cloned().unwrap_or_default();
         progress.last = self.last_steps.get(chapter).cloned();
         progress.prepared_for = self.set_to.get(chapter).cloned();
@@ -329,7 +346,7 @@ impl ProgressFile {
 
     /// Applies an event to the progress through a chapter.
     pub fn apply(&mut self, lab: &Lab, event: ProgressEvent<'_>) {
-        let mut progress = self.progress(&lab.id);
+        let mut progress = self.progress(lab);
         progress.apply(lab, event);
         self.forget(&lab.id);
         self.chapters.extend((!progress.steps.is_empty()).then(|| (lab.id.clone(), progress.steps)));

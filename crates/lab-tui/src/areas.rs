@@ -62,8 +62,11 @@ pub fn divide(window: Rect, model: &Model, step: u16) -> Areas {
         let (title, text, step) = book(0, 0, width, height);
         return Areas { title, text, step, footer, ..Areas::default() };
     }
-    // The step's summary line stays visible above the shell.
-    let (step, tabs, shell) = (row(0, 0, width, 1), row(0, 1, width, 1), row(0, 2, width, height - 2));
+    // The step's summary stays visible above the shell. Two rows fit most messages, so the shell is rarely resized.
+    let summary = step.clamp(2, height / 3);
+    let step = row(0, 0, width, summary);
+    let tabs = row(0, summary, width, 1);
+    let shell = row(0, summary + 1, width, height - summary - 1);
     Areas { step, tabs, shell, footer, ..Areas::default() }
 }
 

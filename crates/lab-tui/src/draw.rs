@@ -11,7 +11,6 @@ use crate::model::{Focus, Model};
 use crate::theme::{self, Symbols};
 use crate::wrap::{columns, cut};
 use crate::{overlay, panel};
-use lab_learner::terminal::tab::Kind;
 use lab_runner::report::count;
 
 /// The columns reserved for the scroll indicator, such as `↑ 5000 lines back`.
@@ -119,10 +118,10 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
         return;
     }
     let (first, rest) = (Rect { height: 1, ..area }, Rect { y: area.y + 1, height: area.height - 1, ..area });
-    if rest.is_empty() {
-        // A small window has room for only a summary line above the shell.
-        draw_justified(first, panel::short(model, symbols), panel::marks(model, symbols), buffer, symbols.cut);
-        return;
+    if areas.text.is_empty() {
+        // A small window has room for only a summary above the shell.
+        draw_justified(first, Line::default(), panel::marks(model, symbols), buffer, symbols.cut);
+        return step_lines(area, view, buffer);
     }
     let below = model.top + model.page.seen < model.page.lines;
     let below = if below { format!(" {} more ", symbols.below) } else { String::new() };
@@ -136,14 +135,20 @@ fn step(model: &Model, areas: &Areas, view: &View<'_>, buffer: &mut Buffer) {
         Span::styled(below, theme::FAINT),
     ]);
     buffer.set_line(first.x, first.y, &line, first.width);
-    for (line, row) in view.step.iter().zip(rest.rows()) {
-        buffer.set_line(row.x + 1, row.y, line, row.width.saturating_sub(1));
+    step_lines(rest, view, buffer);
+}
+
+/// Draws the step's lines. If they don't fit, the last row says how to read the rest.
+fn step_lines(area: Rect, view: &View<'_>, buffer: &mut Buffer) {
+    let mut lines = view.step.to_vec();
+    let rows = usize::from(area.height);
+    if lines.len() > rows {
+        let hidden = count(lines.split_off(rows.saturating_sub(1)).len(), "more line");
+        lines.push(Line::styled(format!("{} Ctrl-G m shows {hidden}", view.symbols.cut), theme::STRONG));
     }
-    if view.step.len() > usize::from(rest.height) {
-        let more = format!("{} {}", symbols.cut, count(view.step.len() + 1 - usize::from(rest.height), "more line"));
-        let last = rest.bottom() - 1;
-        buffer.set_string(rest.x, last, " ".repeat(rest.width.into()), theme::PLAIN);
-        buffer.set_string(rest.x + 1, last, more, theme::FAINT);
+
+    for (line, row) in lines.iter().zip(area.rows()) {
+        buffer.set_line(row.x + 1, row.y, line, row.width.saturating_sub(1));
     }
 }
 
@@ -211,7 +216,7 @@ fn footer(model: &Model, area: Rect, symbols: &Symbols, buffer: &mut Buffer) {
     let command = command.as_deref().map(|command| ("Enter", command));
     let fixed: &[(&str, &str)] = match (model.focus, ended) {
         (Focus::Scrollback, _) => &[("Up Down PgUp PgDn", "scroll"), ("any other key", "stop scrolling")],
-        (Focus::Shell, Some(tab)) if matches!(tab.kind, Kind::Work(..)) => &[("Enter", "back to the step")],
+        (Focus::Shell, Some(tab)) if tab.kind.is_command() => &[("Enter", "back to the step")],
         (Focus::Shell, Some(_)) => &[("Enter", "new shell"), ("Ctrl-G", "the book")],
         (Focus::Shell, None) => &[("n", "next"), ("?", "keys"), ("h", "hint")],
         (Focus::Book, _) => {

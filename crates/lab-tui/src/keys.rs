@@ -14,6 +14,10 @@ pub enum Action {
     Previous,
     /// Shows the next hint.
     Hint,
+    /// Shows the whole step, with its checks, hints and messages.
+    Details,
+    /// Pulls the images that an optional step lacks.
+    Pull,
     /// Opens the list of steps.
     Steps,
     /// Scrolls the text by lines.
@@ -48,19 +52,22 @@ pub enum Action {
 type HelpEntry = (&'static str, &'static str);
 
 /// The help entries, in titled groups.
-pub const HELP: [(&str, &[HelpEntry]); 4] = [
+pub const HELP: [(&str, &[HelpEntry]); 3] = [
     (
-        "The step",
+        "The step and the text",
         &[
             ("Enter", "insert the command; press again to run"),
             ("n  p", "next step, previous step"),
             ("o", "choose from a list of all steps"),
             ("h", "show a hint; press again for another"),
+            ("m", "show the whole step and its messages"),
             ("S", "solve the step (counts as skipped)"),
             ("R", "reset the step to try it again"),
+            ("P", "pull the image for an optional step"),
+            ("Up Down PgUp PgDn", "scroll"),
+            ("a", "show or hide the quiz answers"),
         ],
     ),
-    ("The text", &[("Up Down PgUp PgDn", "scroll"), ("a", "show or hide the quiz answers")]),
     (
         "The shells",
         &[
@@ -102,6 +109,8 @@ pub fn action(key: &KeyEvent) -> Option<Action> {
         KeyCode::Char('n') | KeyCode::Right => Action::Next,
         KeyCode::Char('p') | KeyCode::Left => Action::Previous,
         KeyCode::Char('h') => Action::Hint,
+        KeyCode::Char('m') => Action::Details,
+        KeyCode::Char('P') => Action::Pull,
         KeyCode::Char('o') => Action::Steps,
         KeyCode::Up => Action::Lines(-1),
         KeyCode::Down => Action::Lines(1),

@@ -14,10 +14,12 @@
 //! This crate is internal to the `swarmlab` binary and has no stable API.
 
 mod areas;
+mod details;
 mod draw;
 mod emulator;
 mod key_bytes;
 mod keys;
+mod layout;
 mod model;
 mod overlay;
 mod page;

@@ -9,9 +9,14 @@ use ratatui::crossterm::event::{KeyCode, KeyEvent};
 
 use crate::keys::{self, Action};
 use crate::prose::StepLines;
+use lab_learner::ending::Ending;
+use lab_learner::optional::{Notice, Notices};
 use lab_learner::progress_file::{StepProgress, StepState};
 use lab_learner::terminal::tab::{Ended, Kind, Tab, Work};
 use lab_learner::watcher::event::{WatchEvent, is_satisfied, not_set_up_message};
+
+/// The lines by which a page key scrolls the details. The smallest window shows more than this.
+const DETAILS_PAGE: i32 = 10;
 
 /// The pane that has the keyboard focus.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +47,8 @@ pub enum Dialog {
     Help,
     /// The list of steps, with the index of the selected one.
     Steps(usize),
+    /// The whole step, with the index of the first visible line.
+    Details(usize),
     /// A confirmation prompt for solving or resetting the step.
     Ask(Work),
 }
@@ -107,6 +114,12 @@ pub struct Model {
     pub note: Option<(String, Tone)>,
     /// The hints requested for the current step.
     pub hint: Option<Hint>,
+    /// Whether a hint has arrived since the last frame.
+    pub has_new_hint: bool,
+    /// The steps that this machine can't run.
+    pub optional: Notices,
+    /// The chapter's result, once the learner has reached its end.
+    ending: Option<Ending>,
     /// The index of the step's next command to type.
     command: usize,
     /// The tab in which a command has been typed but not run yet.
@@ -144,6 +157,9 @@ impl Model {
             busy: None,
             note: first.then(|| (welcome.to_owned(), Tone::Plain)),
             hint: None,
+            has_new_hint: false,
+            optional: Notices::default(),
+            ending: None,
             command: 0,
             typed: None,
             tabs,
@@ -163,6 +179,16 @@ impl Model {
     pub fn step(&self) -> &Step {
         // A lab has at least one step, and `at` is always a valid index.
         &self.lab.steps[self.at]
+    }
+
+    /// Returns why the current step is optional, if it is.
+    pub fn notice(&self) -> Option<&Notice> {
+        self.optional.get(self.step())
+    }
+
+    /// Returns the chapter's result, unless the learner has gone back to an earlier step.
+    pub fn ending_here(&self) -> Option<&Ending> {
+        self.ending.as_ref().filter(|ending| self.step().number >= ending.after)
     }
 
     /// Returns the state of the step at this index.
@@ -207,11 +233,11 @@ impl Model {
             self.typed = None;
         }
         match self.tabs.get(self.tab) {
-            Some(Tab { kind: Kind::Work(..), ended: Some(_) }) if enter => self.close_work(),
+            Some(Tab { kind, ended: Some(_) }) if enter && kind.is_command() => self.close_work(),
             Some(Tab { ended: Some(_), .. }) if enter => self.restart_shell(),
             Some(Tab { ended: Some(_), .. }) => Vec::new(),
-            // `solve` and `reset` take no input, but can be interrupted.
-            Some(Tab { kind: Kind::Work(..), .. }) if !keys::is_stop(key) => Vec::new(),
+            // `solve`, `reset` and `pull` take no input, but can be interrupted.
+            Some(tab) if tab.kind.is_command() && !keys::is_stop(key) => Vec::new(),
             _ => vec![Effect::Key(*key)],
         }
     }
@@ -234,7 +260,8 @@ impl Model {
         self.dialog = None;
         match (dialog, key.code) {
             (Dialog::Help, _) => {}
-            (Dialog::Ask(work), KeyCode::Char('y' | 'Y')) => return self.work(work),
+            (Dialog::Details(top), _) => return self.key_in_details(top, key),
+            (Dialog::Ask(work), KeyCode::Char('y' | 'Y')) => return self.run_in_tab(Kind::Work(work, self.at)),
             (Dialog::Ask(_), _) => {}
             (Dialog::Steps(at), KeyCode::Enter) => return self.go_to(at),
             (Dialog::Steps(at), code) => {
@@ -254,8 +281,31 @@ impl Model {
         Vec::new()
     }
 
+    /// Scrolls or closes the details. Other keys also have their usual effect, so the learner can just start typing.
+    fn key_in_details(&mut self, top: usize, key: &KeyEvent) -> Vec<Effect> {
+        let lines = match keys::action(key) {
+            Some(Action::Lines(lines)) => lines,
+            Some(Action::Pages(pages)) => pages * DETAILS_PAGE,
+            Some(Action::Details | Action::Quit) => return Vec::new(),
+            _ => return self.key(key),
+        };
+        self.scroll_details(top, lines);
+        Vec::new()
+    }
+
+    /// Shows the details, scrolled by `lines` from the line `top`.
+    pub fn scroll_details(&mut self, top: usize, lines: i32) {
+        self.dialog = Some(Dialog::Details(top.saturating_add_signed(lines as isize)));
+    }
+
     fn act(&mut self, act: Action) -> Vec<Effect> {
         match act {
+            Action::Type if self.notice().is_some() => return self.act(Action::Next),
+            Action::Hint | Action::Solve | Action::Reset if self.notice().is_some() => {
+                return self.act(Action::Details);
+            }
+            Action::Details => self.dialog = Some(Dialog::Details(0)),
+            Action::Pull => return self.pull(),
             Action::Type => return self.type_command(),
             Action::Next if self.at + 1 < self.lab.steps.len() => {
                 let passed = self.passed();
@@ -336,7 +386,8 @@ impl Model {
     /// marked as done only if its commands are found in the shell history.
     fn passed(&mut self) -> Option<Effect> {
         let all_pass = self.checks.len() == self.step().checks.len() && self.checks.iter().all(is_satisfied);
-        let open = |at: usize| self.lab.steps[at].kind == StepKind::Demo && self.state(at) == StepState::Open;
+        let is_required_demo = |step: &Step| step.kind == StepKind::Demo && self.optional.get(step).is_none();
+        let open = |at: usize| is_required_demo(&self.lab.steps[at]) && self.state(at) == StepState::Open;
         if !all_pass || !open(self.at) || (0..self.at).any(open) {
             return None;
         }
@@ -357,6 +408,7 @@ impl Model {
     /// step. Returns `None` for an exercise.
     pub fn next_command(&self) -> Option<String> {
         match self.step().commands.len() {
+            _ if self.notice().is_some() => Some("continue".to_owned()),
             _ if self.typed.is_some() => Some("run the command".to_owned()),
             0 => None,
             total if self.command >= total => Some("continue".to_owned()),
@@ -405,22 +457,30 @@ impl Model {
         vec![Effect::Renew(self.tab)]
     }
 
-    fn work(&mut self, work: Work) -> Vec<Effect> {
-        if self.tabs.iter().any(|tab| matches!(tab.kind, Kind::Work(..))) {
-            self.note = Some((
-                "A `solve` or `reset` tab is already open. Let it finish, then press Enter there to close it."
-                    .to_owned(),
-                Tone::Plain,
-            ));
+    fn pull(&mut self) -> Vec<Effect> {
+        let images = self.notice().map(|notice| notice.images.clone()).unwrap_or_default();
+        if images.is_empty() {
+            self.note = Some(("This step has no image to pull.".to_owned(), Tone::Plain));
             return Vec::new();
         }
-        self.tabs.push(Tab::new(Kind::Work(work, self.at)));
+        self.run_in_tab(Kind::Pull(images))
+    }
+
+    fn run_in_tab(&mut self, command: Kind) -> Vec<Effect> {
+        if let Some(open) = self.tabs.iter().find(|tab| tab.kind.is_command()) {
+            let text =
+                format!("The `{}` tab is still open. Let it finish, then press Enter there to close it.", open.name());
+            self.note = Some((text, Tone::Plain));
+            return Vec::new();
+        }
+
+        self.tabs.push(Tab::new(command));
         self.tab = self.tabs.len() - 1;
         self.focus = Focus::Shell;
         vec![self.watch_effect(), Effect::Open(self.tab)]
     }
 
-    /// Closes the tab of a finished `solve` or `reset`, and switches to the step's shell.
+    /// Closes the tab of a finished command, and switches to the step's shell.
     fn close_work(&mut self) -> Vec<Effect> {
         let closed = self.tab;
         self.tabs.remove(closed);
@@ -442,13 +502,14 @@ impl Model {
     pub fn ended(&mut self, tab: usize, code: Ended) -> Vec<Effect> {
         let Some(tab) = self.tabs.get_mut(tab) else { return Vec::new() };
         tab.ended = Some(code);
-        if matches!(tab.kind, Kind::Work(..)) { vec![self.watch_effect()] } else { Vec::new() }
+        if tab.kind.is_command() { vec![self.watch_effect()] } else { Vec::new() }
     }
 
     /// Sets the number of hints to show for a step.
     pub fn hinted(&mut self, step: usize, shown: usize) {
         if step == self.at {
             self.hint = Some(Hint { shown });
+            self.has_new_hint = true;
         }
     }
 
@@ -463,12 +524,17 @@ impl Model {
                     self.note = None;
                 }
             }
+            WatchEvent::Optional(optional) => self.optional = optional,
+            WatchEvent::Ending(ending) => self.ending = ending,
             WatchEvent::Checks(step, checks, busy) if step == self.at => {
                 (self.checks, self.busy) = (checks, busy.map(|what| format!("in progress: {what}")));
             }
             WatchEvent::Done(step) if step == self.at => {
-                let next = self.lab.steps.get(step + 1).map(|next| format!(" Ctrl-G n goes to {}.", next.title));
-                let next = next.unwrap_or_else(|| " That was the last step.".to_owned());
+                let next = match self.lab.steps.get(step + 1) {
+                    Some(next) if self.optional.get(next).is_some() => " Ctrl-G n goes to an optional step.".to_owned(),
+                    Some(next) => format!(" Ctrl-G n goes to {}.", next.title),
+                    None => String::new(),
+                };
                 let word = if self.step().kind == StepKind::Exercise { "Well done!" } else { "Done." };
                 (self.note, self.hint) = (Some((format!("{word}{next}"), Tone::Good)), None);
             }

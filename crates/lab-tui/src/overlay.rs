@@ -1,14 +1,14 @@
-//! Draws the dialogs: the key bindings, the list of steps and confirmation prompts.
+//! Draws the dialogs: the key bindings, the list of steps, a step's details and confirmation prompts.
 
 use ratatui::buffer::Buffer;
 use ratatui::layout::Rect;
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 
-use crate::keys;
 use crate::model::{Dialog, Model};
 use crate::theme::{self, Symbols};
 use crate::wrap::{columns, cut, wrap};
+use crate::{details, keys, panel};
 use lab_learner::progress_file::StepState;
 use lab_learner::terminal::tab::Work;
 
@@ -19,12 +19,36 @@ pub fn draw(model: &Model, symbols: &Symbols, buffer: &mut Buffer) -> bool {
     let width = usize::from(window.width.saturating_sub(8)).min(72);
     let (title, lines) = match model.dialog {
         None => return false,
+        Some(Dialog::Details(top)) => {
+            draw_details(model, top, symbols, buffer);
+            return true;
+        }
         Some(Dialog::Help) => ("Keys", help()),
         Some(Dialog::Steps(at)) => ("Steps: Enter to select", steps(model, at, width, room, symbols)),
         Some(Dialog::Ask(work)) => ("Are you sure?", ask(model, work, width)),
     };
     frame(title, &lines, symbols, buffer);
     true
+}
+
+fn draw_details(model: &Model, top: usize, symbols: &Symbols, buffer: &mut Buffer) {
+    let window = buffer.area;
+    let lines = details::lines(model, window, symbols);
+    let rows = details::rows(window);
+
+    buffer.reset();
+    for (line, y) in lines.iter().skip(top).take(rows).zip(1..) {
+        buffer.set_line(1, y, line, window.width - 1);
+    }
+
+    let heading = (0, panel::heading(model), symbols.above, top > 0);
+    let keys = "Up Down scroll  h hint  m close  Esc to the shell".to_owned();
+    let footer = (window.height - 1, keys, symbols.below, top + rows < lines.len());
+    for (y, text, arrow, has_more) in [heading, footer] {
+        let more = if has_more { format!(" {arrow} more ") } else { String::new() };
+        let room = usize::from(window.width) - columns(&more) - 1;
+        buffer.set_string(0, y, format!(" {:room$}{more}", cut(&text, room, symbols.cut)), theme::ACTIVE);
+    }
 }
 
 fn help() -> Vec<Line<'static>> {
@@ -53,7 +77,9 @@ fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Sy
             StepState::Skipped => symbols.skipped,
             StepState::Open | StepState::PassedBy => " ",
         };
-        let points = if step.points > 0 {
+        let points = if model.optional.get(step).is_some() {
+            "  optional".to_owned()
+        } else if step.points > 0 {
             format!("  {}", lab_runner::report::count(step.points as usize, "point"))
         } else {
             String::new()

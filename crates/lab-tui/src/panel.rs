@@ -1,6 +1,6 @@
 //! The step panel: the current step's checks, the swarm's activity, hints and notes.
 
-use lab::{Status, StepKind};
+use lab::{Status, Step, StepKind};
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 
@@ -9,6 +9,7 @@ use crate::page::{self, Block};
 use crate::prose;
 use crate::theme::{self, Symbols};
 use crate::wrap::{Pieces, wrap};
+use lab_learner::optional::HEADLINE;
 use lab_learner::progress_file::StepState;
 use lab_learner::watcher::event::{is_satisfied, is_unseen};
 
@@ -22,13 +23,17 @@ pub fn heading(model: &Model) -> String {
     format!("{kind} {} of {}: {}", step.number, model.lab.steps.len(), step.title)
 }
 
-/// Returns the one-line summary that replaces the panel in a small window.
-pub fn short(model: &Model, symbols: &Symbols) -> Line<'static> {
-    match (&model.note, &model.busy) {
-        (Some((note, tone)), _) => Line::styled(format!(" {}", mark(note, *tone, symbols)), style(*tone)),
-        (None, Some(busy)) => Line::styled(format!(" {}; {busy}", heading(model)), theme::PLAIN),
-        (None, None) => Line::styled(format!(" {}", heading(model)), theme::STRONG),
+/// Returns the summary that replaces the panel in a small window: the messages, or else the step's heading.
+pub fn summary(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let width = width.saturating_sub(marks(model, symbols).width());
+    let mut lines = messages(model, width, symbols);
+    if lines.is_empty() {
+        lines = paragraph(&heading(model), theme::STRONG, width);
     }
+    if let Some(busy) = &model.busy {
+        lines.extend(paragraph(busy, theme::FAINT, width));
+    }
+    lines
 }
 
 /// Returns a status symbol for each check.
@@ -40,9 +45,13 @@ pub fn marks(model: &Model, symbols: &Symbols) -> Line<'static> {
     Line::from(marks.collect::<Vec<_>>())
 }
 
-/// Returns the lines of the panel.
+/// Returns the lines of the panel. Messages come first, so that a long list of checks never hides them.
 pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
-    let mut lines = Vec::new();
+    let mut lines = messages(model, width, symbols);
+    if model.notice().is_some() {
+        return lines;
+    }
+
     let step = model.step();
     let indent = || vec![("  ".to_owned(), theme::PLAIN)];
     for (index, check) in step.checks.iter().enumerate() {
@@ -61,12 +70,40 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
         lines.extend(wrap(&[(MOVED_ON.to_owned(), theme::FAINT)], width, &indent(), &indent()));
     }
     lines.extend(hint(model, width, symbols));
+    lines
+}
+
+/// Returns the latest note, the chapter's result and the reason why the step is optional, if there are any.
+fn messages(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let mut lines = Vec::new();
     if let Some((note, tone)) = &model.note {
-        lines.push(Line::default());
-        let next = if *tone == Tone::Good { indent() } else { Vec::new() };
-        lines.extend(wrap(&[(mark(note, *tone, symbols), style(*tone))], width, &Vec::new(), &next));
+        lines.extend(paragraph(&mark(note, *tone, symbols), style(*tone), width));
+    }
+
+    if let Some(notice) = model.notice() {
+        lines.extend(paragraph(HEADLINE, theme::STRONG, width));
+        lines.extend(paragraph(&notice.explanation.join(" "), theme::PLAIN, width));
+        if !notice.images.is_empty() {
+            let offer = format!("Press Ctrl-G P to pull {} now.", notice.images.join(" and "));
+            lines.extend(paragraph(&offer, theme::PLAIN, width));
+        }
+    }
+
+    if let Some(ending) = model.ending_here() {
+        lines.extend(paragraph(&ending.summary.join(" "), theme::GOOD, width));
+        if let Some(next) = &ending.next {
+            let text = format!(
+                "The next chapter is {}. Quit with Ctrl-G q, then run `swarmlab stop` and `swarmlab learn {}`.",
+                next.title, next.id
+            );
+            lines.extend(paragraph(&text, theme::PLAIN, width));
+        }
     }
     lines
+}
+
+fn paragraph(text: &str, style: Style, width: usize) -> Vec<Line<'static>> {
+    wrap(&[(text.to_owned(), style)], width, &Vec::new(), &Vec::new())
 }
 
 /// Returns the hint lines: the details of the first failing check, then the author's hints that were requested.
@@ -82,17 +119,31 @@ fn hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
     if failure_hint.is_some() && hint.shown > 0 {
         lines.push(Line::default());
     }
-    for (index, text) in step.hints.iter().enumerate().take(hint.shown) {
-        let lead = format!("**Hint {} of {}.** {text}", index + 1, step.hints.len());
-        lines.extend(prose::piece(&lead, width, symbols));
+    for number in 1..hint.shown {
+        lines.extend(numbered_hint(step, number, width, symbols));
     }
+    lines.extend(newest_hint(model, width, symbols));
+    lines
+}
+
+/// Returns the panel's last lines: the newest hint, and how to get more help.
+pub fn newest_hint(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let Some(hint) = &model.hint else { return Vec::new() };
+    let step = model.step();
+    let mut lines = numbered_hint(step, hint.shown, width, symbols);
+
     let more = match step.kind {
-        StepKind::Demo if step.hints.is_empty() => "Press Enter to insert the step's command in the shell.",
+        StepKind::Demo if step.hints.is_empty() => "Press Ctrl-G Enter to insert the step's command in the shell.",
         _ if hint.shown < step.hints.len() => "Press Ctrl-G h for the next hint.",
         _ => "Press Ctrl-G S to run the step's solution.",
     };
-    lines.push(Line::styled(more, theme::FAINT));
+    lines.extend(paragraph(more, theme::FAINT, width));
     lines
+}
+
+fn numbered_hint(step: &Step, number: usize, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
+    let Some(text) = number.checked_sub(1).and_then(|index| step.hints.get(index)) else { return Vec::new() };
+    prose::piece(&format!("**Hint {number} of {}.** {text}", step.hints.len()), width, symbols)
 }
 
 fn sign(status: Status, symbols: &Symbols) -> (&'static str, Style) {

@@ -5,12 +5,14 @@ use std::io::{Write, stdin, stdout};
 use std::sync::mpsc::{Receiver, Sender, channel};
 
 use lab::report::CheckReport;
-use lab::{Step, StepKind};
+use lab::{Status, Step, StepKind};
 
 use crate::page::{self, Block, Item};
 use crate::prose::{self, LayoutOptions};
 use crate::theme::ASCII;
 use lab_learner::active_lab::{ActiveLab, heading};
+use lab_learner::ending::Ending;
+use lab_learner::optional::HEADLINE;
 use lab_learner::progress_file::StepState;
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::Work;
@@ -21,7 +23,7 @@ use lab_runner::steps::find_step;
 
 /// The text width, in columns.
 const WIDTH: usize = 80;
-const COMMANDS: &str = "next, back, step NUMBER, check, hint, solve, reset, shell NODE, answers, quit";
+const COMMANDS: &str = "next, back, step NUMBER, check, hint, solve, reset, pull, shell NODE, answers, quit";
 
 enum Event {
     Watch(WatchEvent),
@@ -37,6 +39,8 @@ struct Reader {
     busy: Option<String>,
     /// Whether the learner typed `check` before the watcher's first results arrived.
     check_requested: bool,
+    /// The chapter's result, as it was last printed.
+    ending: Option<Ending>,
     watcher: Watcher,
 }
 
@@ -47,7 +51,8 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
     let watcher =
         Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))));
     let chapter = page::chapter(chapter, &active.lab);
-    let mut reader = Reader { active, chapter, at, checks: Vec::new(), busy: None, check_requested: false, watcher };
+    let mut reader =
+        Reader { active, chapter, at, checks: Vec::new(), busy: None, check_requested: false, ending: None, watcher };
     print_line(&format!("{}. Type one of: {COMMANDS}.", reader.active.lab.title));
     reader.print_step();
     reader.listen(&events, &receiver)
@@ -97,26 +102,21 @@ impl Reader {
 
     /// Runs a command line. Returns `false` to quit.
     fn execute(&mut self, line: &str) -> Result<bool, CliError> {
+        self.active.refresh()?;
         let (word, rest) = line.split_once(' ').unwrap_or((line, ""));
         let id = self.step().id.clone();
         match word {
             "" => {}
-            "next" | "n" if self.at + 1 == self.active.lab.steps.len() => print_line("This is the last step."),
-            "next" | "n" => {
-                let all_pass = self.checks.len() == self.step().checks.len() && self.checks.iter().all(is_satisfied);
-                if all_pass && self.step().kind == StepKind::Demo {
-                    let step = self.step().clone();
-                    self.active.move_past(&step)?;
-                }
-                self.go_to(self.at + 1);
-            }
+            "next" | "n" => self.next()?,
             "back" | "b" => self.go_to(self.at.saturating_sub(1)),
             "step" => self.go_to(find_step(&self.active.lab, rest)?.number - 1),
+            "check" if self.active.optional().get(self.step()).is_some() => self.print_notice(),
             "check" if self.checks.is_empty() && !self.step().checks.is_empty() => self.check_requested = true,
             "check" => self.print_checks(),
             "hint" => self.run("hint", &id),
             "solve" => self.work(Work::Solve, &id),
             "reset" => self.work(Work::Reset, &id),
+            "pull" => self.pull()?,
             "shell" => {
                 let node = if rest.is_empty() { "manager1" } else { rest };
                 print_line(&format!("Opening a shell on {node}. Type `exit` to return."));
@@ -128,6 +128,37 @@ impl Reader {
             _ => print_line(&format!("Type one of: {COMMANDS}.")),
         }
         Ok(true)
+    }
+
+    fn next(&mut self) -> Result<(), CliError> {
+        let all_pass = self.checks.len() == self.step().checks.len() && self.checks.iter().all(is_satisfied);
+        if all_pass && self.step().kind == StepKind::Demo {
+            let step = self.step().clone();
+            self.active.move_past(&step)?;
+        }
+
+        if self.at + 1 < self.active.lab.steps.len() {
+            self.go_to(self.at + 1);
+        } else {
+            print_line("This is the last step.");
+            self.ending = self.active.ending();
+            self.print_ending();
+        }
+        Ok(())
+    }
+
+    fn pull(&self) -> Result<(), CliError> {
+        let images = self.active.optional().get(self.step()).map(|notice| notice.images.clone()).unwrap_or_default();
+        if images.is_empty() {
+            return Err(CliError::usage("This step has no image to pull."));
+        }
+
+        let status = host_shell::pull(&images).status().map_err(CliError::io("cannot run `swarmlab image pull`"))?;
+        if status.success() {
+            self.watcher.watch_step(Some(self.at));
+            self.print_step();
+        }
+        Ok(())
     }
 
     /// Runs a swarmlab subcommand, which prints its own output.
@@ -159,6 +190,7 @@ impl Reader {
             fold: Some("type answers"),
             at: None,
             state: &state,
+            optional: &self.active.optional(),
         };
         let sheet = prose::lay_out(&self.chapter, &self.active.lab, &options);
         let lines = sheet.steps.get(self.at).copied().unwrap_or_default();
@@ -176,11 +208,39 @@ impl Reader {
             }
             StepKind::Exercise => print_line(&step.task),
         }
+        self.print_notice();
+    }
+
+    /// Prints why the current step is optional, if it is.
+    fn print_notice(&self) {
+        let optional = self.active.optional();
+        let Some(notice) = optional.get(self.step()) else { return };
+
+        print_line(HEADLINE);
+        notice.explanation.iter().for_each(|sentence| print_line(sentence));
+        if !notice.images.is_empty() {
+            print_line(&format!("Type `pull` to pull {} now.", notice.images.join(" and ")));
+        }
+    }
+
+    fn print_ending(&self) {
+        let Some(ending) = &self.ending else { return };
+        ending.summary.iter().for_each(|sentence| print_line(sentence));
+
+        if let Some(next) = &ending.next {
+            print_line(&format!("The next chapter is {}.", next.title));
+            print_line(&format!("Type `quit`, then run `swarmlab stop` and `swarmlab learn --plain {}`.", next.id));
+        }
     }
 
     fn print_checks(&self) {
         for check in &self.checks {
-            print_line(&format!("{}: {}", if is_satisfied(check) { "passed" } else { "not yet" }, check.words));
+            let result = match check.status {
+                Status::Pass => "passed",
+                Status::Skip => "skipped on this machine",
+                Status::Fail | Status::Error => "not yet",
+            };
+            print_line(&format!("{result}: {}", check.words));
         }
         if let Some(busy) = &self.busy {
             print_line(&format!("in progress: {busy}"));
@@ -207,6 +267,10 @@ impl Reader {
                 if std::mem::take(&mut self.check_requested) {
                     self.print_checks();
                 }
+            }
+            WatchEvent::Ending(ending) if ending != self.ending => {
+                self.ending = ending;
+                self.print_ending();
             }
             WatchEvent::Done(at) if at == self.at => {
                 print_line(&format!("Done: {}. Type `next` to continue.", self.step().title))

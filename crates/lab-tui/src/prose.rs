@@ -6,12 +6,13 @@ use ratatui::text::{Line, Span};
 
 use crate::page::{self, Block, Item, Run, TextStyle};
 use crate::theme::{self, Symbols};
-use crate::wrap::{Pieces, columns, cut, wrap};
+use crate::wrap::{Pieces, columns, cut, wrap, wrap_verbatim};
+use lab_learner::optional::Notices;
 use lab_learner::progress_file::StepState;
 use lab_runner::report::count;
 
 /// The maximum text width, because longer lines are hard to read.
-const MAX_WIDTH: usize = 92;
+pub const MAX_WIDTH: usize = 92;
 /// The maximum number of lines to show from a command's sample output in the book. Learners see the full output when
 /// they run the command.
 const OUTPUT_LINES: usize = 10;
@@ -28,6 +29,8 @@ pub struct LayoutOptions<'s> {
     pub at: Option<usize>,
     /// Returns the state of a step.
     pub state: &'s dyn Fn(&Step) -> StepState,
+    /// The steps to mark as optional.
+    pub optional: &'s Notices,
 }
 
 /// The laid-out text.
@@ -113,12 +116,8 @@ fn block(item: &Item, width: usize, symbols: &Symbols) -> Vec<Line<'static>> {
         Block::Fold(runs) => wrap(&pieces(runs, theme::STRONG, symbols), width, &first, &next),
         Block::Picture(words) => wrap(&[(format!("[{words}]"), theme::FAINT)], width, &first, &next),
         Block::Code(code) => {
-            let indent = depth + hang + 2;
-            let line = |line: &str| {
-                let text = cut(line, width.saturating_sub(indent), symbols.cut);
-                Line::from(vec![Span::raw(" ".repeat(indent)), Span::styled(text, theme::TYPED_TEXT)])
-            };
-            code.lines().map(line).collect()
+            let indent = vec![(" ".repeat(depth + hang + 2), theme::PLAIN)];
+            code.lines().flat_map(|line| wrap_verbatim(line, theme::TYPED_TEXT, width, &indent)).collect()
         }
         Block::Table(rows) => table(rows, width, symbols),
         Block::Step(_) => Vec::new(),
@@ -195,6 +194,7 @@ pub fn head(step: &Step, options: &LayoutOptions<'_>) -> Pieces {
         head.push((format!(" ({})", count(step.points as usize, "point")), theme::PLAIN));
     }
     match (options.state)(step) {
+        _ if options.optional.get(step).is_some() => head.push((" (optional)".to_owned(), theme::PLAIN)),
         StepState::Open | StepState::PassedBy => {}
         StepState::Done => head.push((format!(" {} done", options.symbols.done), theme::GOOD)),
         StepState::Skipped => head.push((format!(" {} skipped", options.symbols.skipped), theme::FAINT)),
@@ -207,7 +207,9 @@ pub fn command(command: &Command, width: usize) -> Vec<Line<'static>> {
     let mut lines = Vec::new();
     for (at, line) in command.line.lines().enumerate() {
         let prompt = if at == 0 { format!("{}$ ", command.node) } else { "> ".to_owned() };
-        let first = vec![(prompt, theme::TYPED_TEXT)];
+        // Wrapping drops leading spaces, but they matter in a here-document that contains YAML.
+        let indent: String = line.chars().take_while(|c| *c == ' ').collect();
+        let first = vec![(prompt + &indent, theme::TYPED_TEXT)];
         lines.extend(wrap(
             &[(line.to_owned(), theme::STRONG)],
             width,
@@ -244,8 +246,14 @@ mod tests {
         let lab =
             lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", LAB).unwrap_or_else(|errors| panic!("{errors:?}"));
         let state = |_: &Step| StepState::Open;
-        let options =
-            LayoutOptions { width, symbols: &theme::UNICODE, fold: Some("Ctrl-G a"), at: Some(0), state: &state };
+        let options = LayoutOptions {
+            width,
+            symbols: &theme::UNICODE,
+            fold: Some("Ctrl-G a"),
+            at: Some(0),
+            state: &state,
+            optional: &Notices::default(),
+        };
         let sheet = lay_out(&page::chapter(CHAPTER, &lab), &lab, &options);
         (lab, sheet)
     }

@@ -2,6 +2,8 @@
 
 #![allow(clippy::unwrap_used)]
 
+mod readability;
+
 use std::sync::Arc;
 
 use lab::report::CheckReport;
@@ -11,13 +13,13 @@ use ratatui::backend::TestBackend;
 use ratatui::crossterm::event::{KeyCode, KeyEvent, KeyModifiers};
 use ratatui::layout::Rect;
 
-use crate::areas::{self, Areas};
+use crate::areas::Areas;
 use crate::draw::{View, draw};
 use crate::emulator::Emulator;
 use crate::model::{Dialog, Effect, Focus, Model, Page};
 use crate::prose::{self, LayoutOptions};
 use crate::theme::{ASCII, Symbols, UNICODE};
-use crate::{page, panel};
+use crate::{layout, page};
 use lab_learner::progress_file::{StepProgress, StepState};
 use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::event::WatchEvent;
@@ -68,15 +70,14 @@ fn report_all(model: &mut Model, status: Status) {
 fn render(model: &mut Model, (width, height): (u16, u16), symbols: &Symbols) -> String {
     let window = Rect::new(0, 0, width, height);
     let state = |_: &Step| StepState::Open;
-    let step_width = areas::divide(window, model, 2).step.width;
-    let step = panel::lines(model, usize::from(step_width).saturating_sub(2), symbols);
-    let areas = areas::divide(window, model, step.len() as u16 + 1);
+    let (areas, step) = layout::fit(window, model, symbols);
     let options = LayoutOptions {
         width: usize::from(areas.text.width).saturating_sub(2),
         symbols,
         fold: None,
         at: Some(model.at),
         state: &state,
+        optional: &model.optional,
     };
     let sheet = prose::lay_out(&page::chapter(CHAPTER, &model.lab), &model.lab, &options);
     model.page = Page { lines: sheet.lines.len(), seen: areas.text.height.into(), steps: sheet.steps.clone() };
@@ -200,7 +201,9 @@ fn a_small_window_shows_one_side_at_a_time() {
 
 #[test]
 fn every_dialog_renders_at_every_size() {
-    for dialog in [None, Some(Dialog::Help), Some(Dialog::Steps(2)), Some(Dialog::Ask(Work::Solve))] {
+    for dialog in
+        [None, Some(Dialog::Help), Some(Dialog::Details(9)), Some(Dialog::Steps(2)), Some(Dialog::Ask(Work::Solve))]
+    {
         for focus in [Focus::Shell, Focus::Book, Focus::Scrollback] {
             for size in [(1, 1), (20, 5), (56, 14), (57, 40), (80, 24), (126, 14), (200, 60)] {
                 let mut model = model();

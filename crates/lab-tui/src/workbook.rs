@@ -12,14 +12,15 @@ use ratatui::layout::Rect;
 
 use crate::areas::{self, Areas};
 use crate::draw::{View, draw};
+use crate::layout;
 use crate::model::{Effect, Focus, Model, Page};
 use crate::page::{self, Block, Item};
 use crate::prose::{self, LayoutOptions, Sheet};
 use crate::shell::Shell;
 use crate::theme::Symbols;
 use crate::window::{self, Signals, Window};
-use crate::{key_bytes, panel};
 use lab_learner::active_lab::ActiveLab;
+use lab_learner::optional::Notices;
 use lab_learner::progress_file::{ProgressFile, StepProgress};
 use lab_learner::terminal::host_shell;
 use lab_learner::terminal::tab::{Ended, Kind};
@@ -80,6 +81,7 @@ struct LayoutKey {
     at: usize,
     answers: bool,
     progress: Vec<StepProgress>,
+    optional: Notices,
 }
 
 /// Runs the workbook until the learner quits.
@@ -173,10 +175,7 @@ impl Workbook {
         let effects = match event {
             Event::Input(Input::Key(key)) if key.kind != KeyEventKind::Release => self.model.key(&key),
             Event::Input(Input::Paste(text)) => {
-                if let Some(shell) = self.shell() {
-                    let modes = shell.emulator().modes();
-                    shell.send_input(key_bytes::paste(&text, modes));
-                }
+                self.paste(&text);
                 Vec::new()
             }
             Event::Input(Input::Mouse(mouse)) => self.mouse(window, &mouse),
@@ -272,6 +271,7 @@ impl Workbook {
                 Opened::on_node(shell).map_err(OpenError::Io)
             }
             Kind::Host => Opened::on_host(host_shell::shell(&tools), size).map_err(OpenError::Io),
+            Kind::Pull(images) => Opened::on_host(host_shell::pull(&images), size).map_err(OpenError::Io),
             Kind::Work(work, step) => {
                 let step = active.lab.steps.get(step).map(|step| step.id.clone()).unwrap_or_default();
                 Opened::on_host(host_shell::work(work, &step), size).map_err(OpenError::Io)
@@ -293,11 +293,8 @@ impl Workbook {
     }
 
     fn draw(&mut self, window: &mut Window) -> std::io::Result<()> {
-        let area = window.area()?;
-        let width = areas::divide(area, &self.model, 2).step.width;
-        let step = panel::lines(&self.model, usize::from(width.saturating_sub(2)), &self.symbols);
-        let rows = u16::try_from(step.len() + 1).unwrap_or(u16::MAX);
-        self.areas = areas::divide(area, &self.model, rows);
+        let (areas, step) = layout::fit(window.area()?, &mut self.model, &self.symbols);
+        self.areas = areas;
         self.lay_out(self.areas.text);
         if !self.areas.shell.is_empty()
             && let Some(shell) = self.shells.get_mut(self.model.tab).and_then(Option::as_mut)
@@ -325,6 +322,7 @@ impl Workbook {
             at: self.model.at,
             answers: self.model.answers,
             progress: self.model.progress.clone(),
+            optional: self.model.optional.clone(),
         };
         let before = self.layout_key.as_ref().map(|before| before.width);
         if self.layout_key.as_ref() != Some(&key) {
@@ -335,6 +333,7 @@ impl Workbook {
                 fold: (!key.answers).then_some("Ctrl-G a"),
                 at: Some(key.at),
                 state: &state,
+                optional: &key.optional,
             };
             self.sheet = prose::lay_out(&self.chapter, &self.active.lab, &options);
         }

@@ -41,6 +41,13 @@ pub fn wrap(pieces: &[(String, Style)], width: usize, first: &Pieces, next: &Pie
     out.finish()
 }
 
+/// Wraps a line of code at the last column, keeping all of its spaces. Every line starts with `indent`.
+pub fn wrap_verbatim(text: &str, style: Style, width: usize, indent: &Pieces) -> Vec<Line<'static>> {
+    let mut out = Out { width, next: indent.clone(), lines: Vec::new(), line: indent.clone(), used: measure(indent) };
+    out.push(text, style);
+    out.finish()
+}
+
 /// Truncates `text` to `width` columns, ending it with `ellipsis` if anything was removed.
 pub fn cut(text: &str, width: usize, ellipsis: &str) -> String {
     if columns(text) <= width {

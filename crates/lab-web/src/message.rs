@@ -47,6 +47,16 @@ pub enum ClientMessage {
     Work {
         /// Whether to solve or reset.
         work: Work,
+        /// The lab that the step belongs to. The default is the open one.
+        #[serde(flatten)]
+        open: Option<Open>,
+        /// The step.
+        step: String,
+    },
+    /// Pulls the images that an optional step lacks, in a visible terminal.
+    Pull {
+        /// The chapter.
+        chapter: String,
         /// The step.
         step: String,
     },

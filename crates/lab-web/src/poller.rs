@@ -5,15 +5,17 @@ use std::sync::Arc;
 use std::sync::mpsc::Receiver;
 use std::time::Instant;
 
-use lab::{Lab, Status};
+use lab::{Lab, Progress, Status};
 use serde_json::{Value, json};
 
 use crate::message::Notice;
 use crate::picture;
 use crate::state::{AppState, Look};
 use lab_learner::active_lab::ActiveLab;
+use lab_learner::ending::Ending;
+use lab_learner::optional::{HEADLINE, Notices};
 use lab_learner::progress_file::{ProgressFile, StepState};
-use lab_learner::terminal::tab::Work;
+use lab_learner::terminal::tab::{PULL, Work};
 use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::{WatchEvent, is_unseen, not_set_up_message};
 use lab_learner::watcher::pace::{MAX_INTERVAL_WITH_EVENTS, Pace, cooldown};
@@ -23,6 +25,8 @@ use lab_learner::watcher::pace::{MAX_INTERVAL_WITH_EVENTS, Pace, cooldown};
 struct LabPoller {
     /// The chapter whose progress is shown.
     chapter: Option<Arc<Lab>>,
+    /// The progress in that chapter, as it was last published.
+    published: Option<Progress>,
     watcher: Option<Followed>,
     /// The state of the lab at the last poll, or an empty string before the first poll.
     state: &'static str,
@@ -97,8 +101,8 @@ impl LabPoller {
         );
         if !before.is_empty() && before != state && state != "preparing" {
             // The lab's state has changed, so remove the terminals whose shells exited along with their nodes. Keep the
-            // `solve` and `reset` terminals, whose output is still worth reading.
-            app.terminals.remove_exited(&[Work::Solve, Work::Reset].map(Work::name));
+            // `solve`, `reset` and `pull` terminals, whose output is still worth reading.
+            app.terminals.remove_exited(&[Work::Solve.name(), Work::Reset.name(), PULL]);
         }
         app.show("terminals", app.terminals.list());
         let began = Instant::now();
@@ -140,25 +144,46 @@ impl LabPoller {
 
     /// Publishes the learner's progress in the chapter that is open in the browser, whether or not its lab is running.
     fn progress(&mut self, app: &AppState, position: &Look, progress_file: &ProgressFile) {
-        let Some(chapter) = &position.chapter else { return };
+        // A page without steps shows the progress in the most recent lab.
+        let recent = progress_file.last().map(|open| &open.chapter);
+        let Some(chapter) = position.chapter.as_ref().or(recent) else { return };
         if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
             let open = app.active().ok().map(|active| active.lab).filter(|lab| lab.id == *chapter);
             // The lab is `None` if the browser shows an unknown page, or a chapter that fails to parse because its
             // author is editing it.
             self.chapter = open.or_else(|| Some(app.source.content.lab(chapter).ok()?.1.into()));
+            self.published = None;
         }
-        if let Some(lab) = &self.chapter {
-            app.show("progress", progress(lab, |step| progress_file.step(&lab.id, step).state));
+        let Some(lab) = &self.chapter else { return };
+
+        let now = progress_file.progress(lab);
+        let before = self.published.replace(now.clone());
+        if before.as_ref() == Some(&now) {
+            return;
         }
+
+        let before = before.unwrap_or_default();
+        for step in &lab.steps {
+            if before.step(step).state != StepState::Open && now.step(step).state == StepState::Open {
+                app.forget_runs(&lab.id, step);
+            }
+        }
+        app.show("progress", progress(app, lab, progress_file));
     }
 }
 
-fn progress(lab: &Lab, state: impl Fn(&str) -> StepState) -> Value {
+fn progress(app: &AppState, lab: &Lab, progress_file: &ProgressFile) -> Value {
+    let state = |step: &str| progress_file.step(&lab.id, step).state;
     let steps: serde_json::Map<String, Value> =
         lab.steps.iter().map(|step| (step.id.clone(), state(&step.id).name().into())).collect();
     let done = lab.steps.iter().filter(|step| state(&step.id) == StepState::Done);
     let earned: u32 = done.map(|step| step.points).sum();
-    json!({ "chapter": lab.id, "steps": steps, "earned": earned, "points": lab.points() })
+
+    json!({
+        "chapter": lab.id, "steps": steps, "earned": earned, "points": lab.points(),
+        "optional": Notices::of(lab, progress_file), "headline": HEADLINE, "canPull": app.can_pull(),
+        "ending": Ending::of(lab, &progress_file.progress(lab), &app.source.content),
+    })
 }
 
 /// Publishes a watcher event to the pages.
@@ -177,7 +202,7 @@ fn publish_event(app: &AppState, lab: &Lab, event: WatchEvent) {
             let checks: Vec<Value> = reports.iter().map(to_json).collect();
             app.show("checks", json!({ "chapter": lab.id, "step": step(at), "checks": checks, "busy": busy }));
         }
-        WatchEvent::Done(_) => {}
+        WatchEvent::Done(_) | WatchEvent::Optional(_) | WatchEvent::Ending(_) => {}
         WatchEvent::NotSetUp(at, missing) => {
             app.show("note", json!({ "chapter": lab.id, "step": step(at), "text": not_set_up_message(&missing) }));
         }

@@ -22,9 +22,10 @@ use crate::terminals::Terminals;
 use lab_cluster::engine::{EngineError, Running};
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::consent::AGREED;
+use lab_learner::optional::Notices;
 use lab_learner::progress_file::{self, ProgressFile, StepState};
 use lab_learner::terminal::host_shell;
-use lab_learner::terminal::tab::Work;
+use lab_learner::terminal::tab::{PULL, Work};
 use lab_learner::terminal::{OpenError, Opened};
 use lab_learner::text_file::{self, Reply};
 use lab_runner::content::Content;
@@ -224,7 +225,15 @@ impl AppState {
                     running.abandon();
                 }
             }
-            ClientMessage::Work { work, step } => self.work(work, step),
+            ClientMessage::Work { work, open: Some(open), step } if !self.is_open(&open.chapter) => {
+                self.in_background(move |app| {
+                    if app.ensure_open(&open, &json!({ "do": "work", "work": work.name(), "step": step })) {
+                        app.work(work, step);
+                    }
+                });
+            }
+            ClientMessage::Work { work, step, .. } => self.work(work, step),
+            ClientMessage::Pull { chapter, step } => self.pull(chapter, step),
             ClientMessage::Heard { name } => self.show(name.name(), Value::Null),
             ClientMessage::Terminal { name, rows, columns } => self.terminal(name, (rows, columns)),
             ClientMessage::Size { terminal, rows, columns } => self.terminals.resize(terminal, (rows, columns)),
@@ -238,6 +247,46 @@ impl AppState {
             }),
             // Acknowledgements are handled per connection.
             ClientMessage::Seen { .. } => {}
+        }
+    }
+
+    /// Returns whether this chapter's lab was running or being prepared at the last poll.
+    fn is_open(&self, chapter: &str) -> bool {
+        let board = self.board();
+        let lab = board.get("lab");
+        lab["chapter"] == chapter && lab["state"] != "off"
+    }
+
+    /// Returns whether pages may pull images. A pull uses the learner's credentials, so an untrusted book can't start one.
+    pub fn can_pull(&self) -> bool {
+        self.source.named.is_none()
+    }
+
+    /// Pulls the images that a step lacks. Their names come from the lab, never from the page.
+    fn pull(self: &Arc<Self>, chapter: String, step: String) {
+        let app = Arc::clone(self);
+        let open = move |size| {
+            if !app.can_pull() {
+                return Err(OpenError::UntrustedBook);
+            }
+
+            let (_, lab) = app.source.content.lab(&chapter).map_err(CliError::from)?;
+            let optional = Notices::of(&lab, &ProgressFile::load()?);
+            let notice = optional.get(find_step(&lab, &step)?).filter(|notice| !notice.images.is_empty());
+            let notice = notice.ok_or_else(|| CliError::usage("this step has no image to pull"))?;
+            Opened::on_host(host_shell::pull(&notice.images), size).map_err(OpenError::Io)
+        };
+
+        let app = Arc::clone(self);
+        self.terminals.open(PULL, (24, 100), "\r\n[done]", open, move || app.record_action());
+        self.wake();
+    }
+
+    /// Forgets that a step's commands were run, and their output, because the learner is starting the step over.
+    pub fn forget_runs(&self, chapter: &str, step: &Step) {
+        lock(&self.activity).ran.remove(&format!("{chapter}/{}", step.id));
+        for command in 0..step.commands.len() {
+            self.show(&name(chapter, &step.id, command), Value::Null);
         }
     }
 

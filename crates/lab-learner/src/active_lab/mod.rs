@@ -14,6 +14,8 @@ use std::sync::Arc;
 
 use lab::{Check, Lab, Progress, ProgressEvent, Step, StepKind, WaitPolicy};
 
+use crate::ending::Ending;
+use crate::optional::Notices;
 use crate::progress_file::{ProgressFile, StepState, cluster_name};
 use lab_cluster::engine::{self, Cluster, DownNode, EngineError};
 use lab_runner::content::Content;
@@ -107,7 +109,7 @@ impl ActiveLab {
             },
             None => self.current().ok_or_else(|| {
                 CliError::usage(format!(
-                    "every step of {} is done; to revisit a step, pass its number or id",
+                    "every step of {} that this machine can run is done; to revisit a step, pass its number or id",
                     self.lab.id
                 ))
             }),
@@ -128,7 +130,17 @@ impl ActiveLab {
 
     /// Returns the learner's progress as of the last change or refresh.
     pub fn progress(&self) -> Progress {
-        self.progress_file.progress(&self.lab.id)
+        self.progress_file.progress(&self.lab)
+    }
+
+    /// Explains the steps that this machine can't run right now.
+    pub fn optional(&self) -> Notices {
+        Notices::of(&self.lab, &self.progress_file)
+    }
+
+    /// Returns the chapter's result, if the learner has reached its end.
+    pub fn ending(&self) -> Option<Ending> {
+        Ending::of(&self.lab, &self.progress(), &self.content)
     }
 
     /// Returns the learner's current step. See [`Progress::current`].

@@ -92,6 +92,11 @@ pub fn build(
     steps: &[Step],
     next: Option<&Step>,
 ) -> Result<(), CliError> {
+    // Leave out the optional steps here, so that a snapshot without them isn't reused once they can run.
+    let progress = active.progress();
+    let steps: &[Step] = &Vec::from_iter(steps.iter().filter(|step| !progress.is_optional(step)).cloned());
+    let next = next.filter(|step| !progress.is_optional(step));
+
     // Mark the lab as unfinished first, so that the watcher never credits the learner with the steps that swarmlab is
     // about to run.
     active.edit(|progress_file, _| progress_file.set_unfinished(true))?;

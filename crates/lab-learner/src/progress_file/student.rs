@@ -91,7 +91,7 @@ impl Student {
             student: self.student.clone(),
             name: self.name.clone(),
             chapter: lab.id.clone(),
-            at: progress_file.progress(&lab.id).current(lab).map(|step| step.id.clone()),
+            at: progress_file.progress(lab).current(lab).map(|step| step.id.clone()),
             steps: lab.steps.iter().filter_map(mark).collect::<BTreeMap<_, _>>(),
             hand: self.hand(),
         }

@@ -57,6 +57,13 @@ pub fn work(work: Work, step: &str) -> Command {
     command
 }
 
+/// Returns a command that runs `swarmlab image pull IMAGES`.
+pub fn pull(images: &[String]) -> Command {
+    let mut command = subcommand("image", "pull");
+    command.arg("--").args(images);
+    command
+}
+
 fn path_with(tools: &Path) -> OsString {
     let path = std::env::var_os("PATH").unwrap_or_else(|| "/usr/local/bin:/usr/bin:/bin".into());
     // The shell is still usable without these tools.

@@ -2,6 +2,9 @@
 
 use lab::LAB_NODE;
 
+/// The name of the tab in which images are pulled.
+pub const PULL: &str = "pull";
+
 /// A shell's exit code, if known.
 pub type Ended = Option<i32>;
 
@@ -34,6 +37,15 @@ pub enum Kind {
     Host,
     /// A swarmlab command for the step with this index.
     Work(Work, usize),
+    /// `swarmlab image pull` for these images.
+    Pull(Vec<String>),
+}
+
+impl Kind {
+    /// Returns whether the tab runs a single command, which takes no input, instead of a shell.
+    pub fn is_command(&self) -> bool {
+        matches!(self, Self::Work(..) | Self::Pull(_))
+    }
 }
 
 /// A terminal tab.
@@ -57,13 +69,14 @@ impl Tab {
             Kind::Node(name) => name,
             Kind::Host => LAB_NODE,
             Kind::Work(work, _) => work.name(),
+            Kind::Pull(_) => PULL,
         }
     }
 
     /// Returns the notice to print after the program has exited.
     pub fn exit_notice(&self) -> &'static str {
         match self.kind {
-            Kind::Work(..) => "\r\n[done; press Enter to return to the step]",
+            Kind::Work(..) | Kind::Pull(_) => "\r\n[done; press Enter to return to the step]",
             _ => "\r\n[this shell has exited; press Enter to open a new one]",
         }
     }

@@ -1,7 +1,7 @@
 //! Evaluates the next few demos in the background, so that a learner doesn't have to run `check` after each command.
-//! Also records which exercises have reached their starting state. [`Tracker::asks`] chooses the steps.
+//! Also records which exercises have reached their starting state. [`lab::Progress::watched`] chooses the steps.
 
-use lab::{Evidence, ProgressEvent, StepKind, Tracker};
+use lab::{Evidence, ProgressEvent, StepKind};
 
 use crate::active_lab::ActiveLab;
 use crate::active_lab::credit::Credit;
@@ -16,7 +16,7 @@ pub fn poll(active: &mut ActiveLab, cluster: &dyn Cluster) -> Result<Vec<(usize,
     let lacks = |feature: &str| snapshot.lacks(feature);
     let (executor, observer) = (Executor::new(cluster, &lacks), Observer::new(cluster));
     let mut results = Vec::new();
-    for (step, checks) in Tracker::asks(&lab, &|id| progress.known(id)) {
+    for (step, checks) in progress.watched(&lab) {
         let passes = executor.first_failing_in(&observer, checks).is_none();
         results.push((step.number, passes));
         match (step.kind, passes) {

@@ -3,11 +3,18 @@
 use lab::report::CheckReport;
 use lab::{Status, Step, StepKind, StepProgress, StepState};
 
+use crate::ending::Ending;
+use crate::optional::Notices;
+
 /// An event from the watcher.
 #[derive(Debug, Clone, PartialEq)]
 pub enum WatchEvent {
     /// The progress of every step, in order.
     Progress(Vec<StepProgress>),
+    /// The steps that this machine can't run. Their checks aren't evaluated.
+    Optional(Notices),
+    /// The chapter's result, or `None` if a required step lies ahead again.
+    Ending(Option<Ending>),
     /// The result of checking a step. Holds the step's index, the result of each check and, if a check fails, a
     /// description of any work in progress in the swarm.
     Checks(usize, Vec<CheckReport>, Option<String>),

@@ -12,7 +12,7 @@ pub mod pace;
 use std::sync::{Arc, Condvar, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-use lab::StepProgress;
+use lab::Progress;
 
 use crate::active_lab::ActiveLab;
 use event::WatchEvent;
@@ -119,7 +119,7 @@ struct Watch<'a> {
     pace: Pace,
     focus: Option<Focus>,
     /// The progress that was last sent to the subscriber.
-    progress: Vec<StepProgress>,
+    progress: Option<Progress>,
     /// The check results or error that were last sent to the subscriber.
     status: Option<WatchEvent>,
     /// Whether each of the upcoming steps passed in the last poll.
@@ -197,6 +197,13 @@ impl<'a> Watch<'a> {
             self.ahead = ahead;
         }
         let Some(focus) = &mut self.focus else { return Ok(()) };
+        let step = &self.active.lab.steps[focus.index()];
+        if self.progress.as_ref().is_some_and(|progress| progress.is_optional(step)) {
+            let no_checks = WatchEvent::Checks(focus.index(), Vec::new(), None);
+            self.send(no_checks);
+            return Ok(());
+        }
+
         let checks = focus.poll(&self.active, &*cluster);
         self.send(checks);
         let Some(focus) = &mut self.focus else { return Ok(()) };
@@ -209,11 +216,15 @@ impl<'a> Watch<'a> {
 
     fn send_progress(&mut self) {
         let current = self.active.progress();
-        let current: Vec<StepProgress> = self.active.lab.steps.iter().map(|step| current.step(step)).collect();
-        if self.progress != current {
-            self.progress.clone_from(&current);
-            self.send(WatchEvent::Progress(current));
+        if self.progress.as_ref() == Some(&current) {
+            return;
         }
+
+        let steps = self.active.lab.steps.iter().map(|step| current.step(step)).collect();
+        self.progress = Some(current);
+        self.send(WatchEvent::Progress(steps));
+        self.send(WatchEvent::Optional(self.active.optional()));
+        self.send(WatchEvent::Ending(self.active.ending()));
     }
 
     fn send(&mut self, event: WatchEvent) {

@@ -3,7 +3,7 @@
 use ratatui::crossterm::event::{KeyEvent, MouseButton, MouseEvent, MouseEventKind};
 
 use super::{Event, Workbook};
-use crate::model::{Effect, Focus, Tone};
+use crate::model::{Dialog, Effect, Focus, Tone};
 use crate::window::Window;
 use crate::{draw, key_bytes};
 
@@ -23,6 +23,18 @@ impl Workbook {
             let mut emulator = shell.emulator();
             emulator.scroll_to_end();
             shell.send_input(key_bytes::key(key, emulator.modes()));
+        }
+    }
+
+    /// Pastes text into the active shell, and brings that shell into view.
+    pub(super) fn paste(&mut self, text: &str) {
+        self.model.dialog = None;
+        self.model.focus = Focus::Shell;
+
+        if let Some(shell) = self.shell() {
+            let mut emulator = shell.emulator();
+            emulator.scroll_to_end();
+            shell.send_input(key_bytes::paste(text, emulator.modes()));
         }
     }
 
@@ -71,6 +83,10 @@ impl Workbook {
             MouseEventKind::ScrollDown => -3,
             _ => 0,
         };
+        if let Some(Dialog::Details(top)) = self.model.dialog {
+            self.model.scroll_details(top, -wheel);
+            return Vec::new();
+        }
         if self.areas.in_book(at.0, at.1) {
             match mouse.kind {
                 MouseEventKind::Down(_) => self.model.focus = Focus::Book,

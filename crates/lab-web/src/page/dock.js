@@ -91,7 +91,7 @@ function setOpen(open, quietly) {
   box.edit.setAttribute("aria-pressed", String(Boolean(open && kept.editor)));
   place();
   if (open) {
-    choose(kept.tab || firstNode(), quietly);
+    choose(rememberedTab(), quietly);
   }
 }
 
@@ -123,9 +123,21 @@ function firstNode() {
   return (parts.lab && parts.lab.nodes && parts.lab.nodes[0]) || null;
 }
 
+/**
+ * The tab that was chosen last may belong to another chapter's lab, or to an earlier run of the server.
+ * @returns {string | null} That tab, or the first node if the running lab has no such tab.
+ */
+function rememberedTab() {
+  const terminals = (parts.terminals || []).map((one) => one.name);
+  const names = [OWN_MACHINE, expected, ...terminals, ...(parts.lab?.nodes || [])];
+  const isStale = parts.lab?.state === "on" && !names.includes(kept.tab);
+  return (!isStale && kept.tab) || firstNode();
+}
+
 // Opens the dock at a terminal: of this name, or the one that was there last.
 export function showTerminal(name) {
   kept.tab = name || kept.tab || firstNode();
+  expected = name || null;
   setOpen(true);
 }
 
@@ -138,7 +150,7 @@ function choose(name, quietly) {
   const terminal = find(name);
   expected = quietly ? expected : name;
   const isShell = name === OWN_MACHINE || (parts.lab && (parts.lab.nodes || []).includes(name));
-  if (!terminal && isShell && parts.lab.state === "on") {
+  if (!terminal && isShell && parts.lab?.state === "on") {
     say({ do: "terminal", name, rows: 24, columns: 100 });
   }
   shown.forEach((one) => { one.element.hidden = one !== terminal; });
@@ -316,7 +328,7 @@ function showLab() {
   box.power.title = goesOn ? off : "Start this chapter's lab";
   box.power.disabled = lab.state === "preparing" || Boolean(away || parts.loading);
   const progress = parts.progress;
-  const all = progress ? Object.values(progress.steps) : [];
+  const all = progress ? Object.keys(progress.steps).filter((id) => !Object.hasOwn(progress.optional, id)).map((id) => progress.steps[id]) : [];
   const done = all.filter((state) => state !== "open").length;
   box.score.textContent = all.length ? `${done} of ${all.length} steps, ${progress.earned} of ${progress.points} points` : "";
 }
@@ -379,7 +391,7 @@ function show(names) {
   }
   if (has("lab", "terminals")) {
     if (kept.open) {
-      choose(kept.tab || firstNode(), true);
+      choose(rememberedTab(), true);
     } else {
       showTabs();
     }

@@ -4,8 +4,9 @@
 import { button, make } from "./elements.js";
 import { onChange, parts, say, want } from "./link.js";
 import { showTerminal } from "./dock.js";
+import { isThere } from "./way.js";
 
-const SIGNS = { done: "✓ done", skipped: "○ solved for you", "passed by": "" };
+const SIGNS = { done: "✓ done", skipped: "○ solved for you", "passed by": "", optional: "optional" };
 // some web hosts leave out the ending
 const chapter = (/([^/]+?)(\.html)?$/.exec(location.pathname) || [])[1] || null;
 const steps = new Map();
@@ -87,7 +88,7 @@ function exercise(step, section) {
 }
 
 function work(what, step) {
-  want({ do: "work", work: what, step });
+  want({ do: "work", work: what, chapter, step });
   showTerminal(what);
 }
 
@@ -100,7 +101,8 @@ function checks(section) {
 }
 
 function showStep(id, step) {
-  const progress = parts.progress && parts.progress.chapter === chapter ? parts.progress.steps[id] : "open";
+  const own = parts.progress && parts.progress.chapter === chapter ? parts.progress : null;
+  const progress = !own ? "open" : Object.hasOwn(own.optional, id) ? "optional" : own.steps[id];
   const runs = parts.lab && parts.lab.chapter === chapter && parts.lab.state !== "off";
   const seen = parts.checks && parts.checks.chapter === chapter && parts.checks.step === id ? parts.checks : null;
   const note = parts.note && parts.note.chapter === chapter && parts.note.step === id ? parts.note.text : "";
@@ -108,16 +110,56 @@ function showStep(id, step) {
   if (step.state.textContent !== state) {
     step.state.textContent = state;
   }
-  step.section.classList.toggle("live-open", Boolean(runs));
+  step.section.classList.toggle("live-open", Boolean(runs) || progress === "optional");
   step.checks.forEach(({ item, why }, at) => {
     const check = seen && seen.checks[at];
-    const holds = check ? check.status === "pass" || check.status === "skip" : progress === "done" || progress === "skipped";
+    const holds = check ? check.status === "pass" : progress === "done" || progress === "skipped";
     item.classList.toggle("live-holds", Boolean(holds));
+    item.classList.toggle("live-skipped", check?.status === "skip");
     const reason = check && !holds && step.exercise && check.why ? check.why : "";
     why.hidden = !reason;
     why.lastChild.textContent = reason;
   });
   step.busy.textContent = (seen && seen.busy) || (progress === "open" && note) || "";
+}
+
+/**
+ * @param {string} text A message in which commands are enclosed in backticks.
+ * @returns {HTMLElement}
+ */
+function paragraph(text) {
+  return make("p", {}, ...text.split("`").map((part, at) => (at % 2 ? make("code", { text: part }) : part)));
+}
+
+/**
+ * Shows why steps are optional, and the chapter's result below the step that ended it.
+ * @returns {void}
+ */
+function showNotices() {
+  document.querySelectorAll(".live-optional, .live-ending").forEach((old) => old.remove());
+  if (parts.progress?.chapter !== chapter) {
+    return;
+  }
+  const { optional, headline, canPull, ending } = parts.progress;
+
+  for (const [step, { explanation, images }] of Object.entries(optional)) {
+    const notice = make("div", { class: "live-optional" }, paragraph([headline, ...explanation].join(" ")));
+    if (isThere && canPull && images.length) {
+      notice.append(button(`pull ${images.join(", ")}`, "Download to the image cache", () => {
+        want({ do: "pull", chapter, step });
+        showTerminal("pull");
+      }));
+    }
+    steps.get(step)?.section.querySelector(".lab-head").after(notice);
+  }
+
+  if (ending) {
+    const result = make("div", { class: "live-ending", role: "status" }, paragraph(ending.summary.join(" ")));
+    if (ending.next) {
+      result.append("The next chapter is ", make("a", { href: `${ending.next.id}.html`, text: ending.next.title }), ".");
+    }
+    Array.from(steps.values())[ending.after - 1]?.section.after(result);
+  }
 }
 
 document.querySelectorAll(".lab-step").forEach((section) => {
@@ -153,6 +195,9 @@ const watcher = new IntersectionObserver((entries) => {
 steps.forEach((step) => watcher.observe(step.section));
 
 onChange((names) => {
+  if (names.includes("progress")) {
+    showNotices();
+  }
   const all = names.some((name) => ["lab", "progress", "checks", "note"].includes(name));
   steps.forEach((step, id) => {
     if (all) {
