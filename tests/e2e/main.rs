@@ -29,6 +29,7 @@ mod homework;
 mod hostile;
 mod image;
 mod image_cache;
+mod journey;
 mod learn;
 mod learner;
 mod live_class;
@@ -37,6 +38,7 @@ mod managers;
 mod net;
 mod network;
 mod node;
+mod optional;
 #[cfg(feature = "docker")]
 mod own_docker;
 mod partition;

@@ -21,6 +21,9 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 /// The timeout for one message or condition.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
+/// An expression for the visible text of the lab's bar and terminal.
+const DOCK_TEXT: &str = "document.querySelector('.live-dock')?.innerText";
+
 /// A blocking WebSocket connection.
 pub struct Socket {
     runtime: Runtime,
@@ -60,7 +63,7 @@ impl Socket {
     }
 }
 
-/// A browser with one page.
+/// A browser with one page. In Chromium, an uncaught error or an unhandled rejection in the page fails the test.
 pub struct Browser {
     process: Child,
     socket: Socket,
@@ -99,10 +102,12 @@ impl Browser {
             browser.go(address);
             return browser;
         }
-        let target = browser.call("Target.createTarget", json!({ "url": address }));
+        let target = browser.call("Target.createTarget", json!({ "url": "about:blank" }));
         let attach = json!({ "targetId": target["targetId"], "flatten": true });
         browser.session = browser.call("Target.attachToTarget", attach)["sessionId"].as_str().unwrap().to_owned();
         browser.call("Emulation.setFocusEmulationEnabled", json!({ "enabled": true }));
+        browser.call("Runtime.enable", json!({}));
+        browser.go(address);
         browser
     }
 
@@ -134,6 +139,7 @@ impl Browser {
         loop {
             let Message::Text(text) = self.socket.next() else { continue };
             let mut answer: Value = serde_json::from_str(&text).unwrap();
+            assert!(answer["method"] != "Runtime.exceptionThrown", "uncaught error in the page: {answer:#}");
             if answer["id"] == self.asked {
                 assert!(answer["error"].is_null(), "{method}: {answer}");
                 return answer["result"].take();
@@ -164,7 +170,7 @@ impl Browser {
     pub fn until(&mut self, expression: &str) {
         let began = Instant::now();
         while self.value(&format!("Boolean({expression})")) != true {
-            assert!(began.elapsed() < TIMEOUT, "not true within a minute: {expression}");
+            assert!(began.elapsed() < TIMEOUT, "not true within a minute: {expression}\n{}", self.value(DOCK_TEXT));
             std::thread::sleep(Duration::from_millis(20));
         }
     }
@@ -227,6 +233,22 @@ impl Browser {
         }
     }
 
+    /// Waits for an enabled element that matches `selector` and has exactly this text, and clicks it.
+    pub fn click_text(&mut self, selector: &str, text: &str) {
+        let all = format!("[...document.querySelectorAll({selector:?})]");
+        let element = format!("{all}.find((e) => e.textContent === {text:?} && !e.disabled)");
+        self.until(&element);
+
+        let mark = self.asked;
+        self.value(&format!("{element}.dataset.target = {mark}"));
+        self.click(&format!("[data-target='{mark}']"));
+    }
+
+    /// Waits until the first element that matches `selector` contains `text`.
+    pub fn until_text(&mut self, selector: &str, text: &str) {
+        self.until(&format!("document.querySelector({selector:?})?.textContent.includes({text:?})"));
+    }
+
     /// Writes a file in the editor, and reads it in the open terminal, which gets the focus.
     pub fn write_file_in_editor(&mut self) {
         let status = "document.querySelector('.live-editor-status').textContent";
@@ -243,6 +265,14 @@ impl Browser {
             "document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent\
              .includes('tea:|__name:_<b>oolong|__price:_4|')",
         );
+    }
+
+    /// Inserts text into the focused element. In Chromium this is one event, which is much faster than typing.
+    pub fn inserts(&mut self, text: &str) {
+        if self.is_firefox {
+            return self.types(text);
+        }
+        self.call("Input.insertText", json!({ "text": text }));
     }
 
     /// Types text into the focused element.

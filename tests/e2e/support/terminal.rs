@@ -96,6 +96,11 @@ impl Terminal {
         }
     }
 
+    /// Returns the text on the emulated screen.
+    pub fn shown(&self) -> String {
+        self.screen.shows()
+    }
+
     /// Waits for the program to exit, and returns its exit code.
     #[track_caller]
     pub fn finish(self) -> Option<i32> {
