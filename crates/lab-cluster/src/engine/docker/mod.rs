@@ -39,8 +39,12 @@ impl Engine for Docker {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
-        // This engine has the same kernel, daemon and image cache as the `embedded` engine.
-        embedded::Embedded.lacks(feature)
+        match feature {
+            // Docker starts the nodes as root, so they don't depend on this user's subordinate IDs.
+            "user-ids" => None,
+            // The kernel, the daemon and the image cache are those of the `embedded` engine.
+            _ => embedded::Embedded.lacks(feature),
+        }
     }
 
     fn boot(&self, spec: &ClusterSpec, progress: &mut dyn FnMut(Progress)) -> Result<Box<dyn Cluster>, EngineError> {
