@@ -99,6 +99,30 @@ impl Due {
 }
 
 impl LateRule {
+    /// States the rule for students, or returns `None` if being late has no consequence.
+    pub(crate) fn describe(&self) -> Option<String> {
+        let mut sentences = Vec::new();
+        if self.costs > 0 && self.most > 0 {
+            sentences.push(format!(
+                "Late work loses {}% of its points for each started period of {}, up to {}%.",
+                self.costs,
+                spelled(self.each),
+                self.most
+            ));
+        }
+        if let Some(closes) = self.closes {
+            sentences.push(format!("Work that is more than {} late isn't accepted.", spelled(closes)));
+        }
+        if sentences.is_empty() {
+            return None;
+        }
+
+        if !self.grace.is_zero() {
+            sentences.push(format!("Work that is up to {} late counts as on time.", spelled(self.grace)));
+        }
+        Some(sentences.join("\n"))
+    }
+
     /// Returns the lateness of a submission made at `submitted`, or `None` if it was on time.
     pub fn judge(&self, due: &Due, submitted: Timestamp) -> Option<Lateness> {
         let late = submitted.as_second().checked_sub(due.at.as_second()).and_then(|late| u64::try_from(late).ok())?;
@@ -128,6 +152,14 @@ impl Lateness {
             [part(days, "day"), part(hours, "hour"), part(minutes, "minute")].into_iter().flatten().take(2).collect();
         parts.join(" ")
     }
+}
+
+/// Formats a duration in the largest unit that divides it, such as `36 hours`.
+fn spelled(duration: Duration) -> String {
+    let seconds = duration.as_secs();
+    let units = [(86_400, "day"), (3600, "hour"), (60, "minute")];
+    let (size, unit) = units.into_iter().find(|(size, _)| seconds.is_multiple_of(*size)).unwrap_or((1, "second"));
+    format!("{} {unit}{}", seconds / size, if seconds == size { "" } else { "s" })
 }
 
 /// Parses an RFC 3339 timestamp.

@@ -8,6 +8,7 @@ use toml::{Table, Value};
 use super::exceptions::FILE;
 use super::{Assignment, Edition, sheet};
 use crate::Files;
+use crate::due::LateRule;
 
 /// The keys of a step in `lab.toml` that are always copied into the handout. Whether hints and checks are copied
 /// depends on the teacher's settings.
@@ -79,6 +80,7 @@ impl Assignment {
         write_key("hints", self.hints.to_string());
         write_key("hint_costs", self.hint_costs.to_string());
         write_key("show_checks", self.show_checks.to_string());
+        out.extend(self.late.as_ref().map(late_table));
         for (exercise, plan) in edition.exercises.iter().zip(&self.plans) {
             out.push_str(&format!(
                 "\n[[exercise]]\nid = {}\nfrom = {}\ntitle = {}\npoints = {}\n",
@@ -168,6 +170,15 @@ impl Assignment {
         }
         found
     }
+}
+
+fn late_table(rule: &LateRule) -> String {
+    let mut table = format!("\n[late]\ncosts = {}\nmost = {}\n", rule.costs, rule.most);
+    let grace = Some(rule.grace).filter(|grace| !grace.is_zero());
+    for (key, duration) in [("grace", grace), ("each", Some(rule.each)), ("closes", rule.closes)] {
+        table.extend(duration.map(|duration| format!("{key} = \"{}s\"\n", duration.as_secs())));
+    }
+    table
 }
 
 fn is_riddle(check: &Value) -> bool {

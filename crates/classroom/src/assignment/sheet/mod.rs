@@ -331,6 +331,7 @@ pub fn write(
     }
     if let Some(due) = &assignment.due {
         out.push_str(&format!("\n**Due {}.**\n", due.shown()));
+        out.extend(assignment.late.as_ref().and_then(|rule| rule.describe()).map(|rule| format!("{rule}\n")));
     }
     if !assignment.text.is_empty() {
         out.push_str(&format!("\n{}\n", assignment.text.trim()));
