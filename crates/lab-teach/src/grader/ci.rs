@@ -48,10 +48,13 @@ pub fn generate(system: System, class: &Class, shards: u8, release: &str, out: &
     let archive = format!("swarmlab-{}-linux-{}.tar.xz", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
     let url = if release.is_empty() { String::new() } else { format!("{release}/{archive}") };
     let numbers = (1..=shards).map(|number| number.to_string()).collect::<Vec<_>>().join(", ");
+    let images: Vec<String> =
+        class.assignment.images.iter().map(|image| format!("'{}'", image.replace('\'', r"'\''"))).collect();
     let mut files = Files::new();
     let mut add = |path: &str, template: &str| {
         let text =
             template.replace("@SHARDS@", &shards.to_string()).replace("@NUMBERS@", &numbers).replace("@URL@", &url);
+        let text = text.replace("@IMAGES@", &images.join(" "));
         files
             .add("", path, text.replace("@ARCHIVE@", &archive).into_bytes())
             .map_err(|error| CliError::usage(error.to_string()))
@@ -62,6 +65,7 @@ pub fn generate(system: System, class: &Class, shards: u8, release: &str, out: &
         }
         (System::Gradescope, _) => {
             add("setup.sh", include_str!("ci/setup.sh"))?;
+            add("trial.md", &trial_sheet(class))?;
             add("run_autograder", include_str!("ci/run_autograder"))?;
             let own =
                 assignment.iter().chain(rosters.iter().map(|(name, content)| (name.as_str(), content.as_slice())));
@@ -117,4 +121,11 @@ pub fn generate(system: System, class: &Class, shards: u8, release: &str, out: &
         _ => String::new(),
     };
     Ok(format!("{}: {instructions}{download}", out.display()))
+}
+
+/// Returns a sheet with an answer that does nothing. Grading it shows whether a machine can grade.
+fn trial_sheet(class: &Class) -> String {
+    let Some(exercise) = class.any.exercises.first() else { return String::new() };
+    let node = exercise.step().solution.iter().map(|command| command.node.as_str()).find(|node| *node != "lab");
+    format!("- Student: trial\n\n```console {{step={}}}\n{}$ true\n```\n", exercise.id, node.unwrap_or("manager1"))
 }

@@ -37,13 +37,15 @@ fetch() {
   rm -rf submissions
   "$program" class fetch "$REPOSITORIES" .
 }
+# Grading never downloads. It stops if an image is still missing, and continues if this machine already had it.
+pull() { for image in @IMAGES@; do "$program" image pull "$image" || echo "couldn't pull $image" >&2; done; }
 # --trusted is safe here, because this machine is disposable and an answer may exhaust it.
 grade() { "$program" grade submissions --trusted --assignment . "$@"; }
 
 case ${1:-all} in
-  all) fetch && grade ;;
+  all) fetch && pull && grade ;;
   fetch) fetch ;;
-  shard) grade --shard "$2/@SHARDS@" --out "shards/$2" ;;
+  shard) pull && grade --shard "$2/@SHARDS@" --out "shards/$2" ;;
   merge) grade --merge shards/* ;;
   *) echo "usage: grade.sh [fetch | shard I | merge]" >&2 && exit 2 ;;
 esac
