@@ -23,9 +23,8 @@ pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>
     // The CSV parser silently accepts an unclosed quote. To detect such a quote, this extra line is appended to the
     // input. If the line doesn't come back as a row of its own, it became part of an unclosed quoted cell.
     const END: &str = "\nend";
-    // Excel can declare the separator in a `sep=` line.
-    let declared = text.strip_prefix("sep=").and_then(|rest| rest.bytes().next());
-    let separator = declared.filter(u8::is_ascii).unwrap_or(separator);
+    let declared = declared_separator(text);
+    let separator = declared.unwrap_or(separator);
     let input = unpad_quotes(text, separator) + END;
     let mut parser = ReaderBuilder::new();
     parser.has_headers(false).flexible(true).delimiter(separator).terminator(Terminator::Any(b'\n'));
@@ -53,6 +52,11 @@ pub(crate) fn read_separated(file: &str, text: &str, separator: u8) -> (Vec<Row>
     }
     let rows = rows.into_iter().skip(usize::from(declared.is_some()));
     (rows.filter(|row| row.cells.iter().any(|cell| !cell.is_empty())).collect(), found)
+}
+
+/// Returns the separator that Excel has declared in a `sep=` line.
+pub(crate) fn declared_separator(text: &str) -> Option<u8> {
+    text.strip_prefix("sep=")?.bytes().next().filter(u8::is_ascii)
 }
 
 /// Removes the spaces that people type before an opening quote, as in `7, "Lovelace, Ada"`. After a space, the CSV

@@ -16,6 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::assignment::{Assignment, Edition, Exercise, Variants};
 use crate::due::Lateness;
+use crate::points::Unrounded;
 use crate::submission::Submission;
 use crate::text::cut;
 use crate::{Points, Student, limits};
@@ -171,22 +172,27 @@ impl Assignment {
         let commands = exercises.iter().flat_map(|exercise| &exercise.commands);
         notes.extend(commands.filter_map(|ran| advice_for(&submission.sheet_path, ran)));
         let late = self.lateness_of(&submission.student.id, submission.submitted);
-        let earned: Points = exercises.iter().filter_map(|exercise| exercise.points).sum();
+        let earned = self.earned(&exercises);
         // An exercise also has no points if this machine can't run its checks. That isn't the student's fault, so treat
         // it like an infrastructure error.
         let has_infra_error = exercises.iter().any(|exercise| exercise.points.is_none());
-        let points = earned.less_percent(late.as_ref().map_or(0, |late| late.percent));
+        let points = earned.less_percent(late.as_ref().map_or(0, |late| late.percent)).round();
         let fits = self.fits(edition, &sheet.written(), variants);
         Grade {
             standing: if has_infra_error { Standing::Trouble } else { Standing::Graded },
             points: (!has_infra_error).then_some(points),
-            earned,
+            earned: earned.round(),
             late,
             exercises,
             notes,
             fits,
             ..self.empty_grade(edition, submission.student.clone(), Standing::Graded, Some(submission))
         }
+    }
+
+    /// Returns the sum of the exercises' points as they were before rounding.
+    pub(crate) fn earned(&self, exercises: &[ExerciseGrade]) -> Unrounded {
+        exercises.iter().map(|exercise| unrounded(exercise, self.hint_costs)).sum()
     }
 
     /// Returns the grade of a student who submitted nothing.
@@ -217,6 +223,29 @@ impl Assignment {
             fits: Vec::new(),
         }
     }
+}
+
+fn unrounded(exercise: &ExerciseGrade, hint_costs: u32) -> Unrounded {
+    let weight = |status: Status| -> u64 {
+        exercise.checks.iter().filter(|check| check.report.status == status).map(|check| u64::from(check.weight)).sum()
+    };
+    Unrounded::from(exercise.most)
+        .share(weight(Status::Pass), weight(Status::Pass) + weight(Status::Fail))
+        .less_percent(exercise.hints.saturating_mul(hint_costs))
+        .unless_replaced_by(exercise.points.unwrap_or_default())
+}
+
+/// Like [`steady`], but leaves the line with the author's advice alone, because reports find it by its spacing.
+fn steady_hint(hint: &str) -> String {
+    let advice = lab::HintParts::of(hint).advice;
+    let line = advice.and_then(|advice| hint.lines().rfind(|line| line.ends_with(advice)));
+    let Some((line, (before, after))) = line.and_then(|line| Some((line, hint.rsplit_once(line)?))) else {
+        return steady(hint);
+    };
+
+    // The lines after it keep their indentation only if they aren't the first.
+    let rest = steady(&format!("-{after}"));
+    format!("{}\n{line}{}", steady(before), rest.trim_start_matches('-'))
 }
 
 fn unanswered(exercise: &Exercise, hints: u32) -> ExerciseGrade {
@@ -259,7 +288,7 @@ fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost
             Status::Skip => skipped = Some(report.seen.clone()),
         }
         let report =
-            CheckReport { seen: steady(&report.seen), hint: report.hint.as_deref().map(steady), ..report.clone() };
+            CheckReport { seen: steady(&report.seen), hint: report.hint.as_deref().map(steady_hint), ..report.clone() };
         grade.checks.push(CheckGrade {
             weight: weighted.weight,
             hidden: weighted.hidden,
@@ -278,7 +307,7 @@ fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost
     };
     grade.points = match grade.status {
         Status::Error | Status::Skip => None,
-        _ if has_real_pass => Some(exercise.points.share(passed, all).less_percent(cost)),
+        _ if has_real_pass => Some(Unrounded::from(exercise.points).share(passed, all).less_percent(cost).round()),
         _ => Some(Points::NONE),
     };
     grade.trouble = trouble.or(skipped.filter(|_| grade.status == Status::Skip));

@@ -19,6 +19,8 @@ pub const NESTED: usize = 2;
 pub const ROSTER_BYTES: usize = 32 << 20;
 /// The maximum number of columns in a roster.
 pub const ROSTER_COLUMNS: usize = 1000;
+/// The maximum number of cells in a roster.
+pub(crate) const ROSTER_CELLS: usize = 2_000_000;
 /// The maximum unpacked size of the archives that contain a whole class's submissions, in bytes.
 pub const DOWNLOAD_BYTES: u64 = 8 << 30;
 /// The maximum number of files in a whole class's submissions.

@@ -45,8 +45,53 @@ impl Points {
         Self(self.0.saturating_sub(other.0))
     }
 
+    /// Returns the median of scores that are in ascending order, or `None` if there are none.
+    pub fn median(sorted: &[Self]) -> Option<Self> {
+        let upper = *sorted.get(sorted.len() / 2)?;
+        let lower = *sorted.get((sorted.len() - 1) / 2)?;
+        Some([lower, upper].into_iter().sum::<Self>().share(1, 2))
+    }
+
     fn number(self) -> f64 {
         f64::from(self.0) / 100.0
+    }
+}
+
+/// A score during a calculation, in trillionths of a hundredth, so that only the result is rounded.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Unrounded(u128);
+
+impl Unrounded {
+    const HUNDREDTH: u128 = 1_000_000_000_000;
+
+    /// Multiplies by `part / whole`. Rounding up here keeps an exact half from being rounded down in the end.
+    pub fn share(self, part: u64, whole: u64) -> Self {
+        Self(self.0.saturating_mul(part.into()).div_ceil(whole.max(1).into()))
+    }
+
+    pub fn less_percent(self, percent: u32) -> Self {
+        self.share(u64::from(100 - percent.min(100)), 100)
+    }
+
+    pub fn round(self) -> Points {
+        Points(u32::try_from(self.0.saturating_add(Self::HUNDREDTH / 2) / Self::HUNDREDTH).unwrap_or(u32::MAX))
+    }
+
+    /// Returns this score if `points` is its rounded form, and `points` if they have replaced it.
+    pub fn unless_replaced_by(self, points: Points) -> Self {
+        if self.round() == points { self } else { points.into() }
+    }
+}
+
+impl From<Points> for Unrounded {
+    fn from(points: Points) -> Self {
+        Self(u128::from(points.0) * Self::HUNDREDTH)
+    }
+}
+
+impl core::iter::Sum for Unrounded {
+    fn sum<I: Iterator<Item = Self>>(all: I) -> Self {
+        Self(all.map(|score| score.0).sum())
     }
 }
 

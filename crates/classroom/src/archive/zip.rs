@@ -18,6 +18,10 @@ const VALID: &str = "a valid archive; recreate it and check that it opens";
 
 pub(super) fn read(name: &str, bytes: &[u8], files: &mut Files, found: &mut Vec<Diagnostic>) -> Result<(), Diagnostic> {
     let corrupt = |_| {
+        // The caller stops reading at the limit, before the list of files.
+        if bytes.len() > limits::FILES_BYTES {
+            return too_large(name);
+        }
         Diagnostic::new(
             name,
             1,

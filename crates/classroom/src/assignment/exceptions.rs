@@ -9,9 +9,9 @@ use lab::table::{Sink, Table, cut, describe};
 use toml::de::DeValue;
 
 use super::{Assignment, Plan};
-use crate::course::{Directory, Match, RosterFormat};
+use crate::course::{Directory, Gradebook, Match, RosterFormat};
 use crate::due::Due;
-use crate::{Points, limits};
+use crate::{Points, Roster, limits};
 
 /// The name of an assignment's settings file.
 pub(super) const FILE: &str = "assignment.toml";
@@ -151,6 +151,23 @@ impl Assignment {
             members.into_iter().for_each(|member| directory.join(&format!("\0{number}"), member));
         }
         if found.is_empty() { Ok(()) } else { Err(found) }
+    }
+
+    /// Gives the students the extensions and overrides in Moodle's worksheet. `links` has the position in `roster` of each of
+    /// the worksheet's students.
+    pub fn adopt_deadlines(&mut self, roster: &Roster, book: &Gradebook, links: &[Option<usize>]) {
+        for (row, link) in book.students.iter().zip(links) {
+            let student = link.and_then(|at| roster.students.get(at));
+            if let Some((student, due)) = student.zip(book.state(row, self.due.as_ref()).due) {
+                self.extend(&student.id, due);
+            }
+        }
+    }
+
+    /// Returns whether the teacher has set a student's total.
+    pub(crate) fn sets_total_of(&self, student: &str) -> bool {
+        let mut adjustments = self.exceptions.adjustments.iter();
+        adjustments.any(|one| one.student() == student && one.exercise.is_none() && one.points.is_some())
     }
 
     /// Gives a student the deadline that a course system has for them, unless `assignment.toml` already has a later one.

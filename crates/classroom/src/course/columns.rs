@@ -6,6 +6,7 @@ use std::sync::LazyLock;
 use encoding_rs::Encoding;
 
 use super::System;
+use super::worksheet::StateColumns;
 use crate::csv::Row;
 use crate::text::{cut, words};
 
@@ -136,6 +137,7 @@ pub(super) struct Columns {
     pub login: Option<usize>,
     pub system: Option<System>,
     pub moodle: Option<MoodleColumns>,
+    pub state: Option<StateColumns>,
 }
 
 impl Columns {
@@ -169,6 +171,8 @@ impl Columns {
             },
         };
         let moodle = MoodleColumns::find(header, rows);
+        let state = moodle.map(|moodle| StateColumns::find(header, rows, moodle.submitted));
+        let status = state.and_then(|state| state.status);
         let system = match () {
             () if moodle.is_some() => Some(System::Moodle),
             () if at("section").is_some() && matches!(at("id"), Some(1 | 2)) && at("sisloginid").is_some() => {
@@ -186,13 +190,29 @@ impl Columns {
         ids.extend(moodle.map(|_| 0));
         // Elsewhere, a column with this name usually means a section of the course.
         let group = match system {
-            Some(System::Moodle) => ["group", "gruppe", "groupe", "grupo", "그룹", "모둠"].into_iter().find_map(at),
+            Some(System::Moodle) => [
+                "group",
+                "gruppe",
+                "groupe",
+                "grupo",
+                "gruppo",
+                "groep",
+                "grupa",
+                "группа",
+                "グループ",
+                "小组",
+                "그룹",
+                "모둠",
+            ]
+            .into_iter()
+            .find_map(at),
             _ => at("groupname").filter(|_| system == Some(System::GitHub)),
         };
         let columns = Self {
             ids,
-            name: column("name")?
-                .or(moodle.and(Some(1)).filter(|at| meanings.get(*at) == Some(&None) && header.len() > 8)),
+            name: column("name")?.or(moodle
+                .and(Some(1))
+                .filter(|at| meanings.get(*at) == Some(&None) && header.len() > 8 && status != Some(*at))),
             first: column("first_name")?,
             last: column("last_name")?,
             email: column("email")?,
@@ -200,6 +220,7 @@ impl Columns {
             login: at("githubusername"),
             system,
             moodle,
+            state,
         };
         // With a column that isn't recognized, names as ids would hide a better choice.
         let only_names = meanings.iter().zip(&plains).all(|(meaning, plain)| meaning.is_some() || plain.is_empty());

@@ -61,6 +61,10 @@ pub struct Directory {
     numbers: BTreeMap<(System, String), usize>,
     groups: BTreeMap<String, Students>,
     group_of: BTreeMap<usize, String>,
+    /// The course's groups, by [`folder_key`] and then by name.
+    course_groups: BTreeMap<String, BTreeMap<String, Students>>,
+    /// Whether the roster is an anonymous worksheet, which has none of the ids that the sheets have.
+    pub(crate) is_anonymous: bool,
 }
 
 impl Directory {
@@ -89,7 +93,11 @@ impl Directory {
             if let Some(group) = &row.group {
                 self.join(group, at);
             }
+            for group in book.groups_of(row) {
+                self.course_groups.entry(folder_key(group)).or_default().entry(group.into()).or_default().insert(at);
+            }
         }
+        self.is_anonymous |= book.is_anonymous() && book.roster().students == self.roster.students;
         found
     }
 
@@ -141,6 +149,11 @@ impl Directory {
         members.map_or(vec![student], |members| members.iter().copied().collect())
     }
 
+    /// Returns whether the course has a group of this name.
+    pub fn is_group(&self, name: &str) -> bool {
+        self.course_groups.contains_key(&folder_key(name))
+    }
+
     /// Returns the students.
     pub fn roster(&self) -> &Roster {
         &self.roster
@@ -160,6 +173,12 @@ impl Directory {
         // Moodle numbers groups and students independently.
         if let Some(members) = self.groups.get(&label.owner).filter(|members| !members.is_empty()) {
             return Match::Found(members.iter().copied().collect());
+        }
+        if let Some(groups) =
+            self.course_groups.get(&folder_key(&label.owner)).filter(|_| label.system == System::Moodle)
+        {
+            let members = groups.values().flatten().copied().collect();
+            return if groups.len() == 1 { Match::Found(members) } else { Match::Ambiguous(members) };
         }
         let by_owner = match label.system {
             System::Blackboard => self.split_title(&label).map_or(Match::Nobody, |(_, found)| found),
@@ -272,6 +291,11 @@ fn words(text: &str) -> Vec<String> {
         word.parse::<u64>().ok().filter(|number| *number >= 10_000).map_or(word, |number| number.to_string())
     };
     crate::text::words(text).into_iter().map(plain).collect()
+}
+
+/// Returns a group's name without the punctuation that Moodle drops or replaces in a folder's name.
+fn folder_key(group: &str) -> String {
+    words(group).concat()
 }
 
 /// Returns the match for a text that should mention one person.

@@ -5,8 +5,10 @@ use std::collections::BTreeMap;
 use lab::Diagnostic;
 
 use super::columns::{Columns, MoodleColumns, RosterFormat, find_header, participant};
+use super::worksheet::State;
 use super::{System, table};
 use crate::csv::Row;
+use crate::due::Due;
 use crate::{Roster, Student, limits, text};
 
 /// A list of students, as a course system or a spreadsheet saved it.
@@ -51,7 +53,8 @@ impl Gradebook {
     /// # Errors
     /// Fails if the file or its header row can't be understood, or if none of its rows can.
     pub fn read(file: &str, bytes: &[u8], format: &RosterFormat) -> Result<Self, Diagnostic> {
-        let table = table::read(file, bytes, format)?;
+        let mut table = table::read(file, bytes, format)?;
+        table.rows.retain(|row| !row.cells[0].starts_with("```") && !is_total(row));
         let mut book =
             Self { file: file.into(), notes: table.notes, guessed_encoding: table.guessed, ..Self::default() };
         // Without a recognized header, the first of the widest rows is the best one to show.
@@ -70,6 +73,9 @@ impl Gradebook {
                 format!("at most {}", limits::ROSTER_COLUMNS),
             ));
         }
+        if rows.len().saturating_mul(header.cells.len()) > limits::ROSTER_CELLS {
+            return Err(table::too_large(file));
+        }
         book.columns = Columns::read(&header.cells, rows, format).map_err(|what| {
             let found = format!("{what}; its columns are `{}`", text::cut(&header.cells.join("`, `"), 400));
             let expected = "a header row with `id`, and optionally `name` and `email`. For other headers, add a [roster] table \
@@ -78,10 +84,8 @@ impl Gradebook {
         })?;
         book.header.clone_from(&header.cells);
         let mut lines = BTreeMap::new();
-        for row in
-            rows.iter().filter(|row| row.cells != header.cells && !row.cells[0].starts_with("```") && !is_total(row))
-        {
-            if book.students.len() == limits::STUDENTS {
+        for row in rows.iter().filter(|row| row.cells != header.cells) {
+            if book.students.len().max(book.notes.len()) >= limits::STUDENTS {
                 let found = format!("more than {} students", limits::STUDENTS);
                 return Err(Diagnostic::new(file, row.line, found, "a smaller roster; split the class into groups"));
             }
@@ -170,6 +174,31 @@ impl Gradebook {
     /// Returns the layout of the file, if it is Moodle's grading worksheet.
     pub fn moodle(&self) -> Option<MoodleColumns> {
         self.columns.moodle
+    }
+
+    /// Returns whether this is the worksheet of a Moodle assignment with anonymous submissions.
+    pub fn is_anonymous(&self) -> bool {
+        let columns = &self.columns;
+        let has_names = [columns.name, columns.last, columns.email].iter().any(Option::is_some);
+        columns.moodle.is_some() && !has_names && columns.ids.iter().all(|at| *at == 0)
+    }
+
+    /// Returns whether this is the worksheet of a Moodle assignment in which students submit in groups.
+    pub fn has_group_submissions(&self) -> bool {
+        // A column that the teacher has added at the end forms groups that Moodle doesn't know about.
+        self.columns.moodle.zip(self.columns.group).is_some_and(|(moodle, group)| group < moodle.submitted)
+    }
+
+    /// Returns the groups that Moodle may name a student's submission after. Its list of participants has all of them.
+    pub(super) fn groups_of<'a>(&self, row: &'a Enrolled) -> Vec<&'a str> {
+        let listed = self.header.iter().position(|header| header == "Groups").and_then(|at| row.cells.get(at));
+        let listed = listed.into_iter().flat_map(|groups| groups.split(", "));
+        listed.chain(row.group.as_deref()).filter(|group| is_group(group)).collect()
+    }
+
+    /// Returns what Moodle's worksheet records about a student.
+    pub(crate) fn state(&self, row: &Enrolled, due: Option<&Due>) -> State {
+        self.columns.state.map(|columns| columns.read(&row.cells, due)).unwrap_or_default()
     }
 
     /// Returns the students.

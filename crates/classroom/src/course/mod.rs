@@ -10,6 +10,7 @@ mod directory;
 mod gradebook;
 mod label;
 mod table;
+mod worksheet;
 
 pub use columns::{MoodleColumns, RosterFormat};
 pub(crate) use columns::{blackboard_id, participant};
@@ -17,6 +18,7 @@ pub use dates::read_time;
 pub use directory::{Directory, Match};
 pub use gradebook::{Enrolled, Gradebook};
 pub use label::Label;
+pub(crate) use worksheet::State;
 
 /// A course system whose files swarmlab recognizes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

@@ -13,6 +13,11 @@ use super::columns::{RosterFormat, find_header, is_known_header};
 use crate::csv::{self, Row};
 use crate::{limits, text};
 
+/// How much of a file is searched for the header row.
+const HEAD_CHARS: usize = 200_000;
+/// The most lines of a text file. A cell may have several.
+const MAX_LINES: usize = 200_000;
+
 /// A spreadsheet's rows.
 #[derive(Default)]
 pub(super) struct Table {
@@ -62,18 +67,42 @@ pub(super) fn read(file: &str, bytes: &[u8], format: &RosterFormat) -> Result<Ta
     Ok(table)
 }
 
-/// Returns one reading for each separator, because a title above the header row may contain none, or another.
+pub(super) fn too_large(file: &str) -> Diagnostic {
+    let found = format!(
+        "the roster has more than {MAX_LINES} lines, {} cells or {} MiB of text",
+        limits::ROSTER_CELLS,
+        limits::ROSTER_BYTES >> 20
+    );
+    Diagnostic::new(
+        file,
+        1,
+        found,
+        format!("at most {} students, and only the columns that you need", limits::STUDENTS),
+    )
+}
+
+/// Tries each separator on the file's start, because a title above the header row may contain none, or another.
 fn delimited(file: &str, bytes: &[u8], format: &RosterFormat) -> Result<Vec<Table>, Diagnostic> {
     let mut guessed = None;
     let legacy = || format.encoding.unwrap_or_else(|| *guessed.insert(guess_encoding(bytes)));
     let text = text::decode_with(file, bytes, limits::ROSTER_BYTES, legacy)?;
     let likely = csv::separator(&text);
     let others = [b',', b';', b'\t'].into_iter().filter(|other| *other != likely && text.as_bytes().contains(other));
-    let read = |separator| {
-        let (rows, notes) = csv::read_separated(file, &text, separator);
-        Table { rows, notes, guessed: guessed.map(Encoding::name) }
-    };
-    Ok(std::iter::once(likely).chain(others).map(read).collect())
+    let start: String = text.chars().take(HEAD_CHARS).collect();
+    let score =
+        |separator: &u8| find_header(&csv::read_separated(file, &start, *separator).0, format).map(|found| found.1);
+    let best = std::iter::once(likely).chain(others).rev().max_by_key(score).unwrap_or(likely);
+    let separator = csv::declared_separator(&text).unwrap_or(best);
+
+    // A short cell takes many times its size in memory, so they are counted before they are parsed.
+    let lines = text.matches('\n').count();
+    let cells = lines + text.matches(char::from(separator)).count();
+    if lines > MAX_LINES || cells > limits::ROSTER_CELLS || text.len() > limits::ROSTER_BYTES {
+        return Err(too_large(file));
+    }
+
+    let (rows, notes) = csv::read_separated(file, &text, separator);
+    Ok(vec![Table { rows, notes, guessed: guessed.map(Encoding::name) }])
 }
 
 fn guess_encoding(bytes: &[u8]) -> &'static Encoding {
@@ -114,6 +143,9 @@ fn workbook(bytes: &[u8]) -> Result<Vec<Table>, String> {
             let column = column as usize;
             if text.is_empty() || column >= limits::ROSTER_COLUMNS {
                 continue;
+            }
+            if rows.len() > MAX_LINES {
+                return Err(format!("it has more than {MAX_LINES} rows"));
             }
             let cells = rows.entry(row).or_default();
             let padding = (column + 1).saturating_sub(cells.len());

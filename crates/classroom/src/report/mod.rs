@@ -4,9 +4,11 @@
 //! same grades always produce the same bytes.
 
 pub mod changes;
+mod given;
 pub mod html;
 pub mod markdown;
 pub mod mistakes;
+mod questions;
 mod results;
 pub mod student;
 pub mod systems;
@@ -25,6 +27,7 @@ use crate::grade::{Grade, Standing};
 use crate::submission::Submission;
 use crate::{Points, Roster};
 
+pub use questions::Decisions;
 pub use results::Results;
 
 /// The version of the JSON format. Within one version, keys may be added but never removed, renamed or redefined.

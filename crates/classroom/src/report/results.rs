@@ -6,6 +6,7 @@ use lab::Status;
 use serde::{Deserialize, Serialize};
 
 use super::ClassGrades;
+use super::given::Given;
 use crate::assignment::{Adjustment, Assignment, Edition};
 use crate::course::Label;
 use crate::grade::{Grade, Standing};
@@ -25,6 +26,15 @@ pub struct Results {
     /// What the teacher should know before publishing the grades.
     #[serde(default)]
     pub warnings: Vec<String>,
+    /// What the teacher has to decide before all grades can be uploaded.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub questions: Vec<String>,
+    /// What the files to upload have held for each student. `None` if no record was kept.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) given: Option<BTreeMap<String, Given>>,
+    /// The students whose grades and reports aren't uploaded.
+    #[serde(skip)]
+    pub(super) withheld: BTreeSet<String>,
     /// What became of each submitted file.
     #[serde(default)]
     pub files: Vec<FileRecord>,
@@ -53,6 +63,9 @@ impl Results {
             class,
             remarks: BTreeMap::new(),
             warnings: Vec::new(),
+            questions: Vec::new(),
+            given: None,
+            withheld: BTreeSet::new(),
             files: intake.files.clone(),
             variants: BTreeMap::new(),
             shared: BTreeSet::new(),
@@ -77,7 +90,18 @@ impl Results {
                 results.variants.insert(id.clone(), origin.variant.clone());
                 results.shared.extend((!origin.is_own).then(|| id.clone()));
             }
-            remarks.extend(adjust(grade, adjustments.remove(id.as_str()).unwrap_or_default()));
+            let own = adjustments.remove(id.as_str()).unwrap_or_default();
+            let sets_points = own.iter().any(|adjustment| adjustment.points.is_some());
+            remarks.extend(adjust(assignment, grade, own));
+            if let Some(late) = grade.late.as_ref().filter(|late| sets_points && (late.closed || late.percent == 100)) {
+                results.questions.push(format!(
+                    "the adjustment for `{id}` loses {}% to [late], because the work is {} late. Set the total instead, by \
+                     leaving out `exercise`, or list the student under [extensions]",
+                    late.percent,
+                    late.shown()
+                ));
+                results.withheld.insert(id.clone());
+            }
             if grade.points > Some(grade.most) || grade.exercises.iter().any(|one| one.points > Some(one.most)) {
                 results.warnings.push(format!(
                     "an adjustment gives `{id}` more than the maximum; the file to upload may leave out the extra points"
@@ -108,6 +132,21 @@ impl Results {
     /// Returns whether every file that may be someone's work was matched to its students.
     pub fn is_complete(&self) -> bool {
         self.files.iter().all(|file| !file.needs_attention)
+    }
+
+    /// Returns whether a student's grade and report are left out of the files to upload.
+    pub fn is_withheld(&self, student: &str) -> bool {
+        self.withheld.contains(student)
+    }
+
+    /// Takes over the previous run's record of the grades that swarmlab has given.
+    pub fn remember(&mut self, before: Option<&Self>) {
+        let mut given = before.and_then(|before| before.given.clone()).unwrap_or_default();
+        let unrecorded = before.filter(|before| before.given.is_none());
+        for grade in unrecorded.into_iter().flat_map(|before| &before.class.grades) {
+            given.entry(grade.student.id.clone()).or_default().unscaled = grade.points;
+        }
+        self.given = Some(given);
     }
 
     /// Returns the remarks for one student.
@@ -146,8 +185,12 @@ impl Results {
             let (result, more) = summary.split_first().map_or(("", &[][..]), |(result, more)| (result, more));
             format!("  {who}: {result}{source}{}{}\n", if more.is_empty() { "" } else { ". " }, more.join(" "))
         };
+        let questions = match self.questions.is_empty() {
+            true => String::new(),
+            false => format!("\nQuestions\n  {}\n", self.questions.join("\n  ")),
+        };
         format!(
-            "Files\n{}\nStudents\n{}",
+            "Files\n{}\nStudents\n{}{questions}",
             files.collect::<String>(),
             self.class.grades.iter().map(student).collect::<String>()
         )
@@ -155,7 +198,7 @@ impl Results {
 }
 
 /// Applies a student's adjustments, those of the total last. Returns a remark for each.
-fn adjust(grade: &mut Grade, mut adjustments: Vec<&Adjustment>) -> Vec<String> {
+fn adjust(assignment: &Assignment, grade: &mut Grade, mut adjustments: Vec<&Adjustment>) -> Vec<String> {
     adjustments.sort_by_key(|adjustment| adjustment.exercise.is_none());
     let before = |points: Option<Points>| points.map(|points| format!(" (instead of {points})")).unwrap_or_default();
     let mut remarks = Vec::new();
@@ -174,15 +217,21 @@ fn adjust(grade: &mut Grade, mut adjustments: Vec<&Adjustment>) -> Vec<String> {
                 if exercise.status != Status::Pass || points < exercise.most {
                     exercise.status = if points >= exercise.most { Status::Pass } else { Status::Fail };
                 }
-                grade.earned = grade.exercises.iter().filter_map(|exercise| exercise.points).sum();
+                let earned = assignment.earned(&grade.exercises);
+                grade.earned = earned.round();
                 if grade.exercises.iter().all(|exercise| exercise.points.is_some()) {
                     let penalty = grade.late.as_ref().map_or(0, |late| late.percent);
-                    (grade.points, grade.standing) = (Some(grade.earned.less_percent(penalty)), Standing::Graded);
+                    (grade.points, grade.standing) = (Some(earned.less_percent(penalty).round()), Standing::Graded);
                 }
             }
             (Some(points), None) => {
                 remarks.push(format!("The teacher set the total to {points}{}.", before(grade.points)));
                 (grade.points, grade.standing) = (Some(points), Standing::Graded);
+                // The total replaces the late rule's result too.
+                if let Some(late) = &mut grade.late {
+                    late.percent = 0;
+                    late.closed = false;
+                }
             }
         }
         let on = subject.map(|subject| format!(" on {subject}")).unwrap_or_default();
@@ -206,14 +255,21 @@ fn unknown_times(assignment: &Assignment, class: &ClassGrades) -> Vec<String> {
         }
     }
     let warning = |(ids, what): (Vec<&str>, &str)| {
-        let more = if ids.len() > 10 { format!(" and {} more", ids.len() - 10) } else { String::new() };
-        let list = ids.iter().take(10).copied().collect::<Vec<_>>().join(", ");
+        let list = list(&ids);
         (!ids.is_empty()).then(|| {
-            format!("[late] was not applied to {list}{more}, because {what}. List the times in `submitted.csv`, as in `{},2026-10-05 21:59`", ids[0])
+            format!("[late] was not applied to {list}, because {what}. List the times in `submitted.csv`, as in `{},2026-10-05 21:59`", ids[0])
         })
     };
     [(marked, "Canvas says that the work is late, but not by how much"), (unknown, "the time of submission is unknown")]
         .into_iter()
         .filter_map(warning)
         .collect()
+}
+
+/// Lists the first ten students, and counts the rest.
+pub(super) fn list(students: &[&str]) -> String {
+    match students.split_at_checked(10) {
+        Some((first, rest @ [_, ..])) => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => students.join(", "),
+    }
 }

@@ -197,10 +197,11 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
         .map(|check| match check.riddle {
             true => check.report.words.clone(),
             false => format!(
-                "{}\n  expected {}\n  seen {}",
+                "{}\n  expected {}\n  seen {}{}",
                 check.report.words,
                 check.report.expected,
-                check.report.seen.trim()
+                check.report.seen.trim(),
+                why_line(check)
             ),
         })
         .collect();
@@ -208,6 +209,11 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
         lines.push(format!("Hidden checks that failed: {}. Only your teacher can see them.", hidden.len()));
     }
     if lines.is_empty() { "All checks passed.".to_owned() } else { lines.join("\n") }
+}
+
+fn why_line(check: &CheckGrade) -> String {
+    let hint = lab::HintParts::of(check.report.hint.as_deref().unwrap_or_default());
+    hint.advice.map(|why| format!("\n  why {}", why.trim())).unwrap_or_default()
 }
 
 /// Returns a Markdown reference to the book section that contains the exercise.

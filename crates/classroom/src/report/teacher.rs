@@ -3,6 +3,7 @@
 //! It lists the items that need attention, a grid of students and exercises, the most common mistakes, and each
 //! student's work. Anything shown by colour is also shown by a symbol and a word.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use lab::{Diagnostic, Status};
@@ -26,19 +27,23 @@ const MAX_OPEN_LIST: usize = 4000;
 
 /// Renders the teacher's page.
 pub fn html(class: &ClassGrades) -> String {
-    html_with(class, html! {})
+    html_with(&with_distinct_names(class), html! {})
 }
 
 /// Like [`html()`], but also shows the warnings, the remarks and what became of each file.
 pub fn html_of(results: &Results) -> String {
-    let (class, rows) = (&results.class, rows(&results.class));
+    let class = &*with_distinct_names(&results.class);
+    let rows = rows(class);
     let open = results.files.iter().filter(|file| file.needs_attention);
     let file = |file: &FileRecord| html! { li { code { (file.path) } ": " (message(&file.describe())) } };
     let extra = html! {
-        @if !results.warnings.is_empty() || !results.is_complete() {
+        @if !results.warnings.is_empty() || !results.questions.is_empty() || !results.is_complete() {
             section {
                 h2 { "Before you publish the grades" }
-                ul { @for one in open { (file(one)) } @for warning in &results.warnings { li { (message(warning)) } } }
+                ul {
+                    @for one in open { (file(one)) }
+                    @for text in results.questions.iter().chain(&results.warnings) { li { (message(text)) } }
+                }
             }
         }
         @if !results.remarks.is_empty() {
@@ -50,6 +55,21 @@ pub fn html_of(results: &Results) -> String {
         section { details { summary { "All files " b { "(" (results.files.len()) ")" } } ul { @for one in &results.files { (file(one)) } } } }
     };
     html_with(class, extra)
+}
+
+/// Adds their ids to the names of namesakes.
+fn with_distinct_names(class: &ClassGrades) -> Cow<'_, ClassGrades> {
+    let mut by_name: BTreeMap<&str, Vec<usize>> = BTreeMap::new();
+    for (row, grade) in class.grades.iter().enumerate() {
+        by_name.entry(grade.student.shown()).or_default().push(row);
+    }
+
+    let mut distinct = Cow::Borrowed(class);
+    for row in by_name.into_values().filter(|rows| rows.len() > 1).flatten() {
+        let student = &mut distinct.to_mut().grades[row].student;
+        student.name = format!("{} ({})", student.shown(), student.id);
+    }
+    distinct
 }
 
 fn html_with(class: &ClassGrades, extra: Markup) -> String {

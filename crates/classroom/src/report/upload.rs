@@ -1,10 +1,13 @@
 //! Writes grades and feedback in the layouts that Moodle, Canvas and Blackboard import. Each file is derived from that
 //! system's own export, so it has the system's ids and the teacher's language.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use maud::html;
 
+use super::given::Given;
+use super::questions::Decisions;
+use super::results::list;
 use super::student::brief;
 use super::{Results, summary};
 use crate::assignment::Assignment;
@@ -24,6 +27,32 @@ pub struct GradeFile {
     pub text: String,
     /// Where to upload it, and anything unexpected about it.
     pub advice: String,
+    changes: Changes,
+}
+
+/// What a file to upload does to each student's grade.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+struct Changes {
+    given: BTreeMap<String, Given>,
+    /// The students who keep a grade that differs from swarmlab's, each with a phrase that has both.
+    kept: BTreeMap<String, String>,
+}
+
+impl Results {
+    /// Records the grades in a file to upload, and warns about those that it leaves out.
+    pub fn record(&mut self, file: &GradeFile) {
+        let Changes { given, kept } = &file.changes;
+        self.given.get_or_insert_default().extend(given.clone());
+        self.withheld.extend(kept.keys().cloned());
+
+        if !kept.is_empty() {
+            self.warnings.push(format!(
+                "{} keeps the grades that the course system already has for {}. To replace those that aren't locked, add --overwrite",
+                file.name,
+                list(&kept.values().map(String::as_str).collect::<Vec<_>>())
+            ));
+        }
+    }
 }
 
 /// Writes the grades into a course system's gradebook.
@@ -35,6 +64,7 @@ pub struct Export<'a> {
     rows: Vec<(&'a Enrolled, Option<&'a Grade>)>,
     /// Whether a student who seems to have no submission may have a share in one of the files.
     has_unassigned_work: bool,
+    decisions: Decisions,
 }
 
 impl<'a> Export<'a> {
@@ -51,7 +81,13 @@ impl<'a> Export<'a> {
         let grade = |at: &Option<usize>| grades.get(roster.students.get((*at)?)?.id.as_str()).copied();
         let rows = book.students.iter().zip(links.iter().map(grade)).collect();
         let has_unassigned_work = !results.is_complete() || results.files.iter().any(|file| file.may_be_shared);
-        Self { assignment, results, book, rows, has_unassigned_work }
+        Self { assignment, results, book, rows, has_unassigned_work, decisions: Decisions::default() }
+    }
+
+    /// Applies the teacher's decisions.
+    #[must_use]
+    pub fn with(self, decisions: Decisions) -> Self {
+        Self { decisions, ..self }
     }
 
     /// Returns the file to upload, or `None` if the gradebook isn't from Moodle, Canvas or Blackboard.
@@ -79,16 +115,80 @@ impl<'a> Export<'a> {
         grade.points.filter(|_| !(grade.standing == Standing::Missing && grade.submission.is_empty() && is_doubtful))
     }
 
-    /// Converts points to a column whose maximum is written as `maximum`.
-    fn scaled(&self, points: Points, maximum: &str) -> String {
-        let most = self.results.class.assignment.most.in_hundredths();
-        let scaled = number(maximum)
-            .filter(|_| most > 0)
-            .map_or(points, |maximum| maximum.share(points.in_hundredths().into(), most.into()));
-        let unscaled =
-            number(maximum) == Some(self.results.class.assignment.most) && self.book.system() != Some(System::Moodle);
+    /// Returns the new content of a student's cell in `column`, or `None` to leave it as it is.
+    fn cell(
+        &self,
+        row: &Enrolled,
+        grade: &Grade,
+        column: Option<usize>,
+        maximum: &str,
+        changes: &mut Changes,
+    ) -> Option<String> {
+        let id = &grade.student.id;
+        let current = column.map_or("", |at| row.cells[at].as_str());
+        let state = self.book.state(row, self.assignment.due.as_ref());
+        let is_empty = ["", "-"].contains(&current);
+        let points = self.points(grade, state.has_work || !is_empty).filter(|_| !self.results.is_withheld(id))?;
+        let scaled = self.scaled(grade, points, maximum);
+
+        // Blackboard writes `Needs Grading` for an attempt, in the teacher's language. A letter grade is shorter.
+        let is_status =
+            self.book.system() == Some(System::Blackboard) && !current.contains(char::is_numeric) && current.len() > 2;
+        let mut given = self.given_to(id);
+        let most = self.results.class.assignment.most;
+        let earlier = given.unscaled.take().map(|points| {
+            number(maximum).unwrap_or(most).share(points.in_hundredths().into(), most.in_hundredths().into())
+        });
+        given.grades.extend(earlier);
+        let is_ours = amount(current).is_some_and(|current| given.grades.contains(&current));
+
+        if state.is_locked || !(is_empty || is_status || is_ours || self.decisions.overwrite) {
+            if amount(current) != Some(scaled) {
+                let current = if state.is_locked { "locked".into() } else { crate::files::shown(current) };
+                changes.kept.insert(id.clone(), format!("{id} ({current}; swarmlab gives {scaled})"));
+            }
+            return None;
+        }
+
+        given.grades.insert(scaled);
+        changes.given.insert(id.clone(), given);
+        Some(self.written(scaled, maximum))
+    }
+
+    fn given_to(&self, student: &str) -> Given {
+        self.results.given.as_ref().and_then(|given| given.get(student)).cloned().unwrap_or_default()
+    }
+
+    /// Returns a student's new comment, which includes what a person has written in `current`.
+    fn comment(&self, grade: &Grade, current: &str, changes: &mut Changes) -> String {
+        let id = &grade.student.id;
+        changes.given.entry(id.clone()).or_insert_with(|| self.given_to(id)).comment(current, &self.feedback(grade))
+    }
+
+    /// Converts a grade's points to a column whose maximum is written as `maximum`, rounding only the result.
+    fn scaled(&self, grade: &Grade, points: Points, maximum: &str) -> Points {
+        let most = self.results.class.assignment.most;
+        let Some(maximum) = number(maximum).filter(|_| most > Points::NONE) else { return points };
         // Only Moodle rejects bonus points.
-        let text = if unscaled { points } else { scaled }.to_string();
+        if maximum == most && self.book.system() != Some(System::Moodle) {
+            return points;
+        }
+
+        let penalty = grade.late.as_ref().map_or(0, |late| late.percent);
+        let total = self.assignment.earned(&grade.exercises).less_percent(penalty).unless_replaced_by(points);
+        total.share(maximum.in_hundredths().into(), most.in_hundredths().into()).round().min(maximum)
+    }
+
+    /// Returns whether a student without an upload may deserve more than a zero. An anonymous row could be that student's.
+    fn has_credit_without_row(&self) -> bool {
+        let linked: BTreeSet<&String> = self.rows.iter().filter_map(|(_, grade)| Some(&(*grade)?.student.id)).collect();
+        let mut others = self.results.class.grades.iter().filter(|grade| !linked.contains(&grade.student.id));
+        others.any(|grade| self.points(grade, false) != Some(Points::NONE))
+    }
+
+    /// Formats points with the decimal separator that `maximum` has.
+    fn written(&self, points: Points, maximum: &str) -> String {
+        let text = points.to_string();
         if maximum.rfind(',') > maximum.rfind('.') && self.book.system() != Some(System::Blackboard) {
             text.replace('.', ",")
         } else {
@@ -130,31 +230,41 @@ impl<'a> Export<'a> {
                 .filter(|label| label.system == System::Moodle && !label.number.is_empty())?;
             Some(row.number == Some(label.number))
         };
-        if self.rows.iter().filter_map(has_same_number).max() == Some(false) {
+        if !self.book.has_group_submissions() && self.rows.iter().filter_map(has_same_number).max() == Some(false) {
             return Err("its participant numbers aren't those of the submissions; pass this assignment's worksheet with --roster".into());
         }
+        let mut changes = Changes::default();
+        let has_hidden_credit = self.book.is_anonymous() && self.has_credit_without_row();
         let (mut text, mut maximum) = (row(self.book.header.iter().map(String::as_str)), "");
         for (enrolled, grade) in &self.rows {
             let mut cells = enrolled.cells.clone();
             maximum = &enrolled.cells[column + 1];
-            let shows_work =
-                [columns.submitted, column].iter().any(|at| cells[*at].contains(|c: char| c.is_ascii_digit()));
             if let Some(grade) = grade {
-                let points = self.points(grade, shows_work);
-                if let Some(points) = points {
-                    cells[column] = self.scaled(points, maximum);
+                let cell = self.cell(enrolled, grade, Some(column), maximum, &mut changes);
+                let needs_reason = grade.standing == Standing::Unreadable
+                    && cells[column].is_empty()
+                    && !self.results.is_withheld(&grade.student.id);
+                if let Some(at) = columns.feedback.filter(|_| cell.is_some() || needs_reason) {
+                    cells[at] = self.comment(grade, &enrolled.cells[at], &mut changes);
                 }
-                // An unchanged cell leaves the teacher's earlier feedback alone.
-                if let Some(at) =
-                    columns.feedback.filter(|_| points.is_some() || grade.standing == Standing::Unreadable)
-                {
-                    cells[at] = self.feedback(grade);
+                if let Some(cell) = cell {
+                    cells[column] = cell;
+                }
+            } else if self.book.is_anonymous() && !has_hidden_credit && cells[column].is_empty() {
+                let state = self.book.state(enrolled, self.assignment.due.as_ref());
+                if state.is_overdue && !state.has_work && !state.has_extension && state.cutoff.is_none() {
+                    cells[column] = "0".into();
                 }
             }
             text.push_str(&row(cells.iter().map(String::as_str)));
         }
-        let advice = format!("upload it with \"Upload grading worksheet\"{}", self.scale_note(maximum));
-        Ok(GradeFile { name: "moodle.csv", text: format!("\u{feff}{text}"), advice })
+
+        let mut advice = format!("upload it with \"Upload grading worksheet\"{}", self.scale_note(maximum));
+        if has_hidden_credit {
+            advice += "; participants without an upload have no grade, because they can't be told apart. Grade again after \
+                       revealing the identities";
+        }
+        Ok(GradeFile { name: "moodle.csv", text: format!("\u{feff}{text}"), advice, changes })
     }
 
     /// Returns the assignment's column among `candidates`, which pair positions with titles.
@@ -208,6 +318,7 @@ impl<'a> Export<'a> {
         let maximum = column.map_or(most.as_str(), |at| self.book.points_possible.get(at).map_or("", String::as_str));
         let line = |cells: &[String], last: &str| row(cells.iter().take(kept).map(String::as_str).chain([last]));
         let mut text = line(header, heading);
+        let mut changes = Changes::default();
         if column.is_none() {
             let mut cells = vec![String::new(); kept];
             cells[0] = "Points Possible".into();
@@ -216,14 +327,14 @@ impl<'a> Export<'a> {
         for (enrolled, grade) in &self.rows {
             // An empty cell would erase a grade, and `EX` excuses a student.
             let is_excused = column.is_some_and(|at| ["EX", "N/A"].contains(&enrolled.cells[at].as_str()));
-            let has_grade = column.is_some_and(|at| !enrolled.cells[at].is_empty());
-            if let Some(points) = grade.and_then(|grade| self.points(grade, has_grade)).filter(|_| !is_excused) {
-                text.push_str(&line(&enrolled.cells, &self.scaled(points, maximum)));
+            let grade = grade.filter(|_| !is_excused);
+            if let Some(cell) = grade.and_then(|grade| self.cell(enrolled, grade, column, maximum, &mut changes)) {
+                text.push_str(&line(&enrolled.cells, &cell));
             }
         }
         let target = if column.is_some() { "fills the column" } else { "creates the assignment" };
         let advice = format!("import it in the Gradebook; it {target} `{heading}`{}", self.scale_note(maximum));
-        Ok(GradeFile { name: "canvas.csv", text, advice })
+        Ok(GradeFile { name: "canvas.csv", text, advice, changes })
     }
 
     fn blackboard(&self) -> Result<GradeFile, String> {
@@ -242,13 +353,14 @@ impl<'a> Export<'a> {
         let chosen: Vec<usize> = (0..kept).chain(column..=column + if has_feedback { 4 } else { 0 }).collect();
         let line = |cells: &[String]| row(chosen.iter().map(|at| cells[*at].as_str()));
         let mut text = format!("\u{feff}{}", line(header));
+        let mut changes = Changes::default();
         for (enrolled, grade) in self.rows.iter().filter_map(|(enrolled, grade)| Some((enrolled, (*grade)?))) {
-            // Blackboard writes `Needs Grading` for an attempt.
-            let Some(points) = self.points(grade, !enrolled.cells[column].is_empty()) else { continue };
+            let Some(cell) = self.cell(enrolled, grade, Some(column), maximum, &mut changes) else { continue };
             let mut cells = enrolled.cells.clone();
-            cells[column] = self.scaled(points, maximum);
+            cells[column] = cell;
             if has_feedback {
-                (cells[column + 3], cells[column + 4]) = (self.feedback(grade), "HTML".into());
+                cells[column + 3] = self.comment(grade, &enrolled.cells[column + 3], &mut changes);
+                cells[column + 4] = "HTML".into();
             }
             text.push_str(&line(&cells));
         }
@@ -257,7 +369,7 @@ impl<'a> Export<'a> {
             header[column],
             self.scale_note(maximum)
         );
-        Ok(GradeFile { name: "blackboard.csv", text, advice })
+        Ok(GradeFile { name: "blackboard.csv", text, advice, changes })
     }
 
     /// Returns the number that identifies each student in Moodle, by id.
@@ -269,12 +381,25 @@ impl<'a> Export<'a> {
     }
 }
 
-/// Parses a maximum such as `10.00`, `1,000` or `10,00`. It is never zero.
+/// Parses a maximum, which is never zero.
 fn number(text: &str) -> Option<Points> {
+    amount(text).filter(|points| *points > Points::NONE)
+}
+
+/// Parses points such as `10.00`, `1,000` or `10,00`.
+fn amount(text: &str) -> Option<Points> {
+    text.find(|c: char| c.is_ascii_digit())?;
     let (whole, fraction) =
         text.rsplit_once(['.', ',']).filter(|(_, fraction)| fraction.len() != 3).unwrap_or((text, "0"));
     let number = format!("{}.{fraction}", whole.replace(['.', ',', ' ', '\u{a0}'], "")).parse().ok()?;
-    Points::from_number(number).filter(|points| *points > Points::NONE)
+    Points::from_number(number)
+}
+
+/// Returns the folder in which Moodle expects the feedback files for the participant or group with this number.
+pub fn moodle_folder(name: &str, number: &str) -> String {
+    // Moodle reads only the number, which must follow the first underscore.
+    let name = words(name).join(" ");
+    format!("{}_{number}_assignsubmission_file_", if name.is_empty() { "student" } else { &name })
 }
 
 /// Returns the path and content of a student's file in `feedback.zip`, laid out for the system that the submission came from.
@@ -292,15 +417,7 @@ pub fn feedback_file(
     let in_moodle =
         label.as_ref().filter(|label| label.system == System::Moodle && is_own).map(|label| label.number.as_str());
     if let Some(number) = participant.or(in_moodle) {
-        // Moodle reads only the number, which must follow the first underscore.
-        let name = words(grade.student.shown()).join(" ");
-        return Some((
-            format!(
-                "{}_{number}_assignsubmission_file_/feedback.html",
-                if name.is_empty() { "student" } else { &name }
-            ),
-            page.into(),
-        ));
+        return Some((format!("{}/feedback.html", moodle_folder(grade.student.shown(), number)), page.into()));
     }
     match label.map(|label| label.system) {
         // Canvas shows the file under the name of the student's own file, so it must have the same type.

@@ -26,6 +26,10 @@ pub struct Upload {
     pub named: Match,
     /// Whether `named` comes from the teacher or from metadata, rather than from the name.
     pub is_assigned: bool,
+    /// Whether it was found in a folder or archive that another student could have handed in.
+    pub is_doubtful: bool,
+    /// Whether its sheet names the same student as another anonymous participant's.
+    pub is_contested: bool,
     /// The students in the metadata who aren't in the roster.
     pub unknown: Vec<String>,
     /// When the course system received it. A time that the teacher lists takes precedence.
@@ -35,7 +39,16 @@ pub struct Upload {
 impl Upload {
     /// Creates an upload.
     pub fn new(raw: RawSubmission, path: String, named: Match) -> Self {
-        Self { raw, path, named, is_assigned: false, unknown: Vec::new(), received: None }
+        Self {
+            raw,
+            path,
+            named,
+            is_assigned: false,
+            is_doubtful: false,
+            is_contested: false,
+            unknown: Vec::new(),
+            received: None,
+        }
     }
 }
 
@@ -131,6 +144,8 @@ pub struct Origin {
     pub is_own: bool,
     digest: String,
     by_claim: bool,
+    /// Whether a classmate could have put the author's name on it.
+    is_doubtful: bool,
     /// The author, if only the author's sheet says that this student is a partner.
     named_by: Option<String>,
 }
@@ -176,7 +191,8 @@ impl Intake {
         times: &BTreeMap<usize, Timestamp>,
         keep_strays: bool,
     ) -> Self {
-        let (mut files, mut attempts) = (Vec::new(), Vec::new());
+        let mut files: Vec<FileRecord> = Vec::new();
+        let mut attempts: Vec<(Submission, Origin)> = Vec::new();
         for upload in uploads {
             let mut parsed = parse(assignment, edition, upload.raw);
             let (name, size) = (&parsed.submission.name, assignment.exceptions.group_size);
@@ -201,7 +217,14 @@ impl Intake {
             {
                 owners.problems.push(format!("`{}` is also listed for it, but is not in the roster", shown(other)));
             }
-            owners.remarks.extend(parsed.other_sheet.clone());
+            owners.note_other_sheets(directory, &parsed.other_sheets, is_guess);
+            owners.is_doubtful = !keep_strays && !owners.authors.is_empty() && (upload.is_doubtful || owners.by_claim);
+            if upload.is_contested {
+                owners.candidates = std::mem::take(&mut owners.authors);
+            }
+            if directory.is_anonymous && owners.first.is_none() {
+                owners.trust_variant(parsed.claim.as_deref(), !assignment.choices.is_empty());
+            }
             if !upload.is_assigned {
                 owners.check_for_unknown_group(directory, top);
             }
@@ -217,6 +240,12 @@ impl Intake {
                 attempts.extend(share(directory, parsed, owners, files.len(), &mut record, keep_strays));
             }
             files.push(record);
+        }
+        // From here on, the order of the uploads can't matter.
+        attempts.sort_by(|(_, one), (_, other)| files[one.file].path.cmp(&files[other.file].path));
+        drop_doubtful(&mut attempts, &mut files);
+        if directory.is_anonymous {
+            report_shared_variants(&attempts, &mut files);
         }
         drop_unconfirmed(&mut attempts, &mut files);
         drop_blank(&mut attempts, &mut files);
@@ -278,7 +307,15 @@ fn share(
         ));
     }
     let by_claim = owners.by_claim && claim.is_some();
-    let origin = Origin { file, variant: String::new(), is_own: true, digest, by_claim, named_by: None };
+    let origin = Origin {
+        file,
+        variant: String::new(),
+        is_own: true,
+        digest,
+        by_claim,
+        is_doubtful: owners.is_doubtful,
+        named_by: None,
+    };
     (record.status, record.needs_attention) = (FileStatus::NotCounted, !owners.problems.is_empty());
     record.may_be_shared = owners.may_be_shared;
     record.reason.clear();
@@ -310,7 +347,7 @@ fn share(
         return vec![(submission, Origin { variant: own, ..origin })];
     };
     let team: BTreeSet<usize> = owners.authors.iter().flat_map(|author| directory.teammates(*author)).collect();
-    let variant = id(&owners.first.unwrap_or(*author));
+    let variant = owners.variant.unwrap_or_else(|| id(&owners.first.unwrap_or(*author)));
     record.students = team.iter().chain(&owners.partners).map(id).collect();
     let attempt = |at: &usize| {
         let origin = Origin {
@@ -323,6 +360,39 @@ fn share(
         (Submission { student: students[*at].clone(), ..submission.clone() }, origin)
     };
     team.iter().chain(&owners.partners).map(attempt).collect()
+}
+
+/// Leaves it to the teacher whether work that anyone could have signed competes with a student's own upload.
+fn drop_doubtful(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileRecord]) {
+    let has_answers = |submission: &Submission| submission.sheet.as_ref().is_some_and(|sheet| !sheet.is_blank());
+    let certain = attempts.iter().filter(|(one, origin)| origin.is_own && !origin.is_doubtful && has_answers(one));
+    let has_own: BTreeSet<String> = certain.map(|(one, _)| one.student.id.clone()).collect();
+
+    let mut dropped = BTreeSet::new();
+    for (submission, origin) in attempts.iter() {
+        let id = &submission.student.id;
+        if origin.is_doubtful && origin.is_own && has_answers(submission) && has_own.contains(id) {
+            let record = &mut files[origin.file];
+            record.status = FileStatus::Ambiguous;
+            record.needs_attention = true;
+            record.add_reason(&format!("it might not be from `{id}`, who has another upload under their own name"));
+            dropped.insert(origin.file);
+        }
+    }
+    attempts.retain(|(_, origin)| !dropped.contains(&origin.file));
+}
+
+/// Reports anonymous participants who answer the same variant, because one sheet may be a copy.
+fn report_shared_variants(attempts: &[(Submission, Origin)], files: &mut [FileRecord]) {
+    let mut users: BTreeMap<&str, BTreeSet<Vec<String>>> = BTreeMap::new();
+    for (_, origin) in attempts {
+        users.entry(&origin.variant).or_default().insert(files[origin.file].students.clone());
+    }
+
+    for (_, origin) in attempts.iter().filter(|(_, origin)| users[origin.variant.as_str()].len() > 1) {
+        files[origin.file].needs_attention = true;
+        files[origin.file].add_reason("another participant's sheet answers the same student's variant");
+    }
 }
 
 /// Drops the blank sheets of students who have other work, so that the handout's sheet neither replaces it nor uses up an attempt.
@@ -351,6 +421,7 @@ fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileR
         }
         names.extend(origin.named_by.clone().map(|author| (author, id.clone())));
     }
+    let mut authors = BTreeMap::new();
     attempts.retain(|(submission, origin)| {
         let (id, record) = (&submission.student.id, &mut files[origin.file]);
         if origin
@@ -360,10 +431,20 @@ fn drop_unconfirmed(attempts: &mut Vec<(Submission, Origin)>, files: &mut [FileR
         {
             record.students.retain(|student| student != id);
             record.add_reason(&format!("it also names `{id}`, who handed in work of their own"));
+            if origin.variant == *id {
+                authors.extend(origin.named_by.clone().map(|author| (origin.file, author)));
+            }
             return false;
         }
         true
     });
+
+    // Naming a classmate first must not make a copy of their variant correct.
+    for (_, origin) in attempts {
+        if let Some(author) = authors.get(&origin.file) {
+            origin.variant.clone_from(author);
+        }
+    }
 }
 
 /// Counts work that several members of a group handed in only once for each, with the time of the earliest copy.

@@ -15,6 +15,12 @@ pub(super) struct Owners {
     pub partners: Vec<usize>,
     /// The first student on the sheet, whose variant it answers.
     pub first: Option<usize>,
+    /// The id whose variant the sheet answers, if the roster doesn't have it.
+    pub variant: Option<String>,
+    /// Whether the name that identifies the authors may have been chosen by a classmate.
+    pub is_doubtful: bool,
+    /// Whether the graded sheet names only classmates of the authors.
+    is_foreign: bool,
     /// The namesakes among whom neither name decides.
     pub candidates: Vec<usize>,
     /// Whether the author is known only from the sheet.
@@ -79,6 +85,7 @@ impl Owners {
                             folder is named after";
             let reasons = if is_guess { &mut owners.problems } else { &mut owners.remarks };
             reasons.push(what.clone());
+            owners.is_foreign = true;
             owners.note = Some(Diagnostic::new(file, 1, what, expected));
             return owners;
         }
@@ -97,6 +104,38 @@ impl Owners {
             .first()
             .map(|problem| Diagnostic::new(file, 1, problem, "the ids of your group's members, separated by commas"));
         owners
+    }
+
+    /// Accounts for the sheets that aren't graded, each with its path and `Student` line. If the upload's owner is uncertain, a
+    /// classmate's sheet may mean that it holds the work of several students. If the graded sheet is a classmate's, the
+    /// author's own may be the one that counts.
+    pub fn note_other_sheets(&mut self, directory: &Directory, sheets: &[(String, Option<String>)], is_guess: bool) {
+        let team = self.authors.iter().flat_map(|author| directory.teammates(*author));
+        let group: Vec<usize> = team.chain(self.partners.iter().copied()).collect();
+        for (path, claim) in sheets {
+            let remark = format!("it has a second sheet, `{}`, which is not graded", shown(path));
+            let author = claim.as_ref().and_then(|claim| directory.find(claim).one()).or(directory.search(path).one());
+            let matters = |at: &usize| if group.contains(at) { self.is_foreign } else { is_guess || self.by_claim };
+            match author.filter(matters) {
+                Some(at) => self
+                    .problems
+                    .push(format!("{remark}; if `{}` handed that in, unpack it", directory.roster().students[at].id)),
+                None => self.remarks.push(remark),
+            }
+        }
+    }
+
+    /// Takes the variant from the sheet, because an anonymous roster lacks the id that the handout was made for.
+    pub fn trust_variant(&mut self, claim: Option<&str>, has_variants: bool) {
+        let mut ids = claim.unwrap_or_default().split([',', ';']).map(|id| id.trim_matches([' ', '`']));
+        self.variant = ids.next().filter(|id| has_variants && !id.is_empty()).map(str::to_owned);
+
+        let advice = "keep the list of participants as the roster, and pass the worksheet with --roster";
+        if has_variants && self.variant.is_none() {
+            self.problems.push(format!("the sheet doesn't say whose variant it answers; {advice}"));
+        } else if ids.next().is_some() && self.authors.len() == 1 {
+            self.problems.push(format!("the sheet names a partner, but the roster is anonymous; {advice}"));
+        }
     }
 
     /// Reports a problem if Canvas named the submission `file` after a group whose other members are unknown. Canvas lists a

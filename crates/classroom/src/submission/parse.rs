@@ -3,6 +3,7 @@
 use jiff::Timestamp;
 use lab::Diagnostic;
 
+use super::online_text;
 use crate::archive::{is_archive, not_regular_file, unpack};
 use crate::assignment::sheet::{self, Sheet};
 use crate::assignment::{Assignment, Edition};
@@ -10,6 +11,8 @@ use crate::{Files, Student, digest, limits, text};
 
 /// How much of an undecodable sheet is searched for its header.
 const HEADER_BYTES: usize = 4096;
+/// The size up to which a file is probably one that the student wrote.
+const SMALL_BYTES: usize = 64 << 10;
 
 /// One unprocessed entry in the submissions folder: a folder, an archive or a single sheet.
 #[derive(Debug, Clone)]
@@ -80,8 +83,8 @@ pub(crate) struct Parsed {
     pub claim: Option<String>,
     /// Whether it contains someone's answers, or an archive that may.
     pub is_work: bool,
-    /// A remark about a second sheet inside it, which isn't graded.
-    pub other_sheet: Option<String>,
+    /// The path and `Student` line of each further sheet inside it. These aren't graded.
+    pub other_sheets: Vec<(String, Option<String>)>,
     /// A digest of its files.
     pub digest: String,
 }
@@ -164,10 +167,17 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
         notes,
         fingerprint: String::new(),
     };
-    let other = files.iter().find(|(path, content)| Some(*path) != chosen.as_deref() && is_sheet(path, content));
-    let other_sheet =
-        other.map(|(path, _)| format!("it has a second sheet, `{}`, which is not graded", crate::files::shown(path)));
-    Parsed { submission, claim, is_work, other_sheet, digest: digest::hex(&parts) }
+    let others = files.iter().filter(|(path, content)| Some(*path) != chosen.as_deref() && is_sheet(path, content));
+    let signed = |(path, content): (&str, &[u8])| {
+        let text = text::decode(path, content).unwrap_or_default();
+        (path.to_owned(), Sheet::read_head(&text, assignment).student)
+    };
+    Parsed { submission, claim, is_work, other_sheets: others.map(signed).collect(), digest: digest::hex(&parts) }
+}
+
+/// Returns the `Student` line of a submission's sheet.
+pub fn claim_of(assignment: &Assignment, edition: &Edition, upload: RawSubmission) -> Option<String> {
+    parse(assignment, edition, upload).claim
 }
 
 /// Returns whether a file has the blocks of an answer sheet, in any encoding.
@@ -180,7 +190,9 @@ pub fn is_sheet(path: &str, content: &[u8]) -> bool {
 fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
     let (mut files, mut notes) = match content {
         Content::File(bytes) => unpack(name, &bytes),
-        Content::Folder(entries) => {
+        Content::Folder(mut entries) => {
+            // Photos must not use up the size limit before the sheet and its scripts are added.
+            entries.sort_by_key(|(_, entry)| matches!(entry, Entry::File(bytes) if bytes.len() > SMALL_BYTES));
             let (mut files, mut notes) = (Files::new(), Vec::new());
             let has_sheet =
                 entries.iter().any(|(path, entry)| matches!(entry, Entry::File(bytes) if is_sheet(path, bytes)));
@@ -216,6 +228,11 @@ fn open(name: &str, content: Content) -> (Files, Vec<Diagnostic>) {
                 notes.extend(files.add(name, path, content.to_vec()).err());
             }
         }
+    }
+
+    let pasted = ["onlinetext.html", "text.html"].iter().find_map(|page| online_text::sheet_in(files.get(page)?));
+    if let Some(sheet) = pasted {
+        notes.extend(files.add(name, "online-text.md", sheet.into_bytes()).err());
     }
     (files, notes)
 }

@@ -1,0 +1,45 @@
+//! The record of what swarmlab has written into files to upload. Any other grade or comment in a course system is a person's.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::{Points, digest};
+
+/// What was written for one student, in this run and all earlier ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(super) struct Given {
+    /// The grades, on the course system's scale.
+    pub grades: BTreeSet<Points>,
+    /// The points in the results of a release that kept no such record.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub unscaled: Option<Points>,
+    /// The [`fingerprint`] of each comment, with the part of it that a person had written.
+    comments: BTreeMap<String, String>,
+}
+
+impl Given {
+    /// Returns the comment that replaces `current`: what a person wrote, followed by `report`.
+    pub fn comment(&mut self, current: &str, report: &str) -> String {
+        let personal = self.comments.get(&fingerprint(current)).map_or(current, String::as_str).to_owned();
+        if letters(&personal).contains(&letters(report)) {
+            return personal;
+        }
+
+        let comment = format!("{personal}{report}");
+        self.comments.insert(fingerprint(&comment), personal);
+        comment
+    }
+}
+
+fn fingerprint(comment: &str) -> String {
+    digest::hex(&[letters(comment).as_bytes()])
+}
+
+/// Returns what is left of a comment however a course system converts it between HTML and text.
+fn letters(comment: &str) -> String {
+    const MARKUP: [&str; 8] = ["<p>", "</p>", "<b>", "</b>", "&lt;", "&gt;", "&quot;", "&amp;"];
+    let text = MARKUP.iter().fold(comment.to_owned(), |text, markup| text.replace(markup, ""));
+    text.to_uppercase().replace(|c: char| !c.is_alphanumeric(), "")
+}

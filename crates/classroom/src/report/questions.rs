@@ -1,0 +1,147 @@
+//! Compares the grades with what the course system has recorded, and asks the teacher where that leaves a grade in doubt.
+
+use std::collections::BTreeMap;
+
+use jiff::Timestamp;
+
+use super::results::{Results, list};
+use crate::assignment::Assignment;
+use crate::course::{Gradebook, State};
+use crate::grade::{Grade, Standing};
+
+/// The teacher's answers to the questions that a course system's export can raise.
+#[derive(Debug, Clone, Copy, Default)]
+#[non_exhaustive]
+pub struct Decisions {
+    /// Replace grades that swarmlab didn't give.
+    pub overwrite: bool,
+    /// Upload grades for work that was never submitted for grading.
+    pub accept_drafts: bool,
+    /// Upload grades although a status or date can't be read.
+    pub ignore_status: bool,
+}
+
+/// What the worksheet has to say against a grade.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Finding {
+    Unreadable,
+    Draft,
+    NotDownloaded,
+    Unmatched,
+    BeforeCutoff,
+    StillOpen,
+    OtherDeadline,
+}
+
+impl Results {
+    /// Adds the questions and warnings that Moodle's worksheet raises at the time `now`, and withholds the grades that depend on
+    /// them. `links` has the position in the roster of each of the worksheet's students.
+    pub fn compare_with(
+        &mut self,
+        assignment: &Assignment,
+        book: &Gradebook,
+        links: &[Option<usize>],
+        decisions: Decisions,
+        now: Timestamp,
+    ) {
+        let mut findings: BTreeMap<Finding, Vec<&str>> = BTreeMap::new();
+        let mut example = None;
+        for (row, link) in book.students.iter().zip(links) {
+            let state = book.state(row, assignment.due.as_ref());
+            let Some(grade) = link.and_then(|at| self.class.grades.get(at)) else {
+                if book.is_anonymous() && state.has_work {
+                    findings.entry(Finding::Unmatched).or_default().push(&row.student.id);
+                }
+                continue;
+            };
+            let id = &grade.student.id;
+            let finding = Finding::of(&state, grade, decisions, now).filter(|_| !assignment.sets_total_of(id));
+            let Some(finding) = finding else { continue };
+
+            let is_withheld = match finding {
+                Finding::OtherDeadline => false,
+                // An extension can't change the grade of work that was on time.
+                Finding::Unreadable => grade.late.is_some() || grade.submitted.is_none(),
+                _ => true,
+            };
+            self.withheld.extend(is_withheld.then(|| id.clone()));
+            findings.entry(finding).or_default().push(id);
+            example = example.or(state.unreadable);
+        }
+
+        for (finding, students) in findings {
+            let text = finding.describe(&list(&students), example.as_deref().unwrap_or_default());
+            match finding {
+                Finding::StillOpen | Finding::OtherDeadline => self.warnings.push(text),
+                _ => self.questions.push(text),
+            }
+        }
+    }
+
+    /// Records that a student's repository couldn't be fetched. Unless there is other work, the student has no grade yet.
+    pub fn mark_unfetched(&mut self, student: &str, why: &str) {
+        let grade = self.class.grades.iter_mut().find(|grade| grade.student.id == student);
+        let Some(grade) = grade.filter(|grade| grade.standing == Standing::Missing) else { return };
+
+        grade.standing = Standing::Trouble;
+        grade.points = None;
+        grade.exercises.iter_mut().for_each(|exercise| exercise.points = None);
+        self.remarks.entry(student.into()).or_default().push("The repository couldn't be fetched.".into());
+        self.questions.push(format!(
+            "the repository of {student} couldn't be fetched ({why}). Fetch again, or set the points with an [[adjustment]]"
+        ));
+    }
+}
+
+impl Finding {
+    fn of(state: &State, grade: &Grade, decisions: Decisions, now: Timestamp) -> Option<Self> {
+        if state.unreadable.is_some() && !decisions.ignore_status {
+            return Some(Self::Unreadable);
+        }
+        if grade.submission.is_empty() {
+            let is_open = state.due.max(state.cutoff).map_or(state.has_extension, |end| now < end);
+            return if state.has_work { Some(Self::NotDownloaded) } else { is_open.then_some(Self::StillOpen) };
+        }
+        if state.is_draft && !decisions.accept_drafts {
+            return Some(Self::Draft);
+        }
+
+        let submitted = crate::due::moment(grade.submitted.as_deref()?)?;
+        let late = grade.late.as_ref()?;
+        if late.closed && state.cutoff.is_some_and(|cutoff| submitted <= cutoff) {
+            return Some(Self::BeforeCutoff);
+        }
+        (state.is_late == Some(false) && (late.closed || late.percent > 0)).then_some(Self::OtherDeadline)
+    }
+
+    fn describe(self, students: &str, example: &str) -> String {
+        match self {
+            Self::Unreadable => format!(
+                "the worksheet has a status or date that swarmlab can't read, such as `{example}`, for {students}. It may mean an \
+                 extension or a draft, so only work that was on time is in the file to upload. Download the worksheet with \
+                 Moodle set to English, or list any extensions under [extensions] and add --ignore-status"
+            ),
+            Self::Draft => format!(
+                "Moodle has only a draft from {students}, so the file to upload has no grade for them. Add --accept-drafts, or \
+                 set their points with an [[adjustment]]"
+            ),
+            Self::NotDownloaded => format!(
+                "the worksheet shows work by {students}, but the download has none; download the submissions again, or set \
+                 their points with an [[adjustment]]"
+            ),
+            Self::Unmatched => format!(
+                "the worksheet shows work by {students}, but no sheet says who that is. List their folders under [owners]"
+            ),
+            Self::BeforeCutoff => format!(
+                "the work of {students} came after `closes` in [late], but before their cut-off date in Moodle, so the file to \
+                 upload has no grade for them. List them under [extensions], or set their points with an [[adjustment]]"
+            ),
+            Self::StillOpen => {
+                format!("{students} can still submit in Moodle, so the file to upload has no zero for them")
+            }
+            Self::OtherDeadline => format!(
+                "[late] was applied to {students}, although Moodle doesn't call their work late; check `due` and `time_zone`"
+            ),
+        }
+    }
+}
