@@ -88,6 +88,9 @@ enum Action {
         /// Generate only this student's handout
         #[arg(long, value_name = "ID")]
         student: Option<String>,
+        /// Moodle's grading worksheet; personal handouts are also packed as its feedback files
+        #[arg(long, value_name = "FILE", conflicts_with = "student")]
+        roster: Option<PathBuf>,
         /// Output folder [default: `handout` in the assignment folder]
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
@@ -165,10 +168,25 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         Action::Verify { folder, variants, jobs } => {
             return verify(&assignment_dir(folder)?, &content, usize::from(*variants), Jobs::of(*jobs));
         }
-        Action::Handout { folder, student, out } => {
+        Action::Handout { folder, student, roster, out } => {
             let assignment_dir = assignment_dir(folder)?;
             let out = out.clone().unwrap_or_else(|| assignment_dir.join("handout"));
-            print_handouts(assignment::write_handouts(&assignment_dir, &content, student.as_deref(), &out)?, &out);
+            let mut class = Class::read(&assignment_dir, &content)?;
+            if roster.is_some() && class.roster.students.is_empty() {
+                return Err(CliError::usage("the assignment has no roster yet; save the worksheet as roster.csv"));
+            }
+            roster.iter().try_for_each(|file| class.add_roster(file))?;
+            print_handouts(assignment::write_handouts(&class, student.as_deref(), &out)?, &out);
+
+            let packed = if student.is_none() { assignment::pack_for_moodle(&class, &out)? } else { None };
+            if let Some(packed) = packed {
+                say!("To deliver them in Moodle, upload {} as multiple feedback files.", packed.display());
+            } else if roster.is_some() {
+                return Err(CliError::usage(
+                    "no feedback files were written. They need a [variant] table in assignment.toml, and the grading \
+                     worksheet of a Moodle assignment without groups or anonymous submissions",
+                ));
+            }
         }
         Action::Add { name, folder, from } => {
             let dir = assignment_dir(folder)?;

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 
 use classroom::grade::{Grade, Standing};
 use classroom::report::systems::{self, Repository};
-use classroom::report::{ClassGrades, table};
+use classroom::report::{ClassGrades, Decisions, table};
 
 use crate::commands::args::LabsDir;
 use lab::suggestion;
@@ -35,7 +35,7 @@ FOLDER is the download from Moodle, Canvas, Blackboard or Gradescope, packed or 
 An optional `submitted.csv` in it lists submission times, such as `ada.zip,2026-10-05T21:59:00Z`. An interrupted run resumes where it \
 stopped.
 
-The exit code is 1 if some work couldn't be matched to a student, and 2 after an error.")]
+The exit code is 1 if some work couldn't be matched to a student or a grade needs your decision, and 2 after an error.")]
 pub struct Args {
     /// Folder or archive of submissions, or a single submission
     folder: PathBuf,
@@ -45,6 +45,15 @@ pub struct Args {
     /// Gradebook or grading worksheet from the course system; the grades are written in its format
     #[arg(long, value_name = "FILE")]
     roster: Option<PathBuf>,
+    /// Replace grades in the course system's export even if swarmlab didn't give them
+    #[arg(long)]
+    overwrite: bool,
+    /// Upload grades for work that Moodle lists as a draft
+    #[arg(long)]
+    accept_drafts: bool,
+    /// Upload grades even if a status or date in Moodle's worksheet can't be read
+    #[arg(long)]
+    ignore_status: bool,
     /// Run only part I of N of the answers, and write no reports
     #[arg(long, value_name = "I/N", conflicts_with_all = ["student", "exercise", "format", "merge"])]
     shard: Option<Shard>,
@@ -159,7 +168,12 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
                     single submission or add --student ID";
         return Err(CliError::usage(format!("{}: {text}", args.folder.display())));
     }
+    let mut decisions = Decisions::default();
+    decisions.overwrite = args.overwrite;
+    decisions.accept_drafts = args.accept_drafts;
+    decisions.ignore_status = args.ignore_status;
     let options = GradeOptions {
+        decisions,
         shard: args.shard,
         merged: args.merge.iter().map(|shard| shard.join("replays")).collect(),
         cache_dir: out.join("replays"),
@@ -177,8 +191,11 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     };
     single(&results.class, is_single, student.as_deref())?;
     let is_complete = left_out == 0 && !is_single;
-    let written =
-        if is_complete { reports::all(&class, &mut results, &out).map_err(write_error)? } else { Default::default() };
+    let written = if is_complete {
+        reports::all(&class, &mut results, decisions, &out).map_err(write_error)?
+    } else {
+        Default::default()
+    };
     let grades = &results.class;
     let single_grade = single(grades, is_single, student.as_deref())?;
     let report =
@@ -207,12 +224,14 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let is_class = single_grade.is_none();
     if is_class {
         summary::problems(&results);
+    } else if is_single {
+        summary::file_notes(&results);
     }
     let ungraded = |grade: &&Grade| grade.standing == Standing::Trouble;
     let ungraded = grades.grades.iter().filter(ungraded).count();
     Ok(if ungraded > 0 && left_out == 0 && args.format != Format::Exercism {
         ExitCode::from(2)
-    } else if is_class && !results.is_complete() {
+    } else if is_class && !(results.is_complete() && results.questions.is_empty()) {
         ExitCode::from(1)
     } else {
         ExitCode::SUCCESS

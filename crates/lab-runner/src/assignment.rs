@@ -98,7 +98,9 @@ impl Class {
             }
         }
         let links = self.directory.link(&book);
-        for (row, link) in book.students.iter().zip(&links) {
+        // Anonymous rows are linked later, through their sheets.
+        let is_anonymous = book.is_anonymous();
+        for (row, link) in book.students.iter().zip(&links).filter(|(_, link)| link.is_some() || !is_anonymous) {
             let Some(at) = link else {
                 let found = format!(
                     "`{}` matches no single student in the roster, and gets no grade in this file",

@@ -5,7 +5,8 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use classroom::assignment::New;
-use classroom::{Student, archive};
+use classroom::report::upload::moodle_folder;
+use classroom::{Files, Student, archive};
 
 use crate::grader;
 use lab_runner::assignment::Class;
@@ -63,13 +64,7 @@ fn local_time_zone() -> String {
 
 /// Writes handouts to `out`, as directories and `.zip` files: one handout for `student`, or else one for each variant
 /// of the assignment. Returns the number of handouts written. Fails if a handout would leak an answer.
-pub fn write_handouts(
-    assignment_dir: &Path,
-    content: &Content,
-    student: Option<&str>,
-    out: &Path,
-) -> Result<usize, CliError> {
-    let class = Class::read(assignment_dir, content)?;
+pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Result<usize, CliError> {
     let assignment = &class.assignment;
     let students: Vec<Option<&Student>> = match student {
         Some(id) => {
@@ -102,6 +97,28 @@ pub fn write_handouts(
             .map_err(CliError::io("cannot write the handout"))?;
     }
     Ok(students.len())
+}
+
+/// Packs the personal handouts in `out` as Moodle's feedback files, and returns the archive's path. Returns `None` if all
+/// students get the same handout, or if no worksheet has a number for each of them.
+pub fn pack_for_moodle(class: &Class, out: &Path) -> Result<Option<PathBuf>, CliError> {
+    let worksheet = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some());
+    let usable = worksheet.filter(|(book, links)| !book.has_group_submissions() && links.iter().any(Option::is_some));
+    let Some((book, links)) = usable.filter(|_| !class.assignment.choices.is_empty()) else { return Ok(None) };
+
+    let io = CliError::io("cannot pack the handouts");
+    let mut files = Vec::new();
+    for (row, link) in book.students.iter().zip(links) {
+        let (Some(number), Some(at)) = (&row.number, link) else { continue };
+        let student = &class.roster.students[*at];
+        let handout = fs::read(out.join(format!("{}.zip", student.file_name()))).map_err(&io)?;
+        files.push((format!("{}/{}.zip", moodle_folder(student.shown(), number), class.assignment.id), handout));
+    }
+
+    let files: Vec<_> = files.iter().map(|(path, content)| (path.as_str(), content.as_slice())).collect();
+    let path = out.join("moodle-feedback.zip");
+    versioned_file::replace(&path, &archive::pack_with("", &Files::new(), &files)).map_err(&io)?;
+    Ok(Some(path))
 }
 
 /// Suggests a student id like [`lab::suggestion`], but doesn't list all the ids if the class is large.

@@ -24,7 +24,7 @@ pub fn class(results: &Results, written: &Written, out: &Path) {
     points.sort_unstable();
     let handed_in = all.iter().filter(|grade| !grade.submission.is_empty()).count();
     say!("\n{}: {handed_in} of {} submitted, {} graded", paint.bold(&grades.assignment.title), all.len(), points.len());
-    if let (Some(min), Some(median), Some(max)) = (points.first(), points.get(points.len() / 2), points.last()) {
+    if let (Some(min), Some(median), Some(max)) = (points.first(), Points::median(&points), points.last()) {
         say!("  points      {min} to {max} of {}, median {median}", grades.assignment.most);
     }
     for (index, about) in grades.assignment.exercises.iter().enumerate() {
@@ -75,7 +75,7 @@ pub fn class(results: &Results, written: &Written, out: &Path) {
     for (name, advice) in &written.uploads {
         say!("  upload      {}: {advice}", out.join(name).display());
     }
-    if of(Standing::Trouble).next().is_some() {
+    if of(Standing::Trouble).any(|grade| !grade.submission.is_empty()) {
         say!(
             "\nSome answers weren't graded because of problems with this machine. Run the same command again to \
          grade only those answers."
@@ -114,6 +114,7 @@ fn list(lines: impl Iterator<Item = String>, file: &str) {
 /// Prints the warnings and the work that no student has been credited for.
 pub fn problems(results: &Results) {
     results.warnings.iter().for_each(|warning| eprintln!("\nWarning: {warning}."));
+    results.questions.iter().for_each(|question| eprintln!("\nPlease decide: {question}."));
     let open: Vec<_> = results.files.iter().filter(|file| file.needs_attention).collect();
     let Some(first) = open.first() else { return };
     eprintln!("\nSome work couldn't be matched to its students:");
@@ -123,6 +124,13 @@ pub fn problems(results: &Results) {
          Until then, the files to upload give no zero to students without a submission.",
         first.path
     );
+}
+
+/// Prints what the account would say about a single submission, such as that it has further sheets.
+pub fn file_notes(results: &Results) {
+    for file in results.files.iter().filter(|file| file.status == FileStatus::Graded && !file.reason.is_empty()) {
+        eprintln!("\nNote: {}: {}.", file.path, file.reason);
+    }
 }
 
 /// Reports the end of one shard, which fails if one of its answers couldn't be run.

@@ -12,6 +12,7 @@ pub mod book_answers;
 pub mod ci;
 pub mod download;
 pub mod examples;
+mod feedback;
 mod output;
 pub mod progress;
 pub mod proof;
@@ -26,7 +27,7 @@ use std::sync::Arc;
 use classroom::Files;
 use classroom::assignment::{Edition, Exercise};
 use classroom::grade::{Grade, Replay};
-use classroom::report::Results;
+use classroom::report::{Decisions, Results};
 use classroom::submission::Intake;
 use lab::{Command, Diagnostic, Lab, recording};
 
@@ -56,6 +57,8 @@ pub struct GradeOptions {
     pub exercise: Option<String>,
     /// Whether to run the answers again even if their results are cached.
     pub again: bool,
+    /// The teacher's answers to questions about the course system's export.
+    pub decisions: Decisions,
     /// The limits on concurrent clusters.
     pub jobs: Jobs,
 }
@@ -208,12 +211,12 @@ pub fn grade(
         results.class.grades.get(*at).filter(|grade| grade.submission.is_empty()).map(|grade| grade.student.id.as_str())
     };
     results.warnings.extend(download.times.keys().filter_map(if_absent).map(download::unused_time));
-    let absent: Vec<&str> = class.times.keys().filter_map(if_absent).collect();
-    if !absent.is_empty() {
-        results.warnings.push(format!(
-            "the worksheet shows work by {}, but the download has none; download the submissions again",
-            absent.join(", ")
-        ));
+
+    for (student, why) in &download.unfetched {
+        results.mark_unfetched(student, why);
+    }
+    if let Some((book, links)) = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some()) {
+        results.compare_with(assignment, book, links, options.decisions, jiff::Timestamp::now());
     }
     Ok(Graded { results, left_out })
 }

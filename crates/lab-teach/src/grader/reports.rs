@@ -6,12 +6,12 @@ use std::path::Path;
 use std::{fs, io};
 
 use classroom::course::{Label, System};
-use classroom::report::upload::{Export, feedback_file};
-use classroom::report::{self, Results, changes, student, systems, table, teacher};
-use classroom::{Files, archive};
+use classroom::report::upload::Export;
+use classroom::report::{self, Decisions, Results, changes, student, systems, table, teacher};
 use lab_runner::assignment::Class;
 use versioned_file::FileFormat;
 
+use super::feedback::Feedback;
 use super::output::replace;
 
 /// The file name of the teacher's overview page.
@@ -38,18 +38,25 @@ pub struct Written {
 }
 
 /// Writes the reports of the class and of every student. Adds a warning to `results` for each upload that isn't possible.
-pub fn all(class: &Class, results: &mut Results, folder: &Path) -> io::Result<Written> {
-    let (mut written, mut warnings, mut participants) = (Written::default(), Vec::new(), BTreeMap::new());
+pub fn all(class: &Class, results: &mut Results, decisions: Decisions, folder: &Path) -> io::Result<Written> {
+    let before = FORMAT.read::<Results>(&folder.join(RESULTS)).unwrap_or_else(|error| {
+        eprintln!("Warning: the grades can't be compared with the previous ones: {error}");
+        None
+    });
+    let mut written = Written::default();
+    let mut warnings = Vec::new();
+
     // An outdated file must not be uploaded by mistake.
     UPLOADS.iter().for_each(|name| drop(fs::remove_file(folder.join(name))));
-    for (book, links) in &class.gradebooks {
-        let export = Export::new(&class.assignment, results, &class.roster, book, links);
-        participants.extend(export.participants());
-        match export.grades() {
+    results.remember(before.as_ref());
+    // The roster may be an earlier export of the same system.
+    let newest: BTreeMap<_, _> = class.gradebooks.iter().map(|(book, links)| (book.system(), (book, links))).collect();
+    for (book, links) in newest.into_values() {
+        match Export::new(&class.assignment, results, &class.roster, book, links).with(decisions).grades() {
             Ok(None) => {}
             Ok(Some(file)) => {
                 replace(&folder.join(file.name), file.text.as_bytes())?;
-                written.uploads.retain(|(name, _)| *name != file.name);
+                results.record(&file);
                 written.uploads.push((file.name, file.advice));
             }
             Err(why) => warnings.push(format!("{}: there is no file to upload, because {why}", book.file)),
@@ -58,21 +65,18 @@ pub fn all(class: &Class, results: &mut Results, folder: &Path) -> io::Result<Wr
     if written.uploads.is_empty() && warnings.is_empty() {
         warnings.extend(missing_gradebook(results));
     }
-    let mut feedback = Vec::new();
+
+    let mut feedback = Feedback::new(class, results);
     for grade in &results.class.grades {
-        let (id, (markdown, page)) = (grade.student.id.as_str(), one(class, results, grade, folder)?);
-        feedback.extend(feedback_file(grade, participants.get(id).copied(), results.is_own(id), &markdown, &page));
+        let (markdown, page) = one(class, results, grade, folder)?;
+        feedback.add(grade, &markdown, &page);
     }
-    let feedback: Vec<(&str, &[u8])> =
-        feedback.iter().map(|(path, content)| (path.as_str(), content.as_slice())).collect();
-    replace(&folder.join(FEEDBACK), &archive::pack_with("", &Files::new(), &feedback))?;
+    replace(&folder.join(FEEDBACK), &feedback.pack())?;
     if written.uploads.iter().any(|(name, _)| *name != "blackboard.csv") {
         written.uploads.push((FEEDBACK, "the students' reports, to upload as feedback files".into()));
     }
-    match FORMAT.read::<Results>(&folder.join(RESULTS)) {
-        Ok(before) => written.changes = before.map(|before| changes::between(&before, results)),
-        Err(error) => eprintln!("Warning: the grades can't be compared with the previous ones: {error}"),
-    }
+
+    written.changes = before.map(|before| changes::between(&before, results));
     // A run that changes nothing leaves the list of the latest changes in place.
     if let Some(changes) = written.changes.as_ref().filter(|changes| !changes.is_empty()) {
         replace(&folder.join(CHANGES), (changes.join("\n") + "\n").as_bytes())?;

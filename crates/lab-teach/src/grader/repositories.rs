@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 use std::{fs, io};
 
 use base64::Engine as _;
@@ -11,10 +12,14 @@ use jiff::Timestamp;
 use lab_runner::assignment::Class;
 use lab_runner::error::CliError;
 
-use super::download::TIMES;
+use super::download::{TIMES, UNFETCHED};
+
+/// The pause before each new attempt to clone a repository.
+const RETRY_DELAYS: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(2)];
 
 /// Clones each student's repository from `template`, a URL with `{}` for the student's or group's name, and lists the times in
-/// `submitted.csv`. `token` gives read access over HTTPS. Returns how many repositories were found.
+/// `submitted.csv`. `token` gives read access over HTTPS. Returns how many repositories were found. Those that
+/// may exist but couldn't be fetched are listed in `unfetched.csv`, so that their students get no zero.
 ///
 /// A student gets one submission for the last commit before their deadline, and one for the last late commit that changed the
 /// sheet. A later commit therefore can't erase a mark.
@@ -51,40 +56,96 @@ pub fn fetch(class: &Class, template: &str, token: Option<&str>, out: &Path) -> 
         let name = row.group.as_ref().map(slug).or(row.login.clone()).unwrap_or_else(|| row.student.id.clone());
         repositories.entry(name).or_default().push(&row.student);
     }
-    let (mut times, mut found) = (String::new(), 0);
+
+    let mut times = String::new();
+    let mut unfetched = String::new();
+    let mut found = 0;
     for (name, students) in repositories {
         let scratch = tempfile::tempdir().map_err(&io)?;
         let git = Git { dir: scratch.path(), token };
         let ids: Vec<&str> = students.iter().map(|student| student.id.as_str()).collect();
-        let fetched =
-            git.run(&["clone", "--quiet", "--bare", "--", &template.replace("{}", &name), "."]).and_then(|_| {
-                for (suffix, (commit, time)) in ["", "-late"].into_iter().zip(commits(&git, class, ids[0])?) {
-                    let folder = format!("{}{suffix}", students[0].file_name());
-                    fs::create_dir(out.join(&folder))?;
-                    git.run(&[
-                        "--work-tree",
-                        &out.join(&folder).to_string_lossy(),
-                        "read-tree",
-                        "--reset",
-                        "-u",
-                        &commit,
-                    ])?;
-                    times.push_str(&csv::row(
-                        [folder.as_str(), &time.to_string()].into_iter().chain(ids.iter().copied()),
-                    ));
-                }
-                Ok(())
-            });
-        match fetched {
-            Ok(()) => found += 1,
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Err(CliError::usage("fetching needs the program git; install it"));
+
+        match clone(&git, &template.replace("{}", &name)).and_then(|()| check_out(&git, class, &students, &out)) {
+            Ok(rows) => {
+                times.push_str(&rows);
+                found += 1;
             }
-            Err(error) => eprintln!("no submission from {}: {error}", ids.join(", ")),
+            Err(FetchError::NoGit) => return Err(CliError::usage("fetching needs the program git; install it")),
+            Err(FetchError::Absent(why)) => eprintln!("no submission from {}: {why}", ids.join(", ")),
+            Err(FetchError::Failed(why)) => {
+                eprintln!("Warning: no grade for {} until their repository can be fetched: {why}", ids.join(", "));
+                let why: String = why.chars().take(200).collect();
+                unfetched.extend(ids.iter().map(|id| csv::row([*id, &why])));
+            }
         }
     }
+
     fs::write(out.join(TIMES), times).map_err(&io)?;
+    if !unfetched.is_empty() {
+        fs::write(out.join(UNFETCHED), unfetched).map_err(&io)?;
+    }
     Ok(found)
+}
+
+enum FetchError {
+    NoGit,
+    /// The server answered that there is no such repository, or the repository has no commits.
+    Absent(String),
+    /// It is unknown what the repository holds.
+    Failed(String),
+}
+
+impl From<io::Error> for FetchError {
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::NotFound { Self::NoGit } else { Self::Failed(error.to_string()) }
+    }
+}
+
+fn clone(git: &Git<'_>, url: &str) -> Result<(), FetchError> {
+    let mut delays = RETRY_DELAYS.into_iter();
+    while let Err(error) = git.run(&["clone", "--quiet", "--bare", "--", url, "."]) {
+        match (FetchError::from(error), delays.next()) {
+            (FetchError::Failed(why), _) if is_absent(url, &why) => return Err(FetchError::Absent(why)),
+            (FetchError::Failed(_), Some(delay)) => std::thread::sleep(delay),
+            (error, _) => return Err(error),
+        }
+    }
+
+    match git.run(&["for-each-ref", "--count=1"])?.is_empty() {
+        true => Err(FetchError::Absent("the repository is empty".into())),
+        false => Ok(()),
+    }
+}
+
+/// Returns whether a clone failed because the repository doesn't exist. Git has one exit code for all failures.
+fn is_absent(url: &str, message: &str) -> bool {
+    let path = url.strip_prefix("file://").unwrap_or(url);
+    if path.starts_with('/') {
+        return [path, &format!("{path}.git")].iter().all(|path| matches!(fs::exists(path), Ok(false)));
+    }
+    (message.contains("fatal: repository '") && message.ends_with("' not found"))
+        || message.contains("ERROR: Repository not found")
+}
+
+/// Writes a folder for each commit to grade, and returns their rows of [`TIMES`]. After an error, no folder is left.
+fn check_out(git: &Git<'_>, class: &Class, students: &[&Student], out: &Path) -> Result<String, FetchError> {
+    let staging = tempfile::tempdir_in(out)?;
+    let mut rows = String::new();
+    for (suffix, (commit, time)) in ["", "-late"].into_iter().zip(commits(git, class, &students[0].id)?) {
+        let name = format!("{}{suffix}", students[0].file_name());
+        let folder = staging.path().join(&name);
+        fs::create_dir(&folder)?;
+        git.run(&["--work-tree", &folder.to_string_lossy(), "read-tree", "--reset", "-u", &commit])?;
+
+        let ids = students.iter().map(|student| student.id.as_str());
+        rows.push_str(&csv::row([name.as_str(), &time.to_string()].into_iter().chain(ids)));
+    }
+
+    for entry in fs::read_dir(staging.path())? {
+        let entry = entry?;
+        fs::rename(entry.path(), out.join(entry.file_name()))?;
+    }
+    Ok(rows)
 }
 
 /// Returns the commits to grade, oldest first.
@@ -115,7 +176,7 @@ impl Git<'_> {
     /// Returns Git's output, or its own message as the error.
     fn run(&self, args: &[&str]) -> io::Result<String> {
         let mut git = Command::new("git");
-        git.current_dir(self.dir).args(args).env("GIT_TERMINAL_PROMPT", "0").stdin(Stdio::null());
+        git.current_dir(self.dir).args(args).env("GIT_TERMINAL_PROMPT", "0").env("LC_ALL", "C").stdin(Stdio::null());
         if let Some(token) = self.token {
             // In the URL or an argument, the token would appear in messages and process lists.
             let header = format!(

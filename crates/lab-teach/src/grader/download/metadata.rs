@@ -5,11 +5,19 @@ use std::path::Path;
 
 use classroom::course::read_time;
 use classroom::due::{Due, moment};
-use classroom::{Roster, csv, decode};
+use classroom::submission::Entry;
+use classroom::{Roster, csv, decode, limits};
 use jiff::Timestamp;
+use lab_runner::assignment::Class;
 use lab_runner::error::CliError;
 use serde_json::Value;
 
+use super::tree::Children;
+
+/// The maximum size of [`GRADESCOPE_INDEX`], which is held in memory twice.
+const MAX_INDEX_BYTES: usize = 100 << 20;
+/// The list that `class fetch` writes, with a student's id and the reason for a failed clone in each row.
+pub const UNFETCHED: &str = "unfetched.csv";
 /// The teacher's list, with the columns `name`, `submitted` and optionally `student`.
 pub const TIMES: &str = "submitted.csv";
 /// The index of Gradescope's export.
@@ -41,10 +49,47 @@ pub enum Source {
 pub struct Index {
     sources: BTreeMap<Source, BTreeMap<String, Metadata>>,
     used: BTreeSet<String>,
+    /// The rows of [`UNFETCHED`].
+    pub unfetched: BTreeMap<String, String>,
 }
 
 impl Index {
-    pub fn add(&mut self, source: Source, entries: impl IntoIterator<Item = (String, Metadata)>) {
+    /// Reads the metadata in the folder `prefix`.
+    pub fn read(&mut self, source: Source, prefix: &str, children: &Children, class: &Class) -> Result<(), CliError> {
+        let too_large = |name: &str, limit: String| {
+            CliError::usage(format!("{}{name} has more than {limit}; split the class", prefix.escape_debug()))
+        };
+        let read = |name: &str, limit: usize| match children.get(name).map(|node| node.read(limit)) {
+            Some(Entry::File(bytes)) if bytes.len() > limit => Err(too_large(name, format!("{} MiB", limit >> 20))),
+            Some(Entry::File(bytes)) => Ok(Some(bytes)),
+            _ => Ok(None),
+        };
+
+        if let Some(bytes) = read(GRADESCOPE_INDEX, MAX_INDEX_BYTES)? {
+            let text: String = bytes.utf8_chunks().map(|chunk| chunk.valid()).collect();
+            drop(bytes);
+            let entries = gradescope_index(&text)
+                .ok_or_else(|| too_large(GRADESCOPE_INDEX, format!("{} entries", limits::DOWNLOAD_ENTRIES)))?;
+            self.add(Source::Gradescope, entries);
+        }
+
+        if let Some(bytes) = read(TIMES, limits::TEXT_BYTES)? {
+            let key = |name: String| {
+                let student = class.directory.find(&name).one().filter(|_| !children.contains_key(&name));
+                student.map_or(name, |at| class.roster.students[at].id.clone())
+            };
+            self.add(source, times(&format!("{prefix}{TIMES}"), &bytes, class.assignment.due.as_ref(), key)?);
+        }
+
+        if let Some(bytes) = read(UNFETCHED, limits::FILES_BYTES)? {
+            for row in csv::read(UNFETCHED, &String::from_utf8_lossy(&bytes)).0 {
+                self.unfetched.insert(row.cells[0].clone(), row.cells[1..].join(" ").replace(char::is_control, "?"));
+            }
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, source: Source, entries: impl IntoIterator<Item = (String, Metadata)>) {
         self.sources.entry(source).or_default().extend(entries);
     }
 
@@ -120,11 +165,13 @@ pub fn times(
 }
 
 /// Parses [`GRADESCOPE_INDEX`], by the submissions' folder names. This reads lines instead of YAML, because the file has the
-/// output of every earlier autograder run, and isn't always one valid document.
-pub fn gradescope_index(text: &str) -> BTreeMap<String, Metadata> {
+/// output of every earlier autograder run, and isn't always one valid document. Returns `None` if it has too many entries.
+fn gradescope_index(text: &str) -> Option<BTreeMap<String, Metadata>> {
+    let mut room = limits::DOWNLOAD_ENTRIES;
     let (mut all, mut section) = (Vec::<(String, Metadata)>::new(), "");
     for line in text.lines() {
         if let Some(name) = line.strip_suffix(':').filter(|name| name.starts_with("submission_")) {
+            room = room.checked_sub(1)?;
             all.push((name.to_owned(), Metadata::default()));
         }
         let Some((_, metadata)) = all.last_mut() else { continue };
@@ -137,6 +184,7 @@ pub fn gradescope_index(text: &str) -> BTreeMap<String, Metadata> {
         match (indent, section) {
             ("  ", "created_at") => metadata.submitted = moment(&value.replacen(' ', "T", 1).replace(' ', "")),
             ("  - " | "    ", "submitters") => {
+                room = room.checked_sub(1)?;
                 metadata.students.extend((indent == "  - ").then(Vec::new));
                 if let Some(keys) = metadata.students.last_mut().filter(|_| !value.is_empty()) {
                     keys.insert(if key == "name" { keys.len() } else { 0 }, value.to_owned());
@@ -145,7 +193,7 @@ pub fn gradescope_index(text: &str) -> BTreeMap<String, Metadata> {
             _ => {}
         }
     }
-    all.into_iter().collect()
+    Some(all.into_iter().collect())
 }
 
 /// Reads what Gradescope's autograder provides beside the folder of one submission.
@@ -189,7 +237,7 @@ mod tests {
         let text = "---\nsubmission_7:\n  :submitters:\n  - :name: Ada Quill\n    :sid: '1001'\n    :email: ada@example.edu\n  \
                     - :name: Bob\n    :sid:\n  :created_at: 2026-10-05 17:34:00.861687000 -07:00\n  :history:\n  \
                     - :created_at: 2026-10-01 10:00:00.000000000 Z\n    :score: 1.0\n...\nsubmission_8:\n  :score: 0.0\n";
-        let index = gradescope_index(text);
+        let index = gradescope_index(text).unwrap_or_default();
         assert_eq!(index["submission_7"].students, [vec!["ada@example.edu", "1001", "Ada Quill"], vec!["Bob"]]);
         assert_eq!(index["submission_7"].submitted, moment("2026-10-06T00:34:00.861687Z"));
         assert_eq!(index["submission_8"], Metadata::default());

@@ -18,6 +18,8 @@ use zip::ZipArchive;
 const MAX_LISTING_BYTES: u64 = 48 << 20;
 /// How much of one submission is read. What `classroom` accepts is less, but it chooses the files.
 const MAX_SUBMISSION_BYTES: usize = 8 * limits::FILES_BYTES;
+/// The unpacked size up to which a student's archive is searched for the files that are small enough.
+const MAX_UPLOAD_BYTES: u64 = 256 << 20;
 
 /// The entries of a folder, by name.
 pub type Children = BTreeMap<String, Node>;
@@ -85,6 +87,11 @@ pub struct Usage {
 }
 
 impl Usage {
+    /// Returns a usage that leaves only as much as one student's archive may unpack to.
+    pub fn for_one_upload() -> Self {
+        Self { bytes: limits::DOWNLOAD_BYTES - MAX_UPLOAD_BYTES, entries: limits::DOWNLOAD_ENTRIES - limits::ENTRIES }
+    }
+
     fn add(&mut self, size: u64) -> Result<(), OpenError> {
         (self.bytes, self.entries) = (self.bytes.saturating_add(size), self.entries + 1);
         match () {
@@ -258,6 +265,24 @@ fn list_tar(input: impl Read, usage: &mut Usage) -> Result<Vec<(String, Node)>, 
     Ok(entries)
 }
 
+pub fn has_extension(name: &str, extensions: &[&str]) -> bool {
+    name.rsplit_once('.').is_some_and(|(_, end)| extensions.iter().any(|known| end.eq_ignore_ascii_case(known)))
+}
+
+pub fn is_archive(name: &str) -> bool {
+    has_extension(name, &["zip", "tar", "gz", "tgz"])
+}
+
+/// Opens an archive that `classroom` couldn't unpack in memory, so that only its oversized files are left out.
+fn open_if_large(name: &str, node: &Node) -> Option<Node> {
+    let limit = limits::FILES_BYTES as u64;
+    let mut usage = Usage::for_one_upload();
+    let opened = is_archive(name).then(|| node.open(&mut usage))?.ok()?;
+
+    let unpacked = usage.bytes - Usage::for_one_upload().bytes;
+    (unpacked > limit || node.copy(limit + 1, &mut io::sink()).ok()? > limit).then_some(opened)
+}
+
 /// Reads the files of a submission, with their paths relative to it.
 pub fn read_all(files: &[(String, Node)]) -> Vec<(String, Entry)> {
     fn add(path: String, node: &Node, depth: usize, left: &mut usize, all: &mut Vec<(String, Entry)>) {
@@ -282,7 +307,13 @@ pub fn read_all(files: &[(String, Node)]) -> Vec<(String, Entry)> {
         all.push((path, entry));
     }
     let (mut all, mut left) = (Vec::new(), MAX_SUBMISSION_BYTES);
-    files.iter().for_each(|(path, node)| add(path.clone(), node, 0, &mut left, &mut all));
+    for (at, (path, node)) in files.iter().enumerate() {
+        // An attempt's sheet or archive comes first.
+        match (at == 0).then(|| open_if_large(path, node)).flatten() {
+            Some(opened) => add(String::new(), &opened, 0, &mut left, &mut all),
+            None => add(path.clone(), node, 0, &mut left, &mut all),
+        }
+    }
     all
 }
 

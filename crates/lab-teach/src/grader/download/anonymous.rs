@@ -1,0 +1,56 @@
+//! Matches the participants of an anonymous Moodle assignment to the roster, through their sheets.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use classroom::course::{Label, Match, read_time};
+use classroom::submission::claim_of;
+use lab_runner::assignment::Class;
+
+use super::Pending;
+
+/// Links each row of an anonymous worksheet to the student that its upload names. If several participants name the same
+/// student, their uploads are marked as contested and left to the teacher.
+pub fn link(uploads: &mut [Pending], class: &mut Class) {
+    let unlinked =
+        class.gradebooks.iter().rposition(|(book, links)| book.is_anonymous() && links.iter().all(Option::is_none));
+    let Some(worksheet) = unlinked else { return };
+
+    let mut claims: BTreeMap<usize, BTreeSet<String>> = BTreeMap::new();
+    let mut signed = Vec::new();
+    for upload in uploads {
+        let label = upload.name.split('/').next().and_then(Label::parse);
+        if let Some((label, student)) = label.zip(author(upload, class)) {
+            claims.entry(student).or_default().insert(label.number.clone());
+            signed.push((upload, label, student));
+        }
+    }
+
+    let (book, links) = &mut class.gradebooks[worksheet];
+    for (upload, label, student) in signed {
+        let students = claims.values().filter(|numbers| numbers.contains(&label.number)).count();
+        if !upload.is_assigned && (claims[&student].len() > 1 || students > 1) {
+            upload.is_contested = true;
+            continue;
+        }
+
+        upload.named = Match::Found(vec![student]);
+        for (row, link) in book.students.iter().zip(links.iter_mut()) {
+            let is_owner = match book.has_group_submissions() {
+                true => row.group.as_ref() == Some(&label.owner),
+                false => row.number.as_ref() == Some(&label.number),
+            };
+            if let Some(columns) = book.moodle().filter(|_| is_owner) {
+                *link = Some(student);
+                upload.received = read_time(&row.cells[columns.submitted], class.assignment.due.as_ref());
+            }
+        }
+    }
+}
+
+fn author(upload: &Pending, class: &Class) -> Option<usize> {
+    if let Match::Found(students) = &upload.named {
+        return students.first().copied();
+    }
+    let claim = claim_of(&class.assignment, &class.any, upload.clone().read().raw)?;
+    class.directory.find_all(&claim).first()?.1.one()
+}

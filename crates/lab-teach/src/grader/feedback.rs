@@ -1,0 +1,86 @@
+//! Packs the students' reports as feedback files.
+//!
+//! Moodle delivers a file by the number in its folder's name. In a group assignment that is the group's number, which only the
+//! download has. It may equal the participant number of a student in another group.
+
+use std::collections::BTreeMap;
+
+use classroom::course::{Enrolled, Gradebook, Label, System};
+use classroom::grade::Grade;
+use classroom::report::upload::{feedback_file, moodle_folder};
+use classroom::report::{Results, student};
+use classroom::{Files, Student, archive};
+use lab_runner::assignment::Class;
+
+/// The content of `feedback.zip`.
+pub struct Feedback<'a> {
+    class: &'a Class,
+    results: &'a Results,
+    worksheet: Option<&'a Gradebook>,
+    /// The worksheet's rows, by the students' ids.
+    rows: BTreeMap<&'a str, &'a Enrolled>,
+    files: BTreeMap<String, Vec<u8>>,
+}
+
+impl<'a> Feedback<'a> {
+    pub fn new(class: &'a Class, results: &'a Results) -> Self {
+        let worksheet = class.gradebooks.iter().rfind(|(book, _)| book.moodle().is_some());
+        let linked = worksheet.into_iter().flat_map(|(book, links)| book.students.iter().zip(links));
+        let rows = linked.filter_map(|(row, at)| Some((class.roster.students[(*at)?].id.as_str(), row))).collect();
+        Self { class, results, worksheet: worksheet.map(|(book, _)| book), rows, files: BTreeMap::new() }
+    }
+
+    /// Adds a student's report, unless their grade isn't uploaded.
+    pub fn add(&mut self, grade: &Grade, markdown: &str, page: &str) {
+        let id = grade.student.id.as_str();
+        let row = self.rows.get(id).copied();
+        if self.results.is_withheld(id) || (self.worksheet.is_some() && row.is_none()) {
+            return;
+        }
+
+        let is_own = self.results.is_own(id);
+        let top = grade.submission.split('/').next().unwrap_or_default();
+        let label = Label::parse(top).filter(|label| label.system == System::Moodle && is_own);
+        let is_group = match self.worksheet {
+            Some(book) => book.has_group_submissions(),
+            None => label.as_ref().is_some_and(|label| self.class.directory.is_group(&label.owner)),
+        };
+
+        if is_group {
+            // Moodle would deliver the default group's report to everyone who has no group.
+            let label = label.filter(|_| row.is_none_or(|row| row.group.is_some()));
+            if let Some(label) = label.filter(|_| !self.is_adjusted(id)) {
+                self.add_for(&label, grade, &["Your own grade in Moodle includes any extension or adjustment.".into()]);
+            }
+        } else if let Some(label) = label.as_ref().filter(|_| self.worksheet.is_some_and(Gradebook::is_anonymous)) {
+            self.add_for(label, grade, self.results.remarks_of(id));
+        } else {
+            // The worksheet may be another assignment's, so the download's own number comes first.
+            let own = label.map(|label| label.number).filter(|number| !number.is_empty());
+            let number = own.or_else(|| row?.number.clone());
+            self.files.extend(feedback_file(grade, number.as_deref(), is_own, markdown, page));
+        }
+    }
+
+    /// Returns whether a student's points are personal, so that their group must not see them.
+    fn is_adjusted(&self, student: &str) -> bool {
+        let adjustments = &self.class.assignment.exceptions.adjustments;
+        adjustments.iter().any(|adjustment| adjustment.student() == student && adjustment.points.is_some())
+    }
+
+    /// Adds one report for the owner of Moodle's folder, under that name instead of a student's.
+    fn add_for(&mut self, label: &Label, grade: &Grade, remarks: &[String]) {
+        let assignment = &self.class.assignment;
+        let edition = assignment.edition_of(self.results.variant_of(&grade.student.id));
+        let grade = Grade { student: Student { name: label.owner.clone(), ..Student::default() }, ..grade.clone() };
+        let markdown = student::markdown_with(assignment, edition.as_ref().unwrap_or(&self.class.any), &grade, remarks);
+
+        let path = format!("{}/feedback.html", moodle_folder(&label.owner, &label.number));
+        self.files.entry(path).or_insert_with(|| student::page_of(assignment, &grade, &markdown).into());
+    }
+
+    pub fn pack(&self) -> Vec<u8> {
+        let files: Vec<_> = self.files.iter().map(|(path, content)| (path.as_str(), content.as_slice())).collect();
+        archive::pack_with("", &Files::new(), &files)
+    }
+}

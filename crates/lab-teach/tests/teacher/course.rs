@@ -1,0 +1,209 @@
+//! An assignment in a temporary folder. Replays are simulated: an answer passes its three checks, unless it says `wrong` (none)
+//! or `third` (one).
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io::{Cursor, Write};
+use std::path::{Path, PathBuf};
+
+use classroom::assignment::{Assignment, Exercise};
+use classroom::grade::Replay;
+use classroom::report::{Decisions, Results};
+use classroom::submission::Intake;
+use classroom::{archive, csv};
+use lab::report::CheckReport;
+use lab::{Command, Status};
+use lab_runner::assignment::Class;
+use lab_teach::grader::download::{Download, Expectation, Pending};
+use lab_teach::grader::reports;
+
+const LAB: &str = r#"format_version = 1
+title = "Own"
+cluster = { managers = 1, workers = 0 }
+[[step]]
+id = "restart-never"
+kind = "exercise"
+hints = ["None."]
+solution = ["manager1$ true"]
+reset = ["manager1$ true"]
+check = [
+  { kind = "command", run = "cat a", expect = "a", words = "First." },
+  { kind = "command", run = "cat b", expect = "b", words = "Second." },
+  { kind = "command", run = "cat c", expect = "c", words = "Third." },
+]
+"#;
+
+const ASSIGNMENT: &str = r#"format_version = 1
+id = "week-3"
+title = "Week 3"
+due = "2026-12-20"
+time_zone = "Europe/Berlin"
+keep = "last"
+[late]
+costs = 10
+closes = "168h"
+[[exercise]]
+id = "restart-never"
+from = "own/restart-never"
+points = 1
+"#;
+
+pub const STUDENTS: [&str; 5] = ["ann", "ben", "cam", "dot", "eli"];
+
+pub fn sheet(student: &str, word: &str) -> Vec<u8> {
+    format!("- Student: {student}\n\n```console {{step=restart-never}}\nmanager1$ echo {word}\n```\n").into()
+}
+
+pub fn zip(files: &[(impl AsRef<str>, Vec<u8>)]) -> Vec<u8> {
+    let options = zip::write::SimpleFileOptions::default().compression_method(zip::CompressionMethod::Stored);
+    let mut archive = zip::ZipWriter::new(Cursor::new(Vec::new()));
+    for (path, content) in files {
+        archive.start_file(path.as_ref(), options).unwrap();
+        archive.write_all(content).unwrap();
+    }
+    archive.finish().unwrap().into_inner()
+}
+
+/// Returns every student's points, in the roster's order.
+pub fn points(results: &Results) -> String {
+    let all = results.class.grades.iter().map(|grade| grade.points.map_or("-".into(), |points| points.to_string()));
+    all.collect::<Vec<String>>().join(" ")
+}
+
+pub struct Course {
+    home: tempfile::TempDir,
+    pub decisions: Decisions,
+}
+
+impl Course {
+    pub fn new() -> Self {
+        let course = Self { home: tempfile::tempdir().unwrap(), decisions: Decisions::default() };
+        course.configure("");
+        course.write("secret.txt", "7".repeat(64));
+        course.write("exercises/own/lab.toml", LAB);
+        course.write("exercises/own/chapter.md", "# Own\n\n```exercise {step=restart-never}\nDo it.\n```\n");
+        course.write("roster.csv", format!("id\n{}\n", STUDENTS.join("\n")));
+        course
+    }
+
+    /// Returns a course with Moodle's participants, `worksheet.csv` and `download.zip`.
+    pub fn from_moodle(name: &str) -> Self {
+        let course = Self::new();
+        let fixtures = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/fixtures/moodle");
+        course.write("roster.csv", fs::read(fixtures.join("participants.csv")).unwrap());
+        for file in ["worksheet.csv", "download.zip"] {
+            course.write(file, fs::read(fixtures.join(format!("{name}-{file}"))).unwrap());
+        }
+        course
+    }
+
+    pub fn configure(&self, settings: &str) {
+        self.write("assignment.toml", format!("{ASSIGNMENT}{settings}"));
+    }
+
+    pub fn add_variants(&self) {
+        self.configure("[variant]\nword = { from = 10000, to = 99999 }\n");
+        self.edit("exercises/own/chapter.md", "Do it", "Do @word@");
+    }
+
+    pub fn path(&self, path: &str) -> PathBuf {
+        self.home.path().join(path)
+    }
+
+    pub fn write(&self, path: &str, content: impl AsRef<[u8]>) {
+        fs::create_dir_all(self.path(path).parent().unwrap()).unwrap();
+        fs::write(self.path(path), content).unwrap();
+    }
+
+    pub fn read(&self, path: &str) -> String {
+        fs::read_to_string(self.path(path)).unwrap()
+    }
+
+    pub fn edit(&self, path: &str, from: &str, to: &str) {
+        assert!(self.read(path).contains(from), "{from}");
+        self.write(path, self.read(path).replace(from, to));
+    }
+
+    pub fn unzip(&self, path: &str) -> BTreeMap<String, String> {
+        let files = archive::unpack(path, &fs::read(self.path(path)).unwrap()).0;
+        files.iter().map(|(path, content)| (path.into(), String::from_utf8_lossy(content).into())).collect()
+    }
+
+    /// Returns the grades in `moodle.csv`, separated by commas.
+    pub fn uploaded(&self) -> String {
+        let rows = csv::read("", &self.read("grades/moodle.csv")).0;
+        let column = rows[0].cells.iter().position(|header| header == "Grade").unwrap();
+        rows[1..].iter().map(|row| row.cells[column].as_str()).collect::<Vec<_>>().join(",")
+    }
+
+    pub fn class(&self) -> Class {
+        let assignment = Assignment::read(&lab_runner::folder::read(self.home.path()).unwrap(), &[]).unwrap();
+        let mut class = Class {
+            folder: self.path(""),
+            any: assignment.edition_of("").unwrap(),
+            assignment,
+            roster: Default::default(),
+            directory: Default::default(),
+            gradebooks: Vec::new(),
+            times: BTreeMap::new(),
+            notes: Vec::new(),
+        };
+        for file in ["roster.csv", "worksheet.csv"].map(|name| self.path(name)).iter().filter(|file| file.exists()) {
+            class.add_roster(file).unwrap();
+        }
+        class
+    }
+
+    pub fn open(&self, path: &str) -> (Class, Download) {
+        let mut class = self.class();
+        let download = Download::open(&self.path(path), &mut class, Expectation { one: false, student: None }).unwrap();
+        (class, download)
+    }
+
+    /// Grades a download, and writes the reports.
+    pub fn grade(&self, path: &str) -> Results {
+        let (class, download) = self.open(path);
+        assert!(!download.is_single);
+        let mut results = self.results(&class, download);
+        reports::all(&class, &mut results, self.decisions, &self.path("grades")).unwrap();
+        results
+    }
+
+    pub fn results(&self, class: &Class, download: Download) -> Results {
+        let Class { assignment, any, roster, directory, .. } = class;
+        let uploads = download.pending.into_iter().map(Pending::read);
+        let mut intake = Intake::read(assignment, any, directory, uploads, &download.times, download.is_single);
+        intake.files.extend(download.ignored);
+
+        let mut grades = Vec::new();
+        for submission in intake.submissions.iter().filter(|submission| submission.counts) {
+            let replay = simulate(&any.exercises[0], &submission.sheet.as_ref().unwrap().answers["restart-never"]);
+            grades.push(assignment.grade(any, &assignment.variants(roster), submission, &[replay]));
+        }
+
+        let mut results = Results::new(assignment, any, roster, &intake, grades);
+        download.unfetched.iter().for_each(|(student, why)| results.mark_unfetched(student, why));
+        let (book, links) = class.gradebooks.last().unwrap();
+        results.compare_with(assignment, book, links, self.decisions, "2026-12-27T22:00:00Z".parse().unwrap());
+        results
+    }
+}
+
+fn simulate(exercise: &Exercise, commands: &[Command]) -> Replay {
+    let passed = match commands.first().map(|command| command.line.as_str()) {
+        Some("echo wrong") => 0,
+        Some("echo third") => 1,
+        _ => 3,
+    };
+    let checks = exercise.checks.iter().enumerate().map(|(at, weighed)| CheckReport {
+        id: weighed.check.id.clone(),
+        kind: "command".into(),
+        words: weighed.check.words.clone(),
+        status: if at < passed { Status::Pass } else { Status::Fail },
+        expected: "a".into(),
+        seen: "b".into(),
+        command: "cat a".into(),
+        hint: Some("First.\n  wanted  a\n  now     b\n  why     It is decimal.\n  look at it yourself: ls -l".into()),
+    });
+    Replay { exercise: exercise.id.clone(), commands: Vec::new(), checks: checks.collect(), trouble: None }
+}

@@ -1,0 +1,8 @@
+//! Takes downloads to their reports and files to upload, without clusters. All students are made up.
+#![allow(clippy::unwrap_used)]
+
+mod course;
+mod downloads;
+mod moodle;
+mod reports;
+mod repositories;

@@ -1,0 +1,137 @@
+//! What Moodle's own exports say about dates, statuses, grades, groups and anonymous participants.
+
+use lab_teach::assignment::{pack_for_moodle, write_handouts};
+
+use crate::course::{Course, sheet};
+
+#[test]
+fn extensions_overrides_and_a_tutors_grade_count() {
+    let mut course = Course::from_moodle("a");
+    // Bob answered only an exercise that this assignment doesn't have.
+    course.configure("[[adjustment]]\nstudent = \"bob@example.org\"\npoints = 1\n");
+    course.write("worksheet.csv", course.read("worksheet.csv") + "Total,,,,,,,80,800,,,,\n");
+    for _ in 0..2 {
+        let results = course.grade("download.zip");
+        assert_eq!(course.uploaded(), "100,80.00,100,70,100,100,,0");
+        assert!(results.questions.is_empty() && results.warnings.concat().contains("(80.00; swarmlab gives 100)"));
+        assert!(!course.unzip("grades/feedback.zip").keys().any(|path| path.contains("_16_")));
+    }
+
+    course.decisions.overwrite = true;
+    course.grade("download.zip");
+    assert_eq!(course.uploaded(), "100,100,100,70,100,100,,0");
+    assert!(course.read("grades/moodle.csv").contains("Oral exam by the TA: fine.<p>1 of 1 points"));
+
+    course.edit("worksheet.csv", "80.00,100.00,Yes", "80.00,100.00,No");
+    course.grade("download.zip");
+    assert!(course.uploaded().starts_with("100,80.00,"));
+}
+
+#[test]
+fn a_regrade_replaces_swarmlabs_own_grade_and_comment() {
+    let course = Course::from_moodle("a");
+    course.grade("download.zip");
+    course.write("worksheet.csv", course.read("grades/moodle.csv").replace("<p>", "").replace("</p>", "  "));
+    course.configure("[extensions]\n\"dan@example.org\" = 2026-12-24\n");
+    for _ in 0..2 {
+        course.grade("download.zip");
+        assert_eq!(course.uploaded(), "100,80.00,100,100,100,100,,0");
+        assert!(!course.read("grades/moodle.csv").contains("costs 30%"));
+    }
+}
+
+#[test]
+fn a_status_in_another_language_is_a_question() {
+    let mut course = Course::from_moodle("a");
+    course.edit("worksheet.csv", "Extension granted until", "Lisäaikaa myönnetty");
+    course.edit("worksheet.csv", "Status", "Tila");
+    course.edit("worksheet.csv", "Due date", "Määräpäivä");
+    assert!(course.grade("download.zip").questions[0].contains("Lisäaikaa"));
+    assert_eq!(course.uploaded(), "100,80.00,,70,100,100,,0");
+
+    course.decisions.ignore_status = true;
+    assert!(course.grade("download.zip").questions.is_empty());
+    assert_eq!(course.uploaded(), "100,80.00,70,70,100,100,0,0");
+}
+
+#[test]
+fn drafts_are_a_question_and_online_text_is_read() {
+    let mut course = Course::from_moodle("flow");
+    assert!(course.grade("download.zip").questions[0].contains("--accept-drafts"));
+    assert_eq!(course.uploaded(), ",0,,0,,0,0,0");
+
+    course.decisions.accept_drafts = true;
+    assert!(course.grade("download.zip").questions.is_empty());
+    assert_eq!(course.uploaded(), "1000,0,1000,0,1000,0,0,0");
+}
+
+#[test]
+fn each_group_gets_one_report_without_personal_remarks() {
+    let course = Course::from_moodle("team3");
+    course.configure("[[adjustment]]\nstudent = \"bob@example.org\"\npoints = 0.5\ncomment = \"Private\"\n");
+    course.edit("worksheet.csv", "Team B", "Team 'B'");
+    course.edit("roster.csv", "Team B", "Team 'B'");
+    course.grade("download.zip");
+    assert_eq!(course.uploaded(), "100,50,100,100,100,100,0,0");
+
+    let feedback = course.unzip("grades/feedback.zip");
+    assert_eq!(feedback.len(), 3);
+    for ((path, page), (number, team)) in feedback.iter().zip([("_25_", "A"), ("_26_", "B"), ("_27_", "C")]) {
+        assert!(path.contains(number) && page.contains(&format!("Team {team}: 1 of 1")) && !page.contains("Private"));
+    }
+}
+
+#[test]
+fn anonymous_participants_keep_their_variants_with_either_roster() {
+    let course = Course::from_moodle("blind");
+    course.add_variants();
+    let results = course.grade("download.zip");
+    assert!(results.is_complete() && results.questions.is_empty());
+    assert_eq!(course.uploaded(), "100,100,100,0,0,0,0,0");
+    assert!(course.unzip("grades/feedback.zip").values().all(|page| !page.contains("Quill")));
+
+    std::fs::remove_file(course.path("roster.csv")).unwrap();
+    assert_eq!(course.grade("download.zip").variant_of("Participant 48"), "ada@example.org");
+    assert_eq!(course.uploaded(), "100,100,100,0,0,0,0,0");
+}
+
+#[test]
+fn two_anonymous_participants_who_name_one_student_are_a_question() {
+    let course = Course::from_moodle("blind");
+    for (number, student) in [(48, "ada@example.org"), (45, "ada@example.org"), (47, "cy@example.org")] {
+        course.write(&format!("in/Participant_{number}_assignsubmission_file/sheet.md"), sheet(student, "right"));
+    }
+    assert!(!course.grade("in").is_complete());
+    assert_eq!(course.uploaded(), ",,100,,,,,");
+
+    course.configure("[owners]\nParticipant_45_assignsubmission_file = \"bob@example.org\"\n");
+    assert!(course.grade("in").is_complete());
+    assert_eq!(course.uploaded(), "100,100,100,0,0,0,0,0");
+}
+
+#[test]
+fn a_grade_is_rounded_once_and_work_missing_from_the_download_is_a_question() {
+    let course = Course::from_moodle("a");
+    course.write("in/Ada Quill_13_assignsubmission_file/sheet.md", sheet("", "third"));
+    course.write("in/Dan Reed_10_assignsubmission_file/sheet.md", sheet("", "third"));
+    assert!(course.grade("in").questions[0].contains("but the download has none"));
+    assert_eq!(course.uploaded(), "33.33,80.00,,23.33,,,,0");
+}
+
+#[test]
+fn personal_handouts_state_the_late_rule_and_become_feedback_files() {
+    let course = Course::from_moodle("a");
+    course.add_variants();
+    let class = course.class();
+    write_handouts(&class, None, &course.path("out")).unwrap();
+    pack_for_moodle(&class, &course.path("out")).unwrap();
+
+    let ada = format!("out/{}", class.roster.find("ada@example.org").unwrap().file_name());
+    let own = std::fs::read(course.path(&format!("{ada}.zip"))).unwrap();
+    let files = course.unzip("out/moodle-feedback.zip");
+    assert_eq!(files.len(), 8);
+    assert_eq!(files["ada quill_13_assignsubmission_file_/week-3.zip"], String::from_utf8_lossy(&own));
+
+    let sheet = course.read(&format!("{ada}/sheet.md"));
+    assert!(sheet.contains("loses 10% of its points") && sheet.contains("more than 7 days late"), "{sheet}");
+}
