@@ -102,16 +102,13 @@ impl Survey {
 
     fn at_depth(folder: &Node, class: &Class, depth: usize) -> Self {
         let children = folder.children();
-        let mut survey = Self {
-            has_sheet: has_sheet(folder),
-            has_upload: children.contains_key(GRADESCOPE_INDEX),
-            ..Self::default()
-        };
+        let has_index = children.contains_key(GRADESCOPE_INDEX);
+        let mut survey = Self { has_sheet: has_sheet(folder), has_upload: has_index, ..Self::default() };
         let entries: Vec<_> = children.iter().filter(|(name, node)| may_be_work(name, node)).collect();
         let place = if entries.len() == 1 { Place::Whole } else { Place::Folder };
 
         for (name, node) in entries {
-            let owner = Owner::of(name, class);
+            let owner = if has_index { Owner::Recorded(name.clone()) } else { Owner::of(name, class) };
             let inner = if owner.is_certain() || depth == limits::DEPTH {
                 Self::default()
             } else if node.is_folder() {
