@@ -97,7 +97,8 @@ impl<'a> Export<'a> {
     pub fn grades(&self) -> Result<Option<GradeFile>, String> {
         match self.book.system() {
             Some(System::Moodle) if self.rows.iter().all(|(_, grade)| grade.is_none()) => Err(
-                "none of its students is in the roster; with anonymous submissions, save the worksheet as the roster"
+                "none of its students is in the roster. Check that it's this assignment's; with anonymous submissions whose \
+                 sheets name no students, save the worksheet as the roster"
                     .into(),
             ),
             Some(System::Moodle) => self.moodle().map(Some),
