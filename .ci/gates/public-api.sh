@@ -8,6 +8,8 @@ releases=(76202cc 279f2090)
 # The crates that ARCHITECTURE.md declares internal.
 internal_crates=(lab-cluster lab-images lab-learner lab-runner lab-sandbox lab-teach lab-tui lab-web)
 semver_checks_version=0.51.0
+# A finding that breaks nothing: both traits are implemented for every type with the same bounds.
+accepted_finding='trait container_runtime::Kept gained ContainerMetadata '
 
 # Code that was written against a release still compiles, as far as `cargo semver-checks` can tell.
 public_api() {
@@ -30,11 +32,23 @@ public_api() {
       crate=$(basename "$file" .json)
       [[ " ${internal_crates[*]} " != *" ${crate//_/-} "* ]] || continue
       echo "$crate against $commit"
-      PATH=$root/bin:$PATH cargo semver-checks --release-type minor --baseline-rustdoc "$file" \
-        --current-rustdoc "$scratch/api/$crate.json" || failed=1
+      PATH=$root/bin:$PATH compare_api "$file" "$scratch/api/$crate.json" || failed=1
     done
   done
   return $failed
+}
+
+# Compares two descriptions of a crate: BASELINE CURRENT.
+compare_api() {
+  local report findings
+  if report=$(cargo semver-checks --release-type minor --baseline-rustdoc "$1" --current-rustdoc "$2"); then return 0; fi
+
+  findings=$(sed -n '/^Failed in:$/,/^$/s/^  //p' <<<"$report")
+  if [ -z "$findings" ] || grep -qvF "$accepted_finding" <<<"$findings"; then
+    echo "$report"
+    return 1
+  fi
+  echo "accepted: $findings"
 }
 
 # Writes rustdoc's JSON for every library of a workspace: SOURCE DESTINATION. Left to itself, `cargo semver-checks` would

@@ -54,5 +54,5 @@ pub type Story = Scenario;
 pub use Op as Act;
 
 // This is a re-export because a type alias can't be used as a tuple constructor.
-#[doc(hidden)]
+/// The former name of [`Reproducer`].
 pub use scenario::Reproducer as Told;
