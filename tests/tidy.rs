@@ -264,3 +264,17 @@ fn modules_form_no_import_cycle() {
     }
     assert!(found.is_empty(), "import cycles:\n{}", found.join("\n"));
 }
+
+/// `use Old::*` fails if `Old` is a type alias, and `cargo semver-checks` doesn't notice that.
+#[test]
+fn an_enums_former_name_is_a_re_export() {
+    let sources: String = rust_files().iter().map(|path| std::fs::read_to_string(path).unwrap()).collect();
+    let deprecated_items = sources.split("\n#[deprecated").filter_map(|rest| rest.lines().nth(1));
+    let aliases: Vec<&str> = deprecated_items.filter(|item| item.starts_with("pub type ")).collect();
+    assert!(!aliases.is_empty());
+
+    for alias in aliases {
+        let target = alias.trim_end_matches(';').rsplit([' ', ':']).next().unwrap();
+        assert!(!sources.contains(&format!("pub enum {target} ")), "replace `{alias}` with a `pub use`");
+    }
+}
