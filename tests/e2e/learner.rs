@@ -587,9 +587,20 @@ fn solve_waits_for_a_starting_task_instead_of_resetting() {
     let lab = LAB.replace("path = \"/services\"\nexpect = { count = 1 }", running);
     for learner in Learner::all(CHAPTER, &lab) {
         learner.says("start 7", 0);
-        // The task only counts as running after its first health check.
-        learner.docker("service create -d --name web --health-cmd true --health-interval 6s swarmlab/web:1.0");
-        let printed = learner.says("solve tidy", 0);
+        // The task stays in the starting state until the test creates the file.
+        let health = "--health-cmd </tmp/ready --health-interval 500ms --health-retries 1000";
+        learner
+            .docker(&format!("service create -d --name web --constraint node.role==manager {health} swarmlab/web:1.0"));
+        eventually("the container runs", || learner.docker("ps -q").lines().next().map(drop).ok_or("none".into()));
+
+        let mut solve = learner.command(&["solve", "tidy"]).stdout(Stdio::piped()).spawn().unwrap();
+        let mut output = BufReader::new(solve.stdout.take().unwrap());
+        let mut printed = String::new();
+        output.read_line(&mut printed).unwrap();
+
+        learner.docker(&format!("exec -d {} touch /tmp/ready", learner.docker("ps -q")));
+        output.read_to_string(&mut printed).unwrap();
+        assert!(solve.wait().unwrap().success(), "{printed}");
         contains(&printed, &["Waiting for the swarm: a task of `web` is starting.", "docker service rm web"]);
         assert!(!printed.contains("has to be reset"), "{printed}");
         learner.says("stop", 0);
