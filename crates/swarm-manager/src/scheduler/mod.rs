@@ -251,9 +251,15 @@ impl Scheduler {
     }
 
     fn place_pending(&mut self, now: Timestamp, store: &Store) {
-        for ((service, spec_version), tasks) in std::mem::take(&mut self.pending) {
+        // Go by names and slots, so that random IDs don't decide where a task runs.
+        let mut groups = Vec::from_iter(std::mem::take(&mut self.pending));
+        groups
+            .sort_by_cached_key(|((id, _), _)| store.services().get(*id).map(|service| &service.spec.annotations.name));
+
+        for ((service, spec_version), tasks) in groups {
             let due = |id: &TaskId| !self.booked.contains_key(id);
-            let tasks: Vec<TaskId> = tasks.into_iter().filter(due).collect();
+            let mut tasks: Vec<TaskId> = tasks.into_iter().filter(due).collect();
+            tasks.sort_by_cached_key(|id| store.tasks().get(*id).map(|task| task.slot));
             let Some(first) = tasks.iter().find_map(|id| store.tasks().get(*id)) else { continue };
             let group = Group {
                 service,

@@ -1,7 +1,8 @@
 //! Places a group of identical tasks. One pass filters and ranks the nodes, and then a heap picks a node for each task.
 //!
 //! A task goes to the node that has the fewest tasks of the same service. Ties are broken by the total number of tasks,
-//! and then by the lowest node ID. Nodes on which the service has recently failed several times come last. Placement
+//! and then by host name, so that a student's lab and the grader's place tasks alike although their IDs differ.
+//! Nodes on which the service has recently failed several times come last. Placement
 //! preferences take precedence over all of this: they split the nodes into branches by label value, and each task goes
 //! to the branch with the fewest tasks of the same service.
 
@@ -159,6 +160,8 @@ struct Candidate {
     failures: u32,
     service_tasks: u32,
     active: u32,
+    /// The first bytes of the host name.
+    name: u128,
     id: NodeId,
     /// The node's index in the node set.
     index: usize,
@@ -167,7 +170,12 @@ struct Candidate {
 impl Candidate {
     fn new(info: &NodeInfo, index: usize, group: &Group, now: Timestamp) -> Self {
         let failures = info.recent_failures(now, group.service, group.spec_version);
+        let hostname = info.node.description.as_ref().map_or("", |description| &description.hostname);
+        let mut name = [0; 16];
+        name.iter_mut().zip(hostname.bytes()).for_each(|(to, from)| *to = from);
+
         Self {
+            name: u128::from_be_bytes(name),
             failures: if failures >= MAX_FAILURES { failures } else { 0 },
             service_tasks: info.tasks_of(group.service),
             active: info.active,

@@ -127,6 +127,19 @@ fn new_tasks(from: u128, count: u128, service: u128, spec: &TaskSpec) -> Vec<Tas
 }
 
 #[test]
+fn ties_are_broken_by_host_names_and_slots_and_not_by_ids() {
+    let named = |(bits, name): (u128, &str)| {
+        let mut node = node(bits);
+        node.description.as_mut().unwrap().hostname = name.to_owned();
+        node
+    };
+    let mut swarm = Swarm::new([(1, "worker2"), (2, "worker3"), (3, "worker1")].map(named));
+
+    swarm.create([(1, 2), (2, 1)].map(|(bits, slot)| Task { slot, ..task(bits, 1, &TaskSpec::default()) }));
+    assert_eq!((swarm.node_of(2), swarm.node_of(1)), (Some(3), Some(1)));
+}
+
+#[test]
 fn tasks_spread_over_all_nodes() {
     let mut swarm = Swarm::new((1..=3).map(node));
     swarm.create(new_tasks(1, 7, 1, &TaskSpec::default()));
