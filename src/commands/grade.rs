@@ -54,6 +54,9 @@ pub struct Args {
     /// Upload grades even if a status or date in Moodle's worksheet can't be read
     #[arg(long)]
     ignore_status: bool,
+    /// Accept the points of replays that may differ from what the students did
+    #[arg(long)]
+    accept_replays: bool,
     /// Run only part I of N of the answers, and write no reports
     #[arg(long, value_name = "I/N", conflicts_with_all = ["student", "exercise", "format", "merge"])]
     shard: Option<Shard>,
@@ -172,6 +175,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     decisions.overwrite = args.overwrite;
     decisions.accept_drafts = args.accept_drafts;
     decisions.ignore_status = args.ignore_status;
+    decisions.accept_replays = args.accept_replays;
     let options = GradeOptions {
         decisions,
         shard: args.shard,
@@ -227,11 +231,18 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     } else if is_single {
         summary::file_notes(&results);
     }
+    let is_withheld = single_grade.is_some_and(|grade| results.is_withheld(&grade.student.id));
+    if is_withheld {
+        summary::questions(&results);
+    }
+
     let ungraded = |grade: &&Grade| grade.standing == Standing::Trouble;
     let ungraded = grades.grades.iter().filter(ungraded).count();
     Ok(if ungraded > 0 && left_out == 0 && args.format != Format::Exercism {
         ExitCode::from(2)
-    } else if is_class && !(results.is_complete() && results.questions.is_empty()) {
+    } else if is_withheld && args.format != Format::Exercism
+        || is_class && !(results.is_complete() && results.questions.is_empty())
+    {
         ExitCode::from(1)
     } else {
         ExitCode::SUCCESS

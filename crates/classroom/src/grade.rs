@@ -9,6 +9,8 @@
 //! - An infrastructure error isn't a failure. The exercise and the whole submission stay unscored, rather than scoring
 //!   zero, until they are graded again.
 
+use std::collections::BTreeSet;
+
 use lab::recording::steady;
 use lab::report::CheckReport;
 use lab::{Diagnostic, Status};
@@ -171,6 +173,14 @@ impl Assignment {
             .collect();
         let commands = exercises.iter().flat_map(|exercise| &exercise.commands);
         notes.extend(commands.filter_map(|ran| advice_for(&submission.sheet_path, ran)));
+        for unsolved in exercises.iter().filter(|exercise| exercise.status == Status::Fail) {
+            let written = sheet.answers.get(&unsolved.id).into_iter().flatten();
+            let replayed = replays.iter().filter(|replay| replay.exercise == unsolved.id).flat_map(|one| &one.commands);
+            notes.extend(
+                written.zip(replayed).filter_map(|(one, ran)| unprinted_output(&submission.sheet_path, one, ran)),
+            );
+        }
+
         let late = self.lateness_of(&submission.student.id, submission.submitted);
         let earned = self.earned(&exercises);
         // An exercise also has no points if this machine can't run its checks. That isn't the student's fault, so treat
@@ -312,6 +322,22 @@ fn grade_exercise(exercise: &Exercise, replay: Option<&Replay>, hints: u32, cost
     };
     grade.trouble = trouble.or(skipped.filter(|_| grade.status == Status::Skip));
     grade
+}
+
+/// Reports lines that were read as a command's output, but that the replay didn't print. They may be commands without a prompt.
+fn unprinted_output(name: &str, command: &lab::Command, ran: &Ran) -> Option<Diagnostic> {
+    let mut pasted = crate::sheet::facts::pasted_output(command).peekable();
+    pasted.peek()?;
+
+    let printed = steady(&ran.output);
+    let printed: BTreeSet<&str> = printed.lines().filter_map(|line| line.split_whitespace().next()).collect();
+    let may_be_program =
+        |word: &str| word.starts_with(|c: char| c.is_ascii_lowercase() || "./".contains(c)) && !word.ends_with(':');
+    let is_unprinted = |word: &str| may_be_program(word) && !printed.contains(word);
+    let (number, _) = pasted.find(|(_, line)| steady(line).split_whitespace().next().is_some_and(is_unprinted))?;
+
+    let found = "this line and any others without a prompt below it are read as output, and are not run";
+    Some(Diagnostic::new(name, number, found, format!("`{}$ ` before each of them that is a command", command.node)))
 }
 
 /// Returns advice for a command that had to be stopped.

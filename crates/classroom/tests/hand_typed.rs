@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use std::sync::LazyLock;
 
 use classroom::assignment::{Assignment, Edition};
+use classroom::sheet::facts::{Claim, Facts};
 use classroom::sheet::{self, Sheet, Typed};
 use proptest::prelude::*;
 use proptest::test_runner::RngSeed;
@@ -29,6 +30,10 @@ fn unambiguous_commands_are_read_as_meant() {
         ("manager1$ \ndocker ps", &[ps][..]),
         ("manager1$ $A=1", &["manager1$ $A=1"]),
         ("manager1$ docker ps\nID  NAME\ndocker ps", &[ps, ps]),
+        (
+            "manager1$ docker ps\nhead -c 9 a | docker secret create a -",
+            &[ps, "manager1$ head -c 9 a | docker secret create a -"],
+        ),
         ("root@worker1:~# docker ps\nID  NAME", &["worker1$ docker ps"]),
         ("manager1$ root@worker1:~# sudo Docker ps", &["worker1$ docker ps"]),
         ("docker rm $(sudo docker ps -q) 'sudo x'", &["manager1$ docker rm $(docker ps -q) 'sudo x'"]),
@@ -92,6 +97,28 @@ fn an_update_keeps_what_the_student_wrote() {
     let read = sheet.answers.iter().map(|(id, all)| (id.clone(), all.iter().map(Typed::from).collect::<Vec<_>>()));
     assert_eq!((read.collect::<BTreeMap<_, _>>(), notes), (answers, vec![]));
     assert_eq!((sheet.student.as_deref(), sheet.hints["open"]), (Some("ada"), 1));
+}
+
+#[test]
+fn facts_survive_the_sheet_but_a_failure_not_the_correction_of_its_command() {
+    let mut facts = Facts::default();
+    facts.status = Some(1);
+    facts.pause = std::time::Duration::from_secs(12);
+    facts.converged = true;
+    facts.meanings = [("z3".into(), Some("the node a is b, #2".into())), ("k7".into(), None)].into();
+    facts.claim = Some(Claim::new(2, 1));
+
+    for command in ["docker node rm z3", "cat > a <<E\n#: exit 0\nz3\nE", "rm z3  # Ctrl-C after 1.0 s"] {
+        let typed = Typed { node: "manager1".into(), line: facts.append_to(command) };
+        let text =
+            sheet::write(&CLASS.0, &CLASS.1, None, &[("mailer".into(), vec![typed.clone()])].into(), &BTreeMap::new());
+        let read = |text: &str| Sheet::read("sheet.md", text, &CLASS.0, &CLASS.1).0.answers["mailer"][0].clone();
+
+        assert_eq!(read(&text).line, command);
+        assert_eq!(Typed::from(&read(&text)), typed);
+        assert_eq!(Facts::of(&read(&text)), facts);
+        assert_eq!(Facts::of(&read(&text.replace("z3", "z4"))).status, None);
+    }
 }
 
 const PROMPTS: &[&str] = &[

@@ -6,6 +6,7 @@
 //!
 //! This crate is internal to the `swarmlab` binary and has no stable API.
 
+pub mod answer;
 pub mod assignment;
 pub mod book;
 pub mod content;
@@ -14,6 +15,7 @@ pub mod error;
 pub mod executor;
 mod fixtures;
 pub mod folder;
+mod json;
 pub mod listener;
 pub mod outline;
 pub mod preprocessor;

@@ -15,15 +15,17 @@ use std::{fs, io};
 use classroom::Files;
 use classroom::assignment::Exercise;
 use classroom::grade::Replay;
+use classroom::sheet::facts::Facts;
 use lab::report::CheckReport;
 use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
 
+use crate::answer::doubt::Doubt;
 use crate::content::Content;
 use crate::error::CliError;
-use crate::executor::answer_shell;
 use crate::executor::{
     Executor, ExecutorState, Proof, Snapshot, StartError, boot, cluster_spec, too_slow, verify_step,
 };
+use crate::executor::{Pace, answer_shell};
 use crate::worker_pool::{self, Jobs, Semaphore};
 use crate::{digest, fixtures};
 use lab_cluster::engine::{
@@ -119,6 +121,16 @@ pub struct Answer<'a> {
     pub files: &'a Files,
 }
 
+/// The result of replaying an answer.
+#[derive(Debug, Clone, PartialEq, serde::Serialize, serde::Deserialize)]
+pub struct Replayed {
+    /// What the commands did and the checks found.
+    pub replay: Replay,
+    /// Why that may not be the student's mark.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub doubt: Option<Doubt>,
+}
+
 /// Returns the exercise's step with all its checks, including hidden ones.
 pub fn step_with_all_checks(exercise: &Exercise) -> Step {
     let checks = exercise.checks.iter().map(|weighed| weighed.check.clone()).collect();
@@ -197,49 +209,57 @@ impl<'a> Replayer<'a> {
 
     /// Runs and checks an answer on a fresh cluster, and tries again if a failure may be the grading machine's fault.
     /// Also returns the time taken.
-    pub fn replay(&self, answer: &Answer<'_>) -> (Replay, ReplayTiming) {
+    pub fn replay(&self, answer: &Answer<'_>) -> (Replayed, ReplayTiming) {
         let (began, mut timing) = (Instant::now(), ReplayTiming::default());
-        let replay = self.replay_until_reliable(answer, &mut timing.start);
+        let mut replayed = self.replay_until_reliable(answer, Pace::Quick, &mut timing.start);
+
+        // The slower replay is closer to what the student did, so its result counts even if it's worse.
+        if replayed.doubt.is_some() && answer.commands.iter().any(|command| !Facts::of(command).pause.is_zero()) {
+            replayed = self.replay_until_reliable(answer, Pace::Recorded, &mut timing.start);
+        }
+
         timing.all = began.elapsed();
-        (replay, timing)
+        (replayed, timing)
     }
 
     /// Runs an answer up to [`ATTEMPTS`] times, each time on a fresh cluster. `start` accumulates the time spent on
     /// reaching the exercise's starting state.
-    fn replay_until_reliable(&self, answer: &Answer<'_>, start: &mut Duration) -> Replay {
+    fn replay_until_reliable(&self, answer: &Answer<'_>, pace: Pace, start: &mut Duration) -> Replayed {
         let step = step_with_all_checks(answer.exercise);
         let blank = Replay { exercise: answer.exercise.id.clone(), commands: vec![], checks: vec![], trouble: None };
-        let mut last = blank.clone();
+        let undoubted = |replay| Replayed { replay, doubt: None };
+        let mut last = undoubted(blank.clone());
         for _ in 0..ATTEMPTS {
             let attempt = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, timing| {
                 *start += timing;
                 copy_submitted_files(cluster, answer)?;
-                let (commands, all_started) = executor.answer(&step, answer.commands);
+                let answered = executor.answer(&step, answer.commands, pace);
                 let judged = executor.judge(&step, wait_policy(&step), &mut |_| {});
                 let passes = judged.checks.iter().all(|check| check.status == Status::Pass);
-                let reliable = passes || (all_started && !judged.slow);
-                Ok((commands, judged.checks, reliable))
+                let reliable = passes || !(answered.has_unstarted || judged.slow);
+                Ok((answered, judged.checks, reliable))
             });
             match attempt {
-                Ok((commands, checks, reliable)) => {
+                Ok((answered, checks, reliable)) => {
                     let reliable = reliable && checks.iter().all(|check| check.status != Status::Error);
-                    last = Replay { commands, checks, ..blank.clone() };
+                    let doubt = Doubt::of(answer.exercise, answer.commands, &checks, &answered.differences);
+                    last = Replayed { replay: Replay { commands: answered.commands, checks, ..blank.clone() }, doubt };
                     if reliable {
                         return last;
                     }
                 }
                 Err(StartError::Unsupported(reason)) => {
                     let skipped = |check| CheckReport::new(check, CheckResult::skipped(check, &reason));
-                    return Replay { checks: step.checks.iter().map(skipped).collect(), ..blank };
+                    return undoubted(Replay { checks: step.checks.iter().map(skipped).collect(), ..blank });
                 }
-                Err(error) => last = Replay { trouble: Some(error.to_string()), ..blank.clone() },
+                Err(error) => last = undoubted(Replay { trouble: Some(error.to_string()), ..blank.clone() }),
             }
         }
         // The student's cluster is gone by now, so it can't be what slows the machine down.
         if let Some(note) = too_slow() {
-            return Replay { trouble: Some(note), ..blank };
+            return undoubted(Replay { trouble: Some(note), ..blank });
         }
-        for check in last.checks.iter_mut().filter(|check| check.status == Status::Error) {
+        for check in last.replay.checks.iter_mut().filter(|check| check.status == Status::Error) {
             check.status = Status::Fail;
         }
         last
@@ -369,13 +389,12 @@ fn copy_submitted_files(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<()
     Ok(())
 }
 
-/// Reuses the result of running one student's answer for another student who gave equivalent commands. The result gets
-/// the line numbers and command text of the second answer sheet, whose object ids may differ.
+/// Reuses the result of running one student's answer for another student who gave the same answer. The result gets
+/// the line numbers of the second sheet.
 pub fn adapt_to_sheet(mut replay: Replay, exercise: &str, commands: &[Command]) -> Replay {
     exercise.clone_into(&mut replay.exercise);
     for (ran, command) in replay.commands.iter_mut().zip(commands) {
         ran.line = command.source_line;
-        ran.command.clone_from(&command.line);
     }
     replay
 }

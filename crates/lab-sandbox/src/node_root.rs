@@ -191,7 +191,7 @@ fn copy_tools(from: &Path, to: &Path) -> Result<(), SandboxError> {
 /// The part of a node's `.bashrc` that records commands.
 ///
 /// Bash expands `PS0` just before it runs a command. The `docker` function saves the input that a student types into
-/// `docker secret create NAME -`. That input is needed when the student's commands are run again for grading.
+/// `docker secret create NAME -` or at the question of `prune`. That input is needed when the student's commands are run again for grading.
 const JOURNAL_HOOKS: &str = r#"_journal() {
   local code=$?
   [ -d /root/.swarmlab ] && /swarmlab/bin/swarmlab journal "$1" $$ $code "$(HISTTIMEFORMAT='' history 1)"
@@ -202,6 +202,8 @@ PROMPT_COMMAND="_journal end; $PROMPT_COMMAND"
 [ -d /root/.swarmlab ] && docker() {
   if [ -t 0 ] && [ "$2" = create ] && [ "${!#}" = - ]; then
     tee "/root/.swarmlab/input-$$" | command docker "$@"
+  elif [ -t 0 ] && [[ "${*:2}" =~ ^prune( (-a|--all|--volumes|--filter.[^ ]+))*$ && $1 =~ ^(container|image|network|system|volume)$ ]]; then
+    head -n 1 | tee "/root/.swarmlab/input-$$" | command docker "$@"
   else
     command docker "$@"
   fi

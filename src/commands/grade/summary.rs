@@ -114,7 +114,7 @@ fn list(lines: impl Iterator<Item = String>, file: &str) {
 /// Prints the warnings and the work that no student has been credited for.
 pub fn problems(results: &Results) {
     results.warnings.iter().for_each(|warning| eprintln!("\nWarning: {warning}."));
-    results.questions.iter().for_each(|question| eprintln!("\nPlease decide: {question}."));
+    questions(results);
     let open: Vec<_> = results.files.iter().filter(|file| file.needs_attention).collect();
     let Some(first) = open.first() else { return };
     eprintln!("\nSome work couldn't be matched to its students:");
@@ -124,6 +124,11 @@ pub fn problems(results: &Results) {
          Until then, the files to upload give no zero to students without a submission.",
         first.path
     );
+}
+
+/// Prints what the teacher has to decide.
+pub fn questions(results: &Results) {
+    results.questions.iter().for_each(|question| eprintln!("\nPlease decide: {question}."));
 }
 
 /// Prints what the account would say about a single submission, such as that it has further sheets.

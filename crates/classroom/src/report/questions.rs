@@ -1,15 +1,15 @@
-//! Compares the grades with what the course system has recorded, and asks the teacher where that leaves a grade in doubt.
+//! Asks the teacher where a replay, or what the course system has recorded, leaves a grade in doubt.
 
 use std::collections::BTreeMap;
 
 use jiff::Timestamp;
 
 use super::results::{Results, list};
-use crate::assignment::Assignment;
+use crate::assignment::{Assignment, Exercise};
 use crate::course::{Gradebook, State};
 use crate::grade::{Grade, Standing};
 
-/// The teacher's answers to the questions that a course system's export can raise.
+/// The teacher's answers to the questions that grading can raise.
 #[derive(Debug, Clone, Copy, Default)]
 #[non_exhaustive]
 pub struct Decisions {
@@ -19,6 +19,8 @@ pub struct Decisions {
     pub accept_drafts: bool,
     /// Upload grades although a status or date can't be read.
     pub ignore_status: bool,
+    /// Upload the points of replays that may differ from what the student did.
+    pub accept_replays: bool,
 }
 
 /// What the worksheet has to say against a grade.
@@ -76,6 +78,25 @@ impl Results {
                 _ => self.questions.push(text),
             }
         }
+    }
+
+    /// Records `why` the replay of an answer doesn't establish its points, unless the teacher has set them. The student's grade
+    /// is provisional, and isn't uploaded.
+    pub fn doubt_answer(&mut self, assignment: &Assignment, student: &str, exercise: &Exercise, why: &str) {
+        let mut own = assignment.exceptions.adjustments.iter().filter(|adjustment| adjustment.student() == student);
+        if own.any(|one| one.points.is_some() && one.exercise.as_ref().is_none_or(|id| *id == exercise.id)) {
+            return;
+        }
+
+        let why = why.replace(char::is_control, " ");
+        let remark =
+            format!("The points for “{}” are provisional until the teacher has seen this: {why}.", exercise.title);
+        self.remarks.entry(student.into()).or_default().push(remark);
+        self.withheld.insert(student.into());
+        self.questions.push(format!(
+            "the points of {student} for `{}` aren't certain: {why}. Set them with an [[adjustment]], or add --accept-replays",
+            exercise.id
+        ));
     }
 
     /// Records that a student's repository couldn't be fetched. Unless there is other work, the student has no grade yet.

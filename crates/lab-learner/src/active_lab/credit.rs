@@ -1,6 +1,7 @@
 //! Gathers evidence that a passing step is the learner's own work. [`lab::Progress`] decides whether the step counts as
 //! done.
 
+use classroom::sheet::facts::Claim;
 use lab::{Evidence, ProgressEvent, Step, StepKind, StepState};
 
 use super::ActiveLab;
@@ -65,6 +66,7 @@ impl ActiveLab {
         if credit == Credit::Given {
             self.report(ProgressEvent::Passed(step, evidence))?;
             self.report_typed(cluster)?;
+            self.record_verdict(step, Claim::new(u32::try_from(step.checks.len()).unwrap_or(u32::MAX), 0));
         }
         Ok(credit)
     }

@@ -12,12 +12,14 @@ pub mod user_objects;
 use std::path::Path;
 use std::sync::Arc;
 
+use classroom::sheet::facts::Claim;
 use lab::{Check, Lab, Progress, ProgressEvent, Step, StepKind, WaitPolicy};
 
 use crate::ending::Ending;
 use crate::optional::Notices;
 use crate::progress_file::{ProgressFile, StepState, cluster_name};
 use lab_cluster::engine::{self, Cluster, DownNode, EngineError};
+use lab_runner::answer::doubt;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::executor::{Executor, Judged, Listener, convergence};
@@ -248,12 +250,26 @@ impl ActiveLab {
     /// machine.
     pub fn judge(&self, cluster: &dyn Cluster, step: &Step, policy: WaitPolicy, listen: &mut Listener<'_>) -> Judged {
         let lacks = |feature: &str| self.lacks(feature);
-        Executor::for_learner(cluster, &lacks).judge(step, policy, &mut |event| match event {
+        let judged = Executor::for_learner(cluster, &lacks).judge(step, policy, &mut |event| match event {
             lab_runner::executor::Event::CheckDone(check) => {
                 listen(lab_runner::executor::Event::CheckDone(&glance::localized(cluster, check.clone())));
             }
             other => listen(other),
-        })
+        });
+
+        // A passing verdict is recorded when it's credited.
+        if judged.status() == lab::Status::Fail && judged.in_progress.is_none() {
+            self.record_verdict(step, doubt::verdict(&judged.checks));
+        }
+        judged
+    }
+
+    /// Notes a verdict for the answer sheet, if `step` is an exercise of an assignment.
+    fn record_verdict(&self, step: &Step, claim: Claim) {
+        let homework = self.homework(step).ok().flatten().filter(|_| claim.total() > 0);
+        if let Some(exercise) = homework.as_ref().and_then(|homework| homework.exercise(&self.lab.id, &step.id)) {
+            homework::record_or_warn(|recorder| recorder.verdict(&exercise.id, claim));
+        }
     }
 
     /// Returns a precondition of the exercise that has never been met since the lab was opened. In that case the

@@ -59,34 +59,45 @@ pub fn allowed(words: &[String]) -> bool {
 
 /// Starts listening on a socket in each node's directory.
 pub fn open(dir: &Path, nodes: &[String]) {
+    listen(dir, nodes, SOCKET, Arc::new(|client, _| handle_request(client)));
+}
+
+/// Handles one connection from the named node.
+type Handler = dyn Fn(&UnixStream, &str) -> std::io::Result<()> + Send + Sync;
+
+/// Serves a socket with this name in each node's directory.
+pub fn listen(dir: &Path, nodes: &[String], name: &str, handler: Arc<Handler>) {
     for node in nodes {
-        let path = state::node_dir(dir, node).join(state::INSIDE).join(SOCKET);
+        let path = state::node_dir(dir, node).join(state::INSIDE).join(name);
         // Remove a stale socket. If the node has put a symlink there, this removes the link without following it.
         let _ = std::fs::remove_file(&path);
         match UnixListener::bind(&path).and_then(|listener| state::hand_over(&path).map(|()| listener)) {
             Ok(listener) => {
-                std::thread::spawn(move || serve(&listener));
+                let node = node.clone();
+                let handler = Arc::clone(&handler);
+                std::thread::spawn(move || serve(&listener, &|client| handler(client, &node)));
             }
             Err(error) => eprintln!("can't open the control socket for {node}: {error}"),
         }
     }
 }
 
-fn serve(listener: &UnixListener) {
-    let in_flight = Arc::new(AtomicUsize::new(0));
-    for client in listener.incoming().flatten() {
-        if in_flight.fetch_add(1, Ordering::SeqCst) >= MAX_CONCURRENT_REQUESTS {
-            in_flight.fetch_sub(1, Ordering::SeqCst);
-            continue;
-        }
-        let in_flight = Arc::clone(&in_flight);
-        std::thread::spawn(move || {
-            if let Err(error) = handle_request(&client) {
-                eprintln!("can't handle a request from a node: {error}");
+fn serve(listener: &UnixListener, handle: &(dyn Fn(&UnixStream) -> std::io::Result<()> + Sync)) {
+    let in_flight = &AtomicUsize::new(0);
+    std::thread::scope(|scope| {
+        for client in listener.incoming().flatten() {
+            if in_flight.fetch_add(1, Ordering::SeqCst) >= MAX_CONCURRENT_REQUESTS {
+                in_flight.fetch_sub(1, Ordering::SeqCst);
+                continue;
             }
-            in_flight.fetch_sub(1, Ordering::SeqCst);
-        });
-    }
+            scope.spawn(move || {
+                if let Err(error) = handle(&client) {
+                    eprintln!("can't handle a request from a node: {error}");
+                }
+                in_flight.fetch_sub(1, Ordering::SeqCst);
+            });
+        }
+    });
 }
 
 fn handle_request(client: &UnixStream) -> std::io::Result<()> {

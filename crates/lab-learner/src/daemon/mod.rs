@@ -13,11 +13,14 @@ mod control_socket;
 pub mod in_node;
 
 use std::ffi::OsString;
+use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::{Arc, Mutex};
 
 use crate::active_lab::ActiveLab;
 use crate::active_lab::homework::Notes;
+use crate::journal::lookup;
 use crate::watcher::pace::MIN_INTERVAL;
 use crate::watcher::{self, Background};
 use lab_cluster::engine::{self, Cluster};
@@ -51,6 +54,9 @@ fn run(dir: &Path) -> Result<(), CliError> {
         Content::Assignment(folder) => Some(folder.clone()),
         _ => None,
     };
+    if homework.is_some() {
+        serve_lookups(dir, active.clone());
+    }
     let before_poll = &|cluster: &dyn Cluster| {
         if let Some(folder) = &homework
             && let Err(error) = Notes::edit(folder, |notes| notes.follow(cluster))
@@ -62,4 +68,14 @@ fn run(dir: &Path) -> Result<(), CliError> {
     let every = homework.is_some().then_some(MIN_INTERVAL);
     watcher::follow_in_background(active, Background { before_poll, every });
     Ok(())
+}
+
+fn serve_lookups(dir: &Path, active: ActiveLab) {
+    let nodes = active.lab.cluster.nodes();
+    let inventory = Mutex::default();
+    let handler = move |client: &UnixStream, node: &str| {
+        let cluster = active.cluster().map_err(|error| std::io::Error::other(error.to_string()))?;
+        active.lab.steps.first().map_or(Ok(()), |step| lookup::answer(client, node, &*cluster, step, &inventory))
+    };
+    control_socket::listen(dir, &nodes, lookup::SOCKET, Arc::new(handler));
 }

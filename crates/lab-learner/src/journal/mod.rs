@@ -5,13 +5,14 @@
 //! A student can edit the journal, so code that reads it treats it as untrusted input. Grading doesn't rely on the
 //! journal, because the grader runs each answer again on a fresh cluster.
 
-pub mod classify;
+pub mod lookup;
 mod restore_script;
 mod snapshot;
 mod writer;
 
 use serde::{Deserialize, Serialize};
 
+use lookup::Meanings;
 pub use writer::{main, record_file};
 
 /// The name of the internal subcommand `swarmlab journal`.
@@ -67,6 +68,12 @@ pub enum Event {
         shell: String,
         /// The command.
         line: String,
+        /// What its words named.
+        #[serde(default)]
+        meanings: Meanings,
+        /// Whether the swarm had converged.
+        #[serde(default)]
+        converged: bool,
     },
     /// A command exited.
     End {
@@ -78,6 +85,9 @@ pub enum Event {
         status: i32,
         /// If the command read from standard input, a version of its command line that supplies the same input.
         with_input: Option<String>,
+        /// What the words of `with_input` named.
+        #[serde(default)]
+        meanings: Meanings,
     },
     /// A file has changed.
     File {
@@ -87,5 +97,8 @@ pub enum Event {
         path: String,
         /// The commands that recreate the file. Empty if it is larger than [`MAX_FILE`].
         commands: Vec<String>,
+        /// What the words of each command named.
+        #[serde(default)]
+        meanings: Vec<Meanings>,
     },
 }

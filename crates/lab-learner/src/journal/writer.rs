@@ -14,13 +14,15 @@ use std::process::{Command, ExitCode, Stdio};
 use std::sync::mpsc;
 
 use classroom::shell;
+use lab_runner::answer::classify;
 use nix::fcntl::{Flock, FlockArg};
 use nix::sys::signal::{SigHandler, Signal, signal};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::lookup::{self, AsOf};
 use super::snapshot::Snapshot;
-use super::{DIR, Event, Header, MAX_FILE, MAX_READ, MODE, classify, now, restore_script};
+use super::{DIR, Event, Header, MAX_FILE, MAX_READ, MODE, now, restore_script};
 
 /// The maximum number of bytes of a command's input that are recorded.
 const MAX_INPUT: usize = 4 << 10;
@@ -53,7 +55,7 @@ pub fn record_file(path: &Path) -> io::Result<()> {
         return Ok(());
     }
     let (journal, path) = (Journal::open()?, path.canonicalize()?);
-    journal.append_file(now(), &path.to_string_lossy())?;
+    journal.append_file(now(), &path.to_string_lossy(), AsOf::Now)?;
     let Some(mut snapshot) = load::<Snapshot>("snapshot") else { return Ok(()) };
     snapshot.add(&path, &fs::metadata(&path)?);
     store("snapshot", &snapshot)
@@ -162,9 +164,14 @@ impl Journal {
     fn begin(&self, pid: &str, line: &str) -> io::Result<()> {
         let cwd = std::env::current_dir().unwrap_or_default();
         self.scan(edited_files(line, &cwd), Vec::new(), |_| true)?;
+
+        let is_left_out = classify::only_displays(line) && !classify::reads_input(line);
+        let mut found = if is_left_out { lookup::Found::default() } else { lookup::ask(&[line.to_owned()], AsOf::Now) };
+        let meanings = found.meanings.pop().unwrap_or_default();
+
         let (at, shell) = (now(), session());
         store(&format!("pending-{shell}-{pid}"), &Pending { at, line: line.to_owned(), cwd })?;
-        self.append(&Event::Begin { at, shell, line: line.to_owned() })
+        self.append(&Event::Begin { at, shell, line: line.to_owned(), meanings, converged: found.converged })
     }
 
     /// Records the end of this shell's pending command, if there is one.
@@ -194,7 +201,9 @@ impl Journal {
             _ if calls.len() == 1 => format!("{} | {line}", restore_script::print(&input)),
             _ => format!("{} | {{ {line}\n}}", restore_script::print(&input)),
         });
-        self.append(&Event::End { began, at: now(), status, with_input })
+
+        let meanings = with_input.clone().and_then(|line| lookup::ask(&[line], AsOf::LastLookup).meanings.pop());
+        self.append(&Event::End { began, at: now(), status, with_input, meanings: meanings.unwrap_or_default() })
     }
 
     /// Records the changed files that `filter` accepts. Only the usual directories are scanned, plus two lists of files
@@ -204,13 +213,13 @@ impl Journal {
         about_to_open.iter().for_each(|path| before.watch(path));
         let after = Snapshot::take(before.paths().chain(opened));
         let at = now();
-        for path in after.changed_since(&before).filter(|path| filter(path)) {
-            self.append_file(at, path)?;
+        for (index, path) in after.changed_since(&before).filter(|path| filter(path)).enumerate() {
+            self.append_file(at, path, if index == 0 { AsOf::Now } else { AsOf::LastLookup })?;
         }
         store("snapshot", &after)
     }
 
-    fn append_file(&self, at: u64, path: &str) -> io::Result<()> {
+    fn append_file(&self, at: u64, path: &str, moment: AsOf) -> io::Result<()> {
         // An editor's temporary file may already be gone.
         let (Ok(content), Ok(data)) = (read_start(Path::new(path), MAX_FILE), fs::metadata(path)) else {
             return Ok(());
@@ -219,7 +228,8 @@ impl Journal {
             true => restore_script::write_file(path, &content, data.permissions().mode() & 0o100 != 0),
             false => Vec::new(),
         };
-        self.append(&Event::File { at, path: path.to_owned(), commands })
+        let meanings = lookup::ask(&commands, moment).meanings;
+        self.append(&Event::File { at, path: path.to_owned(), commands, meanings })
     }
 
     fn append(&self, event: &Event) -> io::Result<()> {

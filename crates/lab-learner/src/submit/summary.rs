@@ -1,13 +1,16 @@
 //! Prints what `swarmlab submit` reports for one exercise: the student's answer, where the answer came from, and
 //! whether it passes when run on a fresh cluster.
 
-use classroom::grade::{End, Replay};
+use classroom::grade::{End, Ran, Replay};
 use classroom::sheet::annotation::Annotation;
+use classroom::sheet::facts;
 use lab::Status;
 
 use crate::active_lab::homework::candidates::{Origin, Work};
 use crate::active_lab::homework::preview::{self, Choice};
 use crate::active_lab::homework::transcript;
+use lab_runner::answer::doubt::{self, Doubt};
+use lab_runner::replay::Replayed;
 use lab_runner::report::Paint;
 use lab_runner::say;
 
@@ -24,7 +27,8 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
         return;
     }
     for command in &answer.commands {
-        say!("  {} {}", paint.with(&format!("{}$", command.node), "36"), command.line.replace('\n', "\n  > "));
+        let (line, _) = facts::split(&command.line);
+        say!("  {} {}", paint.with(&format!("{}$", command.node), "36"), line.replace('\n', "\n  > "));
     }
     let attempts = work.attempts.iter().filter(|lines| transcript::changes_something(lines)).count();
     match answer.origin {
@@ -49,12 +53,17 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
         }
         _ => {}
     }
-    let (lines, _) = work.recorded(answer.origin);
+    let lines = work.recorded(answer.origin);
     let gaps = if answer.origin == Origin::Sheet { Vec::new() } else { transcript::gaps(lines) };
     for gap in &gaps {
         say!("  {} {gap}", paint.with("Warning:", "33"));
     }
-    let Some(replay) = &choice.replay else { return };
+    let Some(Replayed { replay, doubt }) = &choice.replay else { return };
+    let difference = doubt.as_ref().and_then(Doubt::difference).and_then(|difference| {
+        let ran = replay.commands.get(difference.command)?;
+        Some(format!("`{}` {}.", ran.command.lines().next().unwrap_or_default(), difference.what))
+    });
+
     if print_replay(choice, replay) {
         if !solved {
             say!(
@@ -67,8 +76,10 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
             "  Your lab counted this exercise as solved, but your answer fails on a fresh cluster like the one used \
              for grading."
         );
-        say!("  {}", difference(answer.origin, work, replay, !gaps.is_empty()));
+        say!("  {}", difference.unwrap_or_else(|| likely_cause(answer.origin, replay, !gaps.is_empty())));
         say!("  Fix the answer in sheet.md, or run `swarmlab start {id} --fresh` and solve the exercise again.");
+    } else if let Some(difference) = difference {
+        say!("  {difference} Unless you change that, your teacher will have to decide on the points.");
     }
 }
 
@@ -97,22 +108,17 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
 
 /// Returns the most likely reason why an answer failed on a fresh cluster although `swarmlab check` passed in the
 /// student's lab.
-fn difference(origin: Origin, work: &Work<'_>, replay: &Replay, has_gaps: bool) -> String {
-    let (_, recorded) = work.recorded(origin);
-    let failed_in_lab = |command: &str| recorded.iter().any(|entry| entry.typed.line == command && !entry.succeeded);
-    let interrupted = |command: &str| matches!(Annotation::of(command), Some(Annotation::Interrupted(_)));
-    let mut failed = replay.commands.iter().filter(|ran| ran.end != End::Exit(0));
-    if let Some(ran) = failed.find(|ran| !failed_in_lab(&ran.command) && !interrupted(&ran.command)) {
-        let reason = match &ran.end {
-            End::Exit(code) => {
-                ran.output.trim().lines().last().map_or_else(|| format!("exit code {code}"), str::to_owned)
-            }
-            End::TimedOut(seconds) => format!("it didn't finish within {seconds} s"),
-            End::Flooded(_) => "it printed too much output".to_owned(),
-            End::Stopped(reason) => reason.clone(),
-        };
-        return format!("`{}` failed in the replay: {reason}", ran.command.lines().next().unwrap_or_default());
+fn likely_cause(origin: Origin, replay: &Replay, has_gaps: bool) -> String {
+    // The lab has no exit codes for commands that were written by hand.
+    let has_failed = |ran: &&Ran| ran.end != End::Exit(0) && Annotation::of(&ran.command).is_none();
+    if let Some(ran) = replay.commands.iter().find(has_failed).filter(|_| !matches!(origin, Origin::Attempt(_))) {
+        return format!(
+            "`{}` failed in the replay: {}",
+            ran.command.lines().next().unwrap_or_default(),
+            doubt::failure(ran)
+        );
     }
+
     match origin {
         Origin::Sheet | Origin::SheetAndNewer => "The answer in sheet.md differs from what you typed in the lab.",
         Origin::Attempt(_) if has_gaps => "Part of your work wasn't recorded; see the warning above.",

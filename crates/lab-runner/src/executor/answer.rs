@@ -1,16 +1,20 @@
-//! Runs the commands of a student's answer for grading. The commands run as the student typed them, and a failed
-//! command doesn't stop the rest.
+//! Runs the commands of a student's answer for grading, and notes where they behave differently than in the student's lab.
 
 use std::time::{Duration, Instant};
 
 use classroom::grade::{End, Ran};
 use classroom::sheet::annotation::Annotation;
+use classroom::sheet::facts::{self, Facts};
 use classroom::shell;
-use lab::{Command, LAB_NODE, Step, recording};
+use lab::{Command, LAB_NODE, Step};
 use serde_json::Value;
 
 use super::answer_shell;
 use super::{Executor, convergence};
+use crate::answer::binding::{Bindings, Bound, Unbound};
+use crate::answer::classify;
+use crate::answer::doubt::Difference;
+use crate::answer::inventory::Inventory;
 use crate::error::CliError;
 use lab_cluster::engine::{self, EngineError, ExecOptions, ExecResult, api};
 use lab_cluster::host_command;
@@ -36,9 +40,12 @@ const MAX_RETRIES: u32 = 5;
 const ROLE_CHANGE_TIMEOUT: Duration = Duration::from_secs(5);
 /// The delay between retries.
 const RETRY_DELAY: Duration = Duration::from_millis(300);
-/// A student's command may contain an id that only existed in the student's cluster. This is the maximum number of
-/// other ids from the grading cluster to try if the first replacement fails.
-const MAX_ALTERNATIVE_IDS: usize = 4;
+/// The longest pause of a student that the replay repeats, and the longest wait for the swarm to converge.
+const MAX_PAUSE: Duration = Duration::from_secs(40);
+/// The most time that one answer spends on such pauses and waits. It doesn't count towards the answer's time limit.
+const PAUSES_TOTAL: Duration = Duration::from_secs(180);
+/// The timeout for each request that lists objects.
+const INVENTORY_TIMEOUT: Duration = Duration::from_secs(4);
 /// The heartbeat period for exercises in which a node goes down. A node is marked down after three missed heartbeats.
 const HEARTBEAT: Duration = Duration::from_millis(1500);
 /// The timeout for one Docker API request.
@@ -47,6 +54,65 @@ const API_TIMEOUT: Duration = Duration::from_secs(10);
 const INTERRUPTED: i32 = 130;
 /// How many bytes of a command's output are stored.
 const MAX_STORED_OUTPUT: usize = 16 << 10;
+
+/// How a replay treats the student's pauses.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Pace {
+    /// A pause ends once the swarm has converged.
+    Quick,
+    /// Pauses are repeated, which gives logs and metrics time to accumulate.
+    Recorded,
+}
+
+/// The result of running an answer's commands.
+#[derive(Default)]
+pub(crate) struct Answered {
+    /// One entry for each command.
+    pub(crate) commands: Vec<Ran>,
+    pub(crate) differences: Vec<Difference>,
+    /// Whether a command couldn't be started at all, for example because its node was powered off.
+    pub(crate) has_unstarted: bool,
+}
+
+/// The time that an answer has left.
+struct Budget {
+    /// The limit for one command.
+    each: Duration,
+    commands: Duration,
+    /// The limit for each command that the student interrupted. These don't use up `commands`.
+    interrupted: Duration,
+    pauses: Duration,
+}
+
+impl Budget {
+    fn new(step: &Step, commands: &[Command]) -> Self {
+        let each = step.timeout * lab_cluster::speed::stretch();
+        let total = each * TOTAL_TIMEOUT_FACTOR;
+        let interruptions = commands.iter().filter(|command| was_interrupted(command)).count().max(1);
+        let interrupted = INTERRUPTED_TOTAL.max(total) / u32::try_from(interruptions).unwrap_or(u32::MAX);
+        Self { each, commands: total, interrupted, pauses: PAUSES_TOTAL }
+    }
+
+    fn timeout_for(&self, command: &Command, is_last: bool) -> Duration {
+        let is_endless = classify::never_ends(&command.line);
+        let own = if is_endless { self.each.min(ENDLESS_COMMAND_TIMEOUT) } else { self.each };
+        // Leave half of the time to the later commands, in case this one hangs.
+        let share = if is_last { self.commands } else { self.commands / 2 };
+        own.min(if was_interrupted(command) { self.interrupted } else { share })
+    }
+
+    /// Polls until `is_ready`, for at most `limit`. It's asked at least once.
+    fn wait(&mut self, limit: Duration, mut is_ready: impl FnMut() -> bool) {
+        let began = Instant::now();
+        while !is_ready() && began.elapsed() < limit.min(self.pauses) {
+            std::thread::sleep(RETRY_DELAY);
+        }
+
+        // Requests to a swarm without a leader are slow, so even asking once has to be paid for.
+        self.commands = self.commands.saturating_sub(began.elapsed().saturating_sub(self.pauses));
+        self.pauses = self.pauses.saturating_sub(began.elapsed());
+    }
+}
 
 impl Executor<'_> {
     /// Shortens the heartbeat period, so that managers notice a lost node in a few seconds instead of fifteen. Returns
@@ -67,109 +133,98 @@ impl Executor<'_> {
     }
 
     /// Runs the commands of an answer. As in a terminal, a failed command doesn't stop the following ones.
-    ///
-    /// The returned `bool` is `false` if a command couldn't be started at all, for example because its node was powered
-    /// off.
-    pub fn answer(&mut self, step: &Step, commands: &[Command]) -> (Vec<Ran>, bool) {
+    pub(crate) fn answer(&mut self, step: &Step, commands: &[Command], pace: Pace) -> Answered {
         if commands.iter().any(|command| command.node == LAB_NODE) {
             self.shorten_heartbeat();
         }
-        let step_timeout = step.timeout * lab_cluster::speed::stretch();
-        let mut overall_deadline = Instant::now() + step_timeout * TOTAL_TIMEOUT_FACTOR;
-        let mut interrupt_budget = INTERRUPTED_TOTAL.max(step_timeout * TOTAL_TIMEOUT_FACTOR);
-        let interrupted = |command: &Command| matches!(Annotation::of(&command.line), Some(Annotation::Interrupted(_)));
-        let share = interrupt_budget
-            / u32::try_from(commands.iter().filter(|other| interrupted(other)).count().max(1)).unwrap_or(u32::MAX);
-        let (mut results, mut all_started) = (Vec::new(), true);
+
+        let nodes: Vec<&str> = self.cluster.nodes().iter().map(|node| node.name.as_str()).collect();
+        let mut bindings = Bindings::new(&format!("{} {}", step.task, nodes.join(" ")), self.bindings.clone());
+        let mut inventory = Inventory::default();
+        let uses_values = commands.iter().any(|command| bindings.needs_inventory(command, &Facts::of(command)));
+
+        let mut budget = Budget::new(step, commands);
+        let mut answered = Answered::default();
         for (index, command) in commands.iter().enumerate() {
-            // Wait for any promotion or demotion to finish. The student didn't need an explicit wait, because a person
-            // pauses between commands to read the output.
-            let deadline = (Instant::now() + ROLE_CHANGE_TIMEOUT).min(overall_deadline);
-            while index > 0 && Instant::now() < deadline && convergence::pending_role_change(self.cluster).is_some() {
-                std::thread::sleep(RETRY_DELAY);
+            let facts = facts_of(command);
+            if let Some(skipped) = skip(command, &facts, &budget) {
+                answered.differences.extend(Difference::of(index, None, &facts, &skipped));
+                answered.commands.push(skipped);
+                continue;
             }
-            let remaining = overall_deadline.saturating_duration_since(Instant::now());
-            if remaining.is_zero() {
-                let reason = format!(
-                    "the exercise's commands exceeded their total time limit of {} s",
-                    (step_timeout * TOTAL_TIMEOUT_FACTOR).as_secs()
-                );
-                results.push(ran(command, End::Stopped(reason), String::new()));
-                break;
+
+            // Someone who copies a value waits until a listing shows it.
+            let may_be_copied = uses_values && index > 0 && facts.status.is_none();
+            self.catch_up(step, &facts, may_be_copied, pace, &mut budget);
+            if index > 0 {
+                budget.wait(ROLE_CHANGE_TIMEOUT, || convergence::pending_role_change(self.cluster).is_none());
             }
-            let command_timeout = if runs_until_interrupted(&command.line) {
-                ENDLESS_COMMAND_TIMEOUT.min(step.timeout)
-            } else {
-                step_timeout
-            };
-            // Allow this command only half of the remaining time, so that later commands can still run if it hangs.
-            let remaining = if index + 1 < commands.len() { remaining / 2 } else { remaining };
-            let (began, timeout) =
-                (Instant::now(), command_timeout.min(if interrupted(command) { share } else { remaining }));
-            results.push(self.run_annotated(command, timeout).unwrap_or_else(|error| {
-                all_started = false;
-                ran(
-                    command,
-                    End::Stopped(format!("cannot run the command on {}: {error}", command.node)),
-                    String::new(),
-                )
-            }));
-            if interrupted(command) {
-                let refund = began.elapsed().min(interrupt_budget);
-                (overall_deadline, interrupt_budget) = (overall_deadline + refund, interrupt_budget - refund);
+
+            // After a fault, the node that knows a value may no longer answer.
+            let needs_inventory = bindings.needs_inventory(command, &facts) || uses_values && command.node == LAB_NODE;
+            let mut bound = Bound { line: command.line.clone(), unbound: None };
+            budget.wait(WAIT_MARGIN, || {
+                if needs_inventory {
+                    inventory.refresh(self.cluster, INVENTORY_TIMEOUT);
+                }
+                bound = bindings.bind(command, &facts, &inventory);
+                !matches!(bound.unbound, Some(Unbound::Missing(_)))
+            });
+
+            let began = Instant::now();
+            let timeout = budget.timeout_for(command, index + 1 == commands.len());
+            let done = self.run_like_lab(command, &bound, &facts, timeout).unwrap_or_else(|error| {
+                answered.has_unstarted = true;
+                let reason = format!("cannot run the command on {}: {error}", command.node);
+                ran(command, End::Stopped(reason), String::new())
+            });
+            if !was_interrupted(command) {
+                budget.commands = budget.commands.saturating_sub(began.elapsed());
             }
+
+            answered.differences.extend(Difference::of(index, bound.unbound.as_ref(), &facts, &done));
+            bindings.observe(command, &done.output);
+            self.saved.extend(command.save.clone().map(|name| (name, done.output.trim().to_owned())));
+            answered.commands.push(done);
             self.report_lost_nodes_after(commands, index);
         }
-        (results, all_started)
+        answered
     }
 
-    /// Runs one command. If the answer sheet says that the student had to wait before the command succeeded, the
-    /// command is retried for the same time plus [`WAIT_MARGIN`].
-    fn run_annotated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
-        let wait = match Annotation::of(&command.line) {
-            Some(Annotation::Waited(pause)) => pause.saturating_add(WAIT_MARGIN).min(timeout),
-            _ => Duration::ZERO,
+    /// Waits until the swarm has come as far as the student's had when the next command was typed.
+    fn catch_up(&self, step: &Step, facts: &Facts, must_converge: bool, pace: Pace, budget: &mut Budget) {
+        let pause = facts.pause.min(MAX_PAUSE);
+        let earliest = Instant::now() + if pace == Pace::Recorded { pause } else { Duration::ZERO };
+        let limit = if facts.converged || must_converge { MAX_PAUSE } else { pause };
+        if !limit.is_zero() {
+            budget.wait(limit, || Instant::now() >= earliest && convergence::has_converged(self.cluster, step));
+        }
+    }
+
+    /// Runs one command. If it succeeded in the lab but fails here, it may just be too early, so it's repeated unchanged for
+    /// as long as the student had paused, plus [`WAIT_MARGIN`].
+    fn run_like_lab(
+        &self,
+        command: &Command,
+        bound: &Bound,
+        facts: &Facts,
+        timeout: Duration,
+    ) -> Result<Ran, EngineError> {
+        let pause = match Annotation::of(&command.line) {
+            _ if bound.unbound.is_some() => None,
+            Some(Annotation::Waited(pause)) => Some(pause),
+            _ => (facts.status == Some(0) && classify::can_be_repeated(&command.line)).then_some(facts.pause),
         };
-        let began = Instant::now();
-        let mut done = self.run_translated(command, timeout)?;
-        while matches!(done.end, End::Exit(1..)) && began.elapsed() + RETRY_DELAY < wait {
-            std::thread::sleep(RETRY_DELAY);
-            done = self.run_translated(command, timeout)?;
-        }
-        Ok(done)
-    }
+        let patience = pause.map_or(Duration::ZERO, |pause| pause.saturating_add(WAIT_MARGIN).min(timeout));
 
-    /// Runs one command after replacing any ids and tokens that came from the student's own cluster. Each is replaced
-    /// with the newest id or token of the same kind from the grading cluster. If the command fails, it's retried with
-    /// older values.
-    fn run_translated(&mut self, command: &Command, timeout: Duration) -> Result<Ran, EngineError> {
-        self.bind_unrecorded(&command.line);
-        let once = || self.once(command, &self.substitute_bindings(&command.line), timeout);
-        let mut done = retry_transient(once, |done| &done.output)?;
-        let copied =
-            recording::values(&command.line).into_iter().find(|(_, quoted)| self.bindings.contains_key(quoted));
-        if let (End::Exit(1..INTERRUPTED), Some((class, quoted))) = (&done.end, copied) {
-            let of_kind =
-                self.seen_values.iter().rev().filter(|(kind, _)| *kind == class).map(|(_, value)| value.clone());
-            let tried = self.bindings.get(&quoted).cloned();
-            let mut others: Vec<String> = Vec::new();
-            for other in of_kind.filter(|value| Some(value) != tried.as_ref()) {
-                if !others.contains(&other) {
-                    others.push(other);
-                }
+        let began = Instant::now();
+        loop {
+            let done = retry_transient(|| self.once(command, &bound.line, timeout), |done| &done.output)?;
+            if !matches!(done.end, End::Exit(1..)) || began.elapsed() + RETRY_DELAY >= patience {
+                return Ok(done);
             }
-            for other in others.into_iter().take(MAX_ALTERNATIVE_IDS) {
-                self.bindings.insert(quoted.clone(), other);
-                let retried = self.once(command, &self.substitute_bindings(&command.line), timeout)?;
-                if retried.end == End::Exit(0) {
-                    done = retried;
-                    break;
-                }
-            }
+            std::thread::sleep(RETRY_DELAY);
         }
-        self.seen_values.extend(recording::values(&recording::tidy(&done.output)));
-        self.saved.extend(command.save.clone().map(|name| (name, done.output.trim().to_owned())));
-        Ok(done)
     }
 
     fn once(&self, command: &Command, line: &str, timeout: Duration) -> Result<Ran, EngineError> {
@@ -198,14 +253,40 @@ impl Executor<'_> {
         if let Some(after) = interrupt {
             argv.extend([answer_shell::INTERRUPT.to_owned(), after.as_millis().to_string()]);
         }
-        argv.push(without_terminal(line));
+        argv.push(line.to_owned());
         let result = self.cluster.exec(&command.node, &engine::Command::Argv(argv), &options);
         lab_cluster::interrupt::hold_if_stopping();
         let result = result?;
         let end =
             if interrupt.is_some() && result.timed_out { End::Exit(INTERRUPTED) } else { outcome(&result, timeout) };
-        Ok(ran(command, end, String::from_utf8_lossy(&result.output).into_owned()))
+        Ok(ran(command, end, answer_shell::plain_text(&result.output)))
     }
+}
+
+/// Returns the facts about a command. Docker's refusal in the pasted output is one of them.
+fn facts_of(command: &Command) -> Facts {
+    let mut facts = Facts::of(command);
+    let last_line = facts::pasted_output(command).last();
+    if last_line.is_some_and(|(_, line)| line.trim_start().starts_with("Error response from daemon")) {
+        facts.status = facts.status.or(Some(1));
+    }
+    facts
+}
+
+/// Returns the report of a command that mustn't run.
+fn skip(command: &Command, facts: &Facts, budget: &Budget) -> Option<Ran> {
+    // With different timing, a refused command could succeed.
+    if let Some(code @ 1..) = facts.status.filter(|_| classify::is_all_or_nothing(&command.line)) {
+        return Some(ran(command, End::Exit(code), "(not run again, because it was refused in the lab)".to_owned()));
+    }
+
+    let limit = (budget.each * TOTAL_TIMEOUT_FACTOR).as_secs();
+    let reason = format!("the exercise's commands exceeded their total time limit of {limit} s");
+    budget.commands.is_zero().then(|| ran(command, End::Stopped(reason), String::new()))
+}
+
+fn was_interrupted(command: &Command) -> bool {
+    matches!(Annotation::of(&command.line), Some(Annotation::Interrupted(_)))
 }
 
 /// Docker errors that may be transient: an object changed between the client's two requests, or a manager on a busy
@@ -265,34 +346,6 @@ fn interrupt_after(line: &str, limit: Duration) -> Option<Duration> {
     Some(after.min(limit).max(if is_docker { INTERRUPT_EARLIEST } else { Duration::ZERO }))
 }
 
-/// Replaces `-it` with `-i` in `docker run` and `docker exec`, because Docker refuses `-t` without a terminal.
-fn without_terminal(line: &str) -> String {
-    let mut out = line.to_owned();
-    for call in shell::calls(line).iter().rev() {
-        let argv = call.argv();
-        let attaches = call.program() == "docker" && argv.iter().take(3).any(|word| ["run", "exec"].contains(word));
-        let Some(text) = line.get(call.range.clone()).filter(|_| attaches) else { continue };
-        let flags = [" -it ", " -ti ", " -i -t ", " -t -i ", " --interactive --tty "];
-        let found = flags.iter().filter_map(|flag| Some((text.find(flag)?, flag.len()))).min();
-        if let Some((at, length)) = found.filter(|_| !argv.iter().any(|word| ["-d", "--detach"].contains(word))) {
-            out.replace_range(call.range.start + at..call.range.start + at + length, " -i ");
-        }
-    }
-    out
-}
-
-/// Returns whether a command runs until the user presses Ctrl-C.
-fn runs_until_interrupted(line: &str) -> bool {
-    let words: Vec<&str> = line.split_whitespace().collect();
-    let starts_with = |prefix: &[&str]| words.starts_with(prefix);
-    let follows = words.iter().any(|word| ["-f", "--follow"].contains(word)) && words.contains(&"logs");
-    follows
-        || starts_with(&["watch"])
-        || starts_with(&["top"])
-        || starts_with(&["docker", "events"])
-        || starts_with(&["docker", "stats"])
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -304,23 +357,5 @@ mod tests {
         assert_eq!(after("sleep 2; docker service rm a  # Ctrl-C after 0.5 s"), Some(500));
         assert_eq!(after("sleep 999  # Ctrl-C after 900 s"), Some(60_000));
         assert_eq!(after("docker node rm a  # waited 3 s"), None);
-    }
-
-    #[test]
-    fn a_container_is_attached_without_a_terminal() {
-        assert_eq!(without_terminal("cd a; docker exec -it c ls -it x"), "cd a; docker exec -i c ls -it x");
-        for line in ["docker run -d -it a sh", "ls -it a", "echo 'docker run -it a'"] {
-            assert_eq!(without_terminal(line), line);
-        }
-    }
-
-    #[test]
-    fn detects_commands_that_run_until_interrupted() {
-        for line in ["docker service logs -f web", "watch docker node ls", "docker events", "docker logs --follow a"] {
-            assert!(runs_until_interrupted(line), "{line}");
-        }
-        for line in ["docker service logs web", "docker rm -f web", "docker service create --name top a"] {
-            assert!(!runs_until_interrupted(line), "{line}");
-        }
     }
 }

@@ -1,22 +1,25 @@
 //! The hidden mode `swarmlab answer LINE`, which runs one line of a student's answer on a node, in a shell with
-//! resource limits.
+//! a pseudo-terminal and resource limits.
 //!
 //! The limits keep a runaway answer from slowing down the grading of other answers. Security comes from the sandbox,
 //! not from these limits. The grader trusts nothing that this program reports, so a student who tampers with the
 //! program only breaks their own answer.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::io::{Read, Write};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Command, ExitCode, Stdio};
+use std::process::{Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use classroom::sheet::annotation;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use nix::pty::{Winsize, openpty};
 use nix::sys::resource::{Resource, setrlimit};
 use nix::sys::signal::{SigHandler, Signal, kill, signal};
+use nix::sys::termios;
 use nix::unistd::Pid;
 
 /// The name of the hidden subcommand that runs one line of a student's answer.
@@ -39,12 +42,18 @@ const MAX_MEMORY_BYTES: u64 = 768 << 20;
 /// The maximum number of processes and threads in the cluster, including daemons and containers. A few hundred is
 /// normal.
 const MAX_PROCESSES: u64 = 800;
+/// How long a command may be silent before it's told that no input will come.
+const INPUT_WAIT: Duration = Duration::from_secs(1);
+const ERASE_LINE: &str = "\x1b[2K";
 
 /// A wrapper script that carries variables, functions, aliases and the working directory over from the previous
-/// command, as an interactive shell would.
+/// command, as an interactive shell would. Pagers write to a pipe, where they don't wait for a key.
 const SHELL: &str = r#"
 _state=/tmp/.shell$2
 shopt -s expand_aliases
+export PAGER=cat
+less() { command less "$@" | cat; }
+more() { command more "$@" | cat; }
 [ -f "$_state" ] && . "$_state" 2>/dev/null
 trap '_code=$?; { declare -p | grep -v "^declare -[A-Za-z]*r"; declare -f; alias; printf "cd %q\n" "$PWD"; } >"$_state" 2>/dev/null; exit $_code' EXIT
 eval "$1"
@@ -86,7 +95,8 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
     // The cluster's daemons take priority over the answer.
     // SAFETY: `nice` takes no pointers and only lowers the priority of this process and its children.
     unsafe { nix::libc::nice(10) };
-    let (mut output, writer) = std::io::pipe()?;
+
+    let mut terminal = Terminal::open()?;
     let bash = ["/bin/bash", "/usr/bin/bash", "/sbin/bash"].into_iter().find(|path| Path::new(path).exists());
     let shell = std::fs::read_to_string(CURRENT_SHELL).unwrap_or_else(|_| "1".to_owned());
     let mut command = Command::new(bash.unwrap_or("/bin/sh"));
@@ -94,30 +104,36 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         Some(_) => command.args(["-c", SHELL, "bash"]).arg(line).arg(shell),
         None => command.arg("-c").arg(line),
     };
-    command.stdin(Stdio::null()).stdout(writer.try_clone()?).stderr(writer);
+    command.stdin(terminal.slave.try_clone()?).stdout(terminal.slave.try_clone()?).stderr(terminal.slave.try_clone()?);
     if let Some(after) = interrupt_after {
         interrupt_at(Instant::now() + after)?;
     }
     let mut child = command.spawn()?;
-    // Drop `command` to close its copies of the pipe's write end. Otherwise, reading from the pipe would never reach
-    // EOF.
-    drop(command);
+
     let mut bytes = [0u8; 16 << 10];
     let mut written = 0;
+    let mut quiet_since = Instant::now();
     loop {
-        let mut fds = [PollFd::new(output.as_fd(), PollFlags::POLLIN)];
-        // Poll with a timeout, because a background process may keep the pipe open forever.
-        let ready = match poll(&mut fds, PollTimeout::from(50u8)) {
+        // A background process may keep the terminal open forever, so the shell's exit ends the command.
+        let has_exited = child.try_wait()?.is_some();
+        let mut fds = [PollFd::new(terminal.master.as_fd(), PollFlags::POLLIN)];
+        let ready = match poll(&mut fds, PollTimeout::from(if has_exited { 0u8 } else { 25 })) {
             Err(nix::errno::Errno::EINTR) => continue,
             ready => ready?,
         };
         if ready == 0 {
-            if child.try_wait()?.is_some() {
+            if has_exited {
                 break;
+            }
+            if quiet_since.elapsed() >= INPUT_WAIT {
+                terminal.end_input()?;
+                quiet_since = Instant::now();
             }
             continue;
         }
-        let count = output.read(&mut bytes)?;
+
+        let count = terminal.master.read(&mut bytes)?;
+        quiet_since = Instant::now();
         written += count;
         if count == 0 || std::io::stdout().write_all(&bytes[..count]).is_err() {
             break;
@@ -132,6 +148,44 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
     let status = child.wait()?;
     let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
     Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+}
+
+/// A pseudo-terminal with nobody at the keyboard.
+struct Terminal {
+    master: File,
+    slave: OwnedFd,
+}
+
+impl Terminal {
+    fn open() -> std::io::Result<Self> {
+        let pty = openpty(&Winsize { ws_row: 50, ws_col: 200, ws_xpixel: 0, ws_ypixel: 0 }, None)?;
+        let mut settings = termios::tcgetattr(&pty.slave)?;
+        settings.output_flags.remove(termios::OutputFlags::ONLCR);
+        termios::tcsetattr(&pty.slave, termios::SetArg::TCSANOW, &settings)?;
+
+        // Unlike the originals, the copies are closed on exec.
+        Ok(Self { master: pty.master.try_clone()?.into(), slave: pty.slave.try_clone()? })
+    }
+
+    /// Presses Ctrl-D. If no program is waiting for input, the key is taken back, because it would turn into a stray byte when
+    /// a later `docker exec -it` switches the terminal to raw mode.
+    fn end_input(&mut self) -> std::io::Result<()> {
+        self.master.write_all(b"\x04")?;
+        std::thread::sleep(Duration::from_millis(10));
+        Ok(termios::tcflush(&self.slave, termios::FlushArg::TCIFLUSH)?)
+    }
+}
+
+/// Converts what a command wrote to its terminal into lines of text.
+pub(super) fn plain_text(output: &[u8]) -> String {
+    let text = String::from_utf8_lossy(output).replace("\r\n", "\n");
+    if !text.contains(ERASE_LINE) {
+        return text;
+    }
+
+    // A progress display redraws its lines. Keep the last state of each.
+    let redrawn = lab::recording::tidy(&text.replace('\r', "\n"));
+    redrawn.lines().filter(|line| !line.is_empty()).map(|line| format!("{line}\n")).collect()
 }
 
 /// Sends SIGINT to the current process group, as a terminal does on Ctrl-C. The current process catches the signal and

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use lab::{Check, CheckKind, Location, Step};
 use serde_json::Value;
 
+pub use crate::json::{list, text};
 use lab_cluster::engine::{Cluster, Role, api};
 
 /// The timeout for one API request. A manager responds slowly during an election, so a timeout also counts as a sign
@@ -26,6 +27,11 @@ pub fn in_progress(cluster: &dyn Cluster, step: &Step) -> Option<String> {
         Some(view) => view.nodes(cluster).or_else(|| view.services(step)),
         None => Some("the managers are slow to respond".to_owned()),
     }
+}
+
+/// Returns whether no change is in progress, including changes to services that `step` doesn't mention.
+pub fn has_converged(cluster: &dyn Cluster, step: &Step) -> bool {
+    in_progress(cluster, &Step { checks: Vec::new(), ..step.clone() }).is_none()
 }
 
 /// Returns whether all reachable managers have left the swarm.
@@ -237,16 +243,6 @@ fn mentions(check: &Check, service: &str) -> bool {
 fn is_member(cluster: &dyn Cluster, node: &str, id: &str) -> bool {
     let info = cluster.socket(node).ok().and_then(|socket| api::call(&socket, "GET", "/info", None, TIMEOUT).ok());
     info.is_some_and(|info| text(&info, "/Swarm/NodeID") == id)
-}
-
-/// Returns the elements of a JSON array, or none if the value isn't an array.
-pub fn list(value: &Value) -> impl Iterator<Item = &Value> + Clone {
-    value.as_array().into_iter().flatten()
-}
-
-/// Returns the string at a JSON pointer, or an empty string if there is none.
-pub fn text<'v>(value: &'v Value, pointer: &str) -> &'v str {
-    value.pointer(pointer).and_then(Value::as_str).unwrap_or_default()
 }
 
 #[cfg(test)]

@@ -96,7 +96,7 @@ pub fn grade(replayer: &Replayer<'_>, trial: &Trial<'_>) -> Outcome {
         }
     }
     let answer = Answer { exercise: &exercise, fixtures: *fixtures, commands: &example.commands, files: &Files::new() };
-    let (replay, _) = replayer.replay(&answer);
+    let replay = replayer.replay(&answer).0.replay;
     let objection = match replay.trouble {
         Some(why) => Some(format!("the answer couldn't be graded: {why}")),
         None if replay.checks.iter().all(|check| check.status == Status::Skip) => None,

@@ -26,10 +26,11 @@ use std::sync::Arc;
 
 use classroom::Files;
 use classroom::assignment::{Edition, Exercise};
-use classroom::grade::{Grade, Replay};
+use classroom::grade::Grade;
 use classroom::report::{Decisions, Results};
+use classroom::sheet::facts::{self, Facts};
 use classroom::submission::Intake;
-use lab::{Command, Diagnostic, Lab, recording};
+use lab::{Command, Diagnostic, Lab};
 
 use download::{Download, Pending};
 use lab_cluster::engine::Engine;
@@ -37,7 +38,7 @@ use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::digest::key;
 use lab_runner::error::CliError;
-use lab_runner::replay::{Answer, Replayer, adapt_to_sheet, write};
+use lab_runner::replay::{Answer, Replayed, Replayer, adapt_to_sheet, write};
 use lab_runner::worker_pool::{self, Jobs};
 use progress::Progress;
 use replay_cache::ReplayCache;
@@ -57,7 +58,7 @@ pub struct GradeOptions {
     pub exercise: Option<String>,
     /// Whether to run the answers again even if their results are cached.
     pub again: bool,
-    /// The teacher's answers to questions about the course system's export.
+    /// The teacher's answers to the questions that grading can raise.
     pub decisions: Decisions,
     /// The limits on concurrent clusters.
     pub jobs: Jobs,
@@ -124,7 +125,7 @@ pub fn grade(
     // for exercises that come late in a chapter.
     let mut labs = LabHashes::default();
     let mut tasks_by_student: Vec<Vec<Task<'_>>> = Vec::new();
-    let mut replays: BTreeMap<String, Replay> = BTreeMap::new();
+    let mut replays: BTreeMap<String, Replayed> = BTreeMap::new();
     let mut pending: BTreeSet<String> = BTreeSet::new();
     let mut left_out = 0;
     for (submission, edition) in counted.iter().zip(&editions) {
@@ -180,7 +181,7 @@ pub fn grade(
         let work = |task: &&Task<'_>| replayer.replay(&task.answer);
         worker_pool::run_parallel(options.jobs, &todo, work, |task, (replay, took)| {
             progress.done(&task.answer.exercise.id, took);
-            if replay.trouble.is_none()
+            if replay.replay.trouble.is_none()
                 && let Err(error) = cache.put(&task.key, &replay)
             {
                 cache_error = Some(error);
@@ -196,7 +197,7 @@ pub fn grade(
     let mut grades: Vec<Grade> = Vec::new();
     for ((submission, edition), tasks) in counted.iter().zip(&editions).zip(&tasks_by_student) {
         let found = tasks.iter().filter_map(|task| {
-            let replay = replays.get(&task.key)?.clone();
+            let replay = replays.get(&task.key)?.replay.clone();
             Some(adapt_to_sheet(replay, &task.answer.exercise.id, task.answer.commands))
         });
         grades.push(assignment.grade(edition, &variants, submission, &found.collect::<Vec<_>>()));
@@ -204,6 +205,13 @@ pub fn grade(
     let mut results = Results::new(assignment, any, roster, &intake, grades);
     results.class.notes.extend(notes.iter().cloned());
     results.warnings.extend(download.warnings);
+
+    for (submission, tasks) in counted.iter().zip(&tasks_by_student).filter(|_| !options.decisions.accept_replays) {
+        for Task { answer, key } in tasks {
+            let Some(doubt) = replays.get(key).and_then(|replayed| replayed.doubt.as_ref()) else { continue };
+            results.doubt_answer(assignment, &submission.student.id, answer.exercise, &doubt.describe(answer.commands));
+        }
+    }
     if download.is_single {
         return Ok(Graded { results, left_out });
     }
@@ -245,7 +253,7 @@ impl LabHashes {
         // A check's line number doesn't affect its result.
         let checks = exercise.checks.iter().map(|weighed| lab::Check { line: 0, ..weighed.check.clone() });
         let checks = format!("{:?}", checks.collect::<Vec<_>>());
-        let lines = with_numbered_ids(commands);
+        let lines: Vec<String> = commands.iter().map(as_replayed).collect();
         // The key identifies the exact build, because the checking code and the container engine can change between
         // builds with the same version number.
         let mut parts: Vec<&[u8]> =
@@ -261,51 +269,13 @@ impl LabHashes {
     }
 }
 
-/// Returns the commands with each id and token replaced by a sequence number, so that answers that differ only in those
-/// values compare equal. The values don't affect the result, because the grader replaces them with values from its own
-/// cluster.
-fn with_numbered_ids(commands: &[Command]) -> Vec<String> {
-    let mut known: Vec<String> = Vec::new();
-    let line = |command: &Command| {
-        let mut line = command.line.clone();
-        for (class, value) in recording::values(&command.line) {
-            let number = known.iter().position(|item| *item == value).unwrap_or_else(|| {
-                known.push(value.clone());
-                known.len() - 1
-            });
-            line = line.replace(&value, &format!("<{class} {number}>"));
-        }
-        format!("{}$ {line}", command.node)
-    };
-    commands.iter().map(line).collect()
+/// Returns everything that decides how a command is replayed.
+fn as_replayed(command: &Command) -> String {
+    let pasted: Vec<&str> = facts::pasted_output(command).map(|(_, line)| line).collect();
+    format!("{:?}", (&command.node, &command.line, Facts::of(command), pasted))
 }
 
 /// Writes the files of a handout or report under `folder`, creating it if necessary.
 pub fn write_files(files: &Files, folder: &Path) -> Result<(), CliError> {
     write(files, folder).map_err(|error| CliError::usage(format!("{}: {error}", folder.display())))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn answers_that_differ_only_in_copied_ids_are_equal() {
-        let command = |line: &str| Command {
-            node: "manager1".into(),
-            line: line.into(),
-            source_line: 1,
-            exit: 0,
-            save: None,
-            recording: None,
-        };
-        let numbered = |lines: &[&str]| with_numbered_ids(&lines.iter().map(|line| command(line)).collect::<Vec<_>>());
-        let (item, other) = ("x6m2rkqz1c7dnvg0t8wlbe4fy", "p3a9sjh5u0ko2mtx7qyd6wvc1");
-        let answer = |first: &str, second: &str| {
-            numbered(&[&format!("docker node rm {first}"), &format!("docker node inspect {second}")])
-        };
-        assert_eq!(answer(item, item), answer(other, other));
-        assert_ne!(answer(item, item), answer(item, other));
-        assert_ne!(numbered(&["docker node rm worker1"]), numbered(&["docker node rm worker2"]));
-    }
 }

@@ -5,7 +5,7 @@
 use std::io;
 use std::path::PathBuf;
 
-use classroom::grade::Replay;
+use lab_runner::replay::Replayed;
 use serde::{Deserialize, Serialize};
 
 use super::output::{create_dir, replace};
@@ -21,6 +21,7 @@ pub struct ReplayCache {
 #[derive(Serialize, Deserialize)]
 struct File<T> {
     format_version: u32,
+    #[serde(flatten)]
     replay: T,
 }
 
@@ -42,16 +43,16 @@ impl ReplayCache {
 
     /// Returns the cached result of running an answer. A file that is damaged or was written by a newer swarmlab counts
     /// as missing, so that it can't block grading.
-    pub fn get(&self, key: &str) -> Option<Replay> {
-        FORMAT.read::<File<Replay>>(&self.path(key)).ok()?.map(|file| file.replay)
+    pub fn get(&self, key: &str) -> Option<Replayed> {
+        FORMAT.read::<File<Replayed>>(&self.path(key)).ok()?.map(|file| file.replay)
     }
 
     /// Stores a replay.
     ///
     /// # Errors
     /// Fails if a damaged or newer file exists for `key`, and leaves that file unchanged.
-    pub fn put(&self, key: &str, replay: &Replay) -> io::Result<()> {
-        if let Err(error) = FORMAT.read::<File<Replay>>(&self.path(key)) {
+    pub fn put(&self, key: &str, replay: &Replayed) -> io::Result<()> {
+        if let Err(error) = FORMAT.read::<File<Replayed>>(&self.path(key)) {
             return Err(io::Error::other(
                 error.with_remedy("delete the file. Until then, the result for this answer can't be cached"),
             ));
@@ -65,12 +66,14 @@ impl ReplayCache {
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use classroom::grade::Replay;
 
     #[test]
     fn stores_replays_and_reports_damaged_files_without_overwriting_them() {
         let folder = tempfile::tempdir().unwrap();
         let cache = ReplayCache::open(folder.path().join("replays")).unwrap();
         let replay = Replay { exercise: "a".into(), commands: vec![], checks: vec![], trouble: None };
+        let replay = Replayed { replay, doubt: None };
         assert_eq!(cache.get("k"), None);
         cache.put("k", &replay).unwrap();
         assert_eq!(cache.get("k"), Some(replay.clone()));

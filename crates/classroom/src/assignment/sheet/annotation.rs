@@ -19,6 +19,7 @@ pub enum Annotation {
     /// The student interrupted the command after this time.
     Interrupted(Duration),
     /// The command only succeeded after the student had waited this long, so it may fail if the grader runs it sooner.
+    /// Release 0.2.0 wrote this; later ones record [`facts`](super::facts).
     Waited(Duration),
 }
 

@@ -4,6 +4,7 @@
 //! Line numbers are preserved. A line that could be a command is either read as a command or reported in a diagnostic.
 
 use core::time::Duration;
+use std::collections::BTreeMap;
 
 use lab::{Diagnostic, LAB_NODE};
 
@@ -42,8 +43,9 @@ struct Found {
 }
 
 impl Block<'_> {
-    /// Returns the block's lines in the standard `node$ command` form.
-    pub(super) fn normalize(&self, notes: &mut Vec<Diagnostic>) -> Vec<String> {
+    /// Returns the block's lines in the standard `node$ command` form. `below` gets the other lines that follow each command,
+    /// by the command's line number.
+    pub(super) fn normalize(&self, below: &mut BTreeMap<usize, String>, notes: &mut Vec<Diagnostic>) -> Vec<String> {
         let before = notes.len();
         let commands = self.commands(notes);
         let is_filled = |line: &&str| !line.trim().is_empty() && self.prompt(line).is_none();
@@ -52,6 +54,17 @@ impl Block<'_> {
         {
             self.note(notes, line_index, "no command was found in this answer block", &self.expected_prompt());
         }
+
+        let ends = commands.iter().skip(1).map(|next| next.line_index).chain([self.lines.len()]);
+        for (command, end) in commands.iter().zip(ends) {
+            let start = command.line_index + command.text.split('\n').count();
+            let lines = self.lines.get(start..end).unwrap_or_default().iter();
+            let lines: Vec<&str> = lines.map(|line| if self.prompt(line).is_some() { "" } else { line }).collect();
+            if lines.iter().any(|line| !line.trim().is_empty()) {
+                below.insert(self.first_line + command.line_index, lines.join("\n"));
+            }
+        }
+
         let mut out = vec![String::new(); self.lines.len()];
         for Found { line_index, node, text } in commands {
             for (number, (line, part)) in out.iter_mut().skip(line_index).zip(text.split('\n')).enumerate() {
@@ -135,7 +148,7 @@ impl Block<'_> {
             } else {
                 let follows_command =
                     commands.last().is_some_and(|last| last.line_index + last.text.split('\n').count() == line_index);
-                if ambiguous && prompt::runs_docker(text) {
+                if ambiguous && prompt::calls_docker(text) {
                     let what = "this line has no prompt, so it is read as output of the command above and is not run";
                     self.note(notes, line_index, what, &self.expected_prompt());
                 } else if !ambiguous && follows_command && text.starts_with("--") && !text.starts_with("---") {

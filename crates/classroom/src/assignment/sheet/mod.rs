@@ -21,6 +21,7 @@
 
 pub mod annotation;
 mod block;
+pub mod facts;
 mod prompt;
 mod update;
 
@@ -59,13 +60,13 @@ pub struct Sheet {
 pub struct Typed {
     /// The node, or `lab` for the student's own machine.
     pub node: String,
-    /// The shell command, which may span several lines.
+    /// The shell command, which may span several lines, followed by its [`facts`], if it has any.
     pub line: String,
 }
 
 impl From<&Command> for Typed {
     fn from(command: &Command) -> Self {
-        Self { node: command.node.clone(), line: command.line.clone() }
+        Self { node: command.node.clone(), line: facts::Facts::of(command).append_to(&command.line) }
     }
 }
 
@@ -145,6 +146,7 @@ impl Sheet {
     fn read_answers(path: &str, text: &str, edition: &Edition) -> (Vec<Answer>, Vec<Diagnostic>) {
         let mut found = Vec::new();
         let mut lines: Vec<String> = text.lines().map(str::to_owned).collect();
+        let mut below = BTreeMap::new();
         visit_blocks(path, text, edition, |_, block| {
             let fence = lines.get(block.first_line - 2).and_then(|fence| fence.split_once('}'));
             if fence.is_some_and(|(_, after)| !after.trim().is_empty()) {
@@ -156,13 +158,21 @@ impl Sheet {
                     "commands only on the lines below the opening line",
                 ));
             }
-            for (line, normal) in lines.iter_mut().skip(block.first_line - 1).zip(block.normalize(&mut found)) {
+            for (line, normal) in
+                lines.iter_mut().skip(block.first_line - 1).zip(block.normalize(&mut below, &mut found))
+            {
                 *line = normal;
             }
         });
         // Normalization has given every command a prompt, so no default node is needed.
-        let (answers, diagnostics) = lab::answers(path, &lines.join("\n"), &|_| String::new());
+        let (mut answers, diagnostics) = lab::answers(path, &lines.join("\n"), &|_| String::new());
         found.extend(diagnostics);
+
+        for command in answers.iter_mut().flat_map(|answer| &mut answer.commands) {
+            if let Some(lines) = below.get(&command.source_line) {
+                facts::attach(command, lines);
+            }
+        }
         (answers, found)
     }
 
@@ -371,7 +381,8 @@ fn fenced(id: &str, body: &str) -> String {
 /// Formats a command with its prompt, as a terminal shows it.
 fn prompted(typed: &Typed) -> String {
     let line = typed.line.replace('\r', "");
-    format!("{}$ {}", typed.node, line.trim().replace('\n', "\n> "))
+    let (command, facts) = facts::split(line.trim());
+    format!("{}$ {}{facts}", typed.node, command.replace('\n', "\n> "))
 }
 
 /// Returns the 1-based number of the header line for `key`.

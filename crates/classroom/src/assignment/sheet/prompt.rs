@@ -120,8 +120,14 @@ pub(super) fn is_command(line: &str) -> bool {
         ["while" | "until" | "if", second, ..] => ["[", "[[", "!", "true", "docker", "test"].contains(second),
         [first, ..] if PROGRAMS.contains(first) || shell::is_assignment(first) => true,
         [first, ..] if first.starts_with("./") && first.ends_with(".sh") => true,
-        _ => runs_docker(line),
+        _ => calls_docker(line),
     }
+}
+
+/// Returns whether any call of a line, such as the last one of a pipeline, is a `docker` command.
+pub(super) fn calls_docker(line: &str) -> bool {
+    let is_docker = |call: &Call| !call.nested && runs_docker(&call.argv().join(" "));
+    runs_docker(line) || line.contains("docker") && shell::calls(line).iter().any(is_docker)
 }
 
 /// Returns whether a line starts with a `docker` command. A misspelled command also counts, so that it runs and the

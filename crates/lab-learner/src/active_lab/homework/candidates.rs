@@ -6,7 +6,7 @@
 use classroom::sheet::Typed;
 
 use super::notes::Submitted;
-use super::transcript::{self, Entry, Line};
+use super::transcript::{self, Line};
 use lab_runner::digest::key;
 
 /// The maximum number of recorded attempts that `submit` runs on a fresh cluster while it looks for an attempt that
@@ -51,8 +51,9 @@ impl Work<'_> {
         if overwrite || !self.is_edited() {
             let numbers = (1..=self.attempts.len()).rev();
             let changes = |number: &usize| transcript::changes_something(self.attempts[number - 1]);
+            let versions = |number| [self.attempt(number), self.until_solved(number)];
             let mut recorded: Vec<Candidate> =
-                numbers.filter(changes).take(MAX_TRIED).filter_map(|n| self.attempt(n)).collect();
+                numbers.filter(changes).take(MAX_TRIED).flat_map(versions).flatten().collect();
             if recorded.is_empty() {
                 recorded.push(self.attempt(self.attempts.len()).unwrap_or(sheet));
             }
@@ -73,14 +74,20 @@ impl Work<'_> {
         (!commands.is_empty()).then_some(Candidate { origin: Origin::Attempt(number), commands })
     }
 
-    /// Returns the recorded attempt that `origin` refers to, in two forms: the raw recorded lines, and the answer that
-    /// is generated from those lines.
-    pub fn recorded(&self, origin: Origin) -> (&[Line], Vec<Entry>) {
-        let lines = match origin {
+    /// Returns an attempt without the commands that the student typed after solving it, if there are any.
+    fn until_solved(&self, number: usize) -> Option<Candidate> {
+        let entries = transcript::answer(self.attempts[number - 1]);
+        let length = entries.iter().position(|entry| entry.solves)? + 1;
+        let commands = entries.iter().take(length).map(|entry| entry.typed.clone()).collect();
+        (length < entries.len()).then_some(Candidate { origin: Origin::Attempt(number), commands })
+    }
+
+    /// Returns the recorded attempt that `origin` refers to.
+    pub fn recorded(&self, origin: Origin) -> &[Line] {
+        match origin {
             Origin::Attempt(number) => self.attempts[number - 1],
             Origin::Sheet | Origin::SheetAndNewer => self.latest(),
-        };
-        (lines, transcript::answer(lines))
+        }
     }
 
     /// Returns whether the answer in the sheet omits work that was done in the lab since the last `submit`.

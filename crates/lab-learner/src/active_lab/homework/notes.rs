@@ -10,6 +10,7 @@ use std::io::{ErrorKind, Read};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use classroom::sheet::facts::Claim;
 use nix::fcntl::{Flock, FlockArg};
 use serde::{Deserialize, Serialize};
 
@@ -161,6 +162,15 @@ impl Notes {
         }
     }
 
+    /// Records the lab's verdict on `exercise` with the newest line, if that exercise is being recorded. As in the lab, a solved
+    /// exercise stays solved.
+    pub(super) fn claim(&mut self, exercise: &str, claim: Claim) {
+        let lines = self.typed.get_mut(exercise).filter(|_| self.now.as_deref() == Some(exercise));
+        if let Some(newest) = lines.into_iter().flatten().max_by_key(|line| line.at) {
+            newest.claim = newest.claim.filter(|earlier| earlier.failed == 0).or(Some(claim));
+        }
+    }
+
     /// Collects the commands and file changes that the nodes have recorded since the last call. The first call for a
     /// new node turns on recording there.
     pub fn follow(&mut self, cluster: &dyn Cluster) {
@@ -224,19 +234,25 @@ impl Notes {
         let lines = self.typed.entry(exercise.to_owned()).or_default();
         let line = |at: u64, line: String| Line { node: node.to_owned(), line, at: Some(at), ..Line::default() };
         match event {
-            Event::Begin { at, shell, line: text } => lines.push(Line { shell: Some(shell), ..line(at, text) }),
-            Event::End { began, at, status, with_input } => {
+            Event::Begin { at, shell, line: text, meanings, converged } => {
+                lines.push(Line { shell: Some(shell), meanings, converged, ..line(at, text) })
+            }
+            Event::End { began, at, status, with_input, meanings } => {
                 let is_match = |line: &&mut Line| line.node == node && line.at == Some(began) && line.file.is_none();
                 if let Some(command) = lines.iter_mut().rev().find(is_match) {
                     (command.ended, command.status) = (Some(at), Some(status));
                     command.line = with_input.unwrap_or_else(|| std::mem::take(&mut command.line));
+                    command.meanings.extend(meanings);
                 }
             }
-            Event::File { at, path, mut commands } => {
+            Event::File { at, path, mut commands, mut meanings } => {
                 if commands.is_empty() {
                     commands.push(String::new());
                 }
-                lines.extend(commands.into_iter().map(|text| Line { file: Some(path.clone()), ..line(at, text) }));
+                meanings.resize_with(commands.len(), Default::default);
+                for (text, meanings) in commands.into_iter().zip(meanings) {
+                    lines.push(Line { file: Some(path.clone()), meanings, ..line(at, text) });
+                }
             }
         }
     }

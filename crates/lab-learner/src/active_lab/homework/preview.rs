@@ -12,7 +12,7 @@ use super::candidates::Candidate;
 use lab_cluster::engine;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
-use lab_runner::replay::{Answer, Replayer};
+use lab_runner::replay::{Answer, Replayed, Replayer};
 use lab_runner::worker_pool::{self, Jobs};
 
 /// An exercise and its possible answers.
@@ -22,7 +22,7 @@ pub struct Choice<'a> {
     /// The answers, the preferred one first.
     pub candidates: Vec<Candidate>,
     /// The result of running the first candidate on a fresh cluster. It is set by [`replay`].
-    pub replay: Option<Replay>,
+    pub replay: Option<Replayed>,
 }
 
 /// Replays each exercise's candidate answers until one passes, and moves the candidate with the most passing checks to
@@ -43,13 +43,14 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
     let best = |(_, choice): &(usize, &Choice<'_>)| {
         let exercise = choice.exercise;
         let fixtures = homework.class.any.fixtures.get(&exercise.lab.id).filter(|_| !exercise.of_book);
-        let mut best: Option<(usize, Replay)> = None;
+        let mut best: Option<(usize, Replayed)> = None;
         for (index, candidate) in choice.candidates.iter().enumerate() {
             let commands = as_graded(homework, exercise, candidate);
-            let (replay, _) = replayer.replay(&Answer { exercise, fixtures, commands: &commands, files });
+            let (replayed, _) = replayer.replay(&Answer { exercise, fixtures, commands: &commands, files });
+            let replay = &replayed.replay;
             let is_final = replay.trouble.is_some() || replay.checks.iter().all(|check| check.status != Status::Fail);
-            if best.as_ref().is_none_or(|(_, best)| passed(&replay) > passed(best)) {
-                best = Some((index, replay));
+            if best.as_ref().is_none_or(|(_, best)| passed(replay) > passed(&best.replay)) {
+                best = Some((index, replayed));
             }
             if is_final {
                 break;

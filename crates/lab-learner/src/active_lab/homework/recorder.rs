@@ -5,6 +5,7 @@
 
 use std::path::PathBuf;
 
+use classroom::sheet::facts::Claim;
 use lab::{Command, LAB_NODE};
 
 use super::notes::Notes;
@@ -57,6 +58,11 @@ impl Recorder {
                 }
             }
         })
+    }
+
+    /// Records the verdict that the lab has just shown for an exercise.
+    pub fn verdict(&self, exercise: &str, claim: Claim) -> Result<(), CliError> {
+        self.collect_then(|notes| notes.claim(exercise, claim))
     }
 
     fn collect_then(&self, change: impl FnOnce(&mut Notes)) -> Result<(), CliError> {

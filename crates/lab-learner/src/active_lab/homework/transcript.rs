@@ -1,19 +1,23 @@
 //! Converts the recording of a student's attempt into commands that the grader can run on a fresh cluster to get the
 //! same result.
 //!
-//! The grader has no keyboard, runs one command at a time and doesn't pause. Editor sessions are therefore replaced by
-//! commands that write the edited files. Ctrl-C, pauses and the use of a second terminal are written as annotations.
+//! The grader has no keyboard, and runs one command at a time. Editor sessions are therefore replaced by
+//! commands that write the edited files. Ctrl-C and the use of a second terminal are written as annotations, and
+//! exit codes, pauses, the meaning of IDs and the verdict as facts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use classroom::sheet::Typed;
 use classroom::sheet::annotation::{self, Annotation};
+use classroom::sheet::facts::{Claim, Facts};
 use classroom::shell;
 use lab::LAB_NODE;
 use serde::{Deserialize, Serialize};
 
-use crate::journal::{MAX_FILE, classify};
+use crate::journal::MAX_FILE;
+use crate::journal::lookup::Meanings;
+use lab_runner::answer::{classify, inventory};
 
 /// The exit codes of a command that was stopped by a hangup, Ctrl-C, Ctrl-\ or Ctrl-Z.
 const INTERRUPTED: [i32; 4] = [129, 130, 131, 148];
@@ -21,12 +25,10 @@ const NOT_FOUND: i32 = 127;
 /// The grader's time limit for a command whose exit wasn't recorded. An exit is missing if the command is still running
 /// or the student closed its terminal.
 const UNFINISHED: Duration = Duration::from_secs(10);
-/// A pause or overlap between two commands is annotated in the answer only if it lasts at least this long.
+/// An overlap between two commands is annotated in the answer only if it lasts at least this long.
 const NOTICEABLE: Duration = Duration::from_secs(1);
-/// Replaces `docker swarm unlock` in an answer if the student typed the key at the prompt, where input isn't recorded.
-/// The key in this command is a placeholder: the grader replaces every unlock key in an answer with the key that was
-/// printed most recently.
-const UNLOCK: &str = "echo SWMKEY-1-the-key-that-was-printed-last | docker swarm unlock";
+/// Stands for the key that a student typed at the prompt of `docker swarm unlock`, where input isn't recorded.
+const TYPED_KEY: &str = "SWMKEY-1-the-key-that-was-typed";
 
 /// A recorded command. Release 0.1.0 stored only `node` and `line`, one entry for each line of the shell history.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +52,15 @@ pub struct Line {
     /// The path of the file that the command writes, if the command stands in for an editor session.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub file: Option<String>,
+    /// What its words named.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub meanings: Meanings,
+    /// Whether the swarm had converged when it began.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub converged: bool,
+    /// The verdict that the lab gave before the next line.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim: Option<Claim>,
 }
 
 /// A command of an answer.
@@ -59,8 +70,8 @@ pub struct Entry {
     pub typed: Typed,
     /// The index of the recorded line that the command comes from.
     pub source: usize,
-    /// Whether the command is known to have succeeded in the lab.
-    pub succeeded: bool,
+    /// Whether the lab counted the exercise as solved after this command.
+    pub solves: bool,
 }
 
 /// Returns whether an attempt contains any command that isn't read-only.
@@ -91,25 +102,56 @@ pub fn gaps(lines: &[Line]) -> Vec<String> {
 pub fn answer(lines: &[Line]) -> Vec<Entry> {
     let replayed = replayed(lines);
     let mut shells: BTreeMap<&str, Shells<'_>> = BTreeMap::new();
+    let claim = claim(lines, &replayed);
+
     let mut entries = Vec::new();
-    let mut last_change: Option<&Line> = None;
+    let mut last_change = lines.iter().filter_map(|line| line.at).min();
     for (index, (source, line)) in replayed.iter().enumerate() {
-        let mut push = |text: String, succeeded: bool| {
-            entries.push(Entry { typed: Typed { node: line.node.clone(), line: text }, source: *source, succeeded });
+        let mut push = |text: String, solves: bool| {
+            entries.push(Entry { typed: Typed { node: line.node.clone(), line: text }, source: *source, solves });
         };
         if let Some(number) = shells.entry(&line.node).or_default().switch_for(line) {
-            push(annotation::switch_to_shell(number), true);
+            push(annotation::switch_to_shell(number), false);
         }
-        let succeeded = line.status == Some(0);
-        let text = if succeeded && line.line == "docker swarm unlock" { UNLOCK } else { line.line.trim() };
-        let text = &without_control_characters(text);
-        let next = replayed.get(index + 1).map(|(_, next)| next);
-        push(annotate(line, last_change, next).map_or_else(|| text.to_owned(), |note| note.append_to(text)), succeeded);
+
+        let mut text = without_control_characters(line.line.trim());
+        let mut facts = Facts::default();
+        facts.meanings = line.meanings.clone();
+        facts.claim = claim.filter(|(at, _)| *at == index).map(|(_, claim)| claim);
+        if line.status == Some(0) && text == "docker swarm unlock" {
+            text = format!("echo {TYPED_KEY} | {text}");
+            facts.meanings.insert(TYPED_KEY.to_owned(), Some(inventory::UNLOCK_KEY.to_owned()));
+        }
+        match interruption(line, replayed.get(index + 1).map(|(_, next)| next)) {
+            Some(after) => text = Annotation::Interrupted(after).append_to(&text),
+            None => facts.status = line.status,
+        }
+
+        // The timing of a command that changes nothing doesn't matter.
         if line.file.is_none() && !classify::only_reads(&line.line) {
-            last_change = Some(line);
+            facts.pause = last_change.zip(line.at).map_or(Duration::ZERO, |(from, to)| between(from, to));
+            facts.converged = line.converged;
+            last_change = line.ended.or(line.at);
         }
+        push(facts.append_to(&text), facts.claim.is_some_and(|claim| claim.failed == 0));
     }
     entries
+}
+
+/// Returns the verdict to hand in, with the index of the replayed line that it follows. That is the last one that says solved,
+/// or else one that no later command has outdated.
+fn claim(lines: &[Line], replayed: &[(usize, Line)]) -> Option<(usize, Claim)> {
+    let claims = lines.iter().filter_map(|line| Some((line.claim?, line.ended.or(line.at)?)));
+    let (claim, time) = claims.max_by_key(|(claim, time)| (claim.failed == 0, *time))?;
+
+    let began = |source: usize| lines[source].at.unwrap_or(0);
+    let index = replayed.iter().rposition(|(source, _)| began(*source) <= time)?;
+    let is_current = replayed[index + 1..].iter().all(|(_, line)| classify::only_reads(&line.line));
+    (claim.failed == 0 || is_current).then_some((index, claim))
+}
+
+fn between(from: u64, to: u64) -> Duration {
+    Duration::from_micros(to.saturating_sub(from))
 }
 
 /// Replaces control characters, because a single one would make the whole sheet unreadable.
@@ -117,26 +159,19 @@ fn without_control_characters(text: &str) -> String {
     text.chars().map(|c| if c.is_control() && !matches!(c, '\n' | '\t') { '?' } else { c }).collect()
 }
 
-fn annotate(line: &Line, last_change: Option<&Line>, next: Option<&Line>) -> Option<Annotation> {
+/// Returns how long the grader lets a command run, if it has to interrupt it.
+fn interruption(line: &Line, next: Option<&Line>) -> Option<Duration> {
     let began = line.at.filter(|_| line.shell.is_some())?;
-    let between = |from: u64, to: u64| Duration::from_micros(to.saturating_sub(from));
     let next = next.and_then(|next| next.at);
-    let Some(ended) = line.ended else { return Some(Annotation::Interrupted(UNFINISHED)) };
+    let Some(ended) = line.ended else { return Some(UNFINISHED) };
     if line.status.is_some_and(|status| INTERRUPTED.contains(&status)) || classify::never_ends(&line.line) {
-        return Some(Annotation::Interrupted(between(began, ended)));
+        return Some(between(began, ended));
     }
     // This `docker service` command was still waiting for tasks to start when the student ran the next command in
     // another terminal, probably to fix the service. The grader runs one command at a time, so it must interrupt the
     // first command to reach the second.
-    if let Some(next) =
-        next.filter(|next| between(*next, ended) > NOTICEABLE && line.line.starts_with("docker service"))
-    {
-        return Some(Annotation::Interrupted(between(began, next).min(UNFINISHED)));
-    }
-    let previous = last_change?;
-    let pause = between(previous.ended.or(previous.at)?, began);
-    let needed = previous.node == LAB_NODE || classify::needs_time(&line.line);
-    (needed && line.status == Some(0) && pause >= NOTICEABLE).then_some(Annotation::Waited(pause))
+    let next = next.filter(|next| between(*next, ended) > NOTICEABLE && line.line.starts_with("docker service"))?;
+    Some(between(began, next).min(UNFINISHED))
 }
 
 /// Maps the student's terminals on one node to the shells in which the grader runs their commands. Terminals share a
@@ -261,7 +296,7 @@ mod tests {
     /// Returns a command that ran on `manager1` between two times, given in seconds.
     fn ran(terminal: &str, (from, to): (u64, u64), status: i32, line: &str) -> Line {
         let (at, ended, shell) = (Some(from * SECOND), Some(to * SECOND), Some(terminal.to_owned()));
-        Line { node: "manager1".into(), line: line.into(), at, ended, status: Some(status), shell, file: None }
+        Line { node: "manager1".into(), line: line.into(), at, ended, status: Some(status), shell, ..Line::default() }
     }
 
     /// Returns a version of a file that was recorded just before `second`.
@@ -271,7 +306,7 @@ mod tests {
     }
 
     fn texts(lines: &[Line]) -> Vec<String> {
-        answer(lines).into_iter().map(|entry| entry.typed.line).collect()
+        answer(lines).into_iter().map(|entry| classroom::sheet::facts::split(&entry.typed.line).0.to_owned()).collect()
     }
 
     #[test]
@@ -326,11 +361,24 @@ mod tests {
         let expected = [
             "docker service create a  # Ctrl-C after 2.0 s",
             "swarmlab fault kill worker1",
-            "docker node rm worker1  # waited 20 s",
+            "docker node rm worker1",
             "docker service create b  # Ctrl-C after 4.0 s",
             "docker node update x",
             "sleep 999  # Ctrl-C after 10.0 s",
         ];
         assert_eq!(texts(&lines), expected);
+        assert_eq!(answer(&lines)[2].typed.line, "docker node rm worker1\n#: exit 0, 20 s later");
+    }
+
+    #[test]
+    fn a_later_change_outdates_a_verdict_unless_it_says_solved() {
+        let claims = |claim: Claim, later: &str| {
+            let check = Line { claim: Some(claim), ..ran("a", (2, 2), 0, "swarmlab check") };
+            let entries = answer(&[ran("a", (1, 1), 0, "touch a"), check, ran("a", (3, 3), 0, later)]);
+            entries.iter().map(|entry| entry.typed.line.contains("#: check passed")).collect::<Vec<_>>()
+        };
+        assert_eq!(claims(Claim::new(1, 1), "docker ps"), [true, false]);
+        assert_eq!(claims(Claim::new(1, 1), "rm a"), [false, false]);
+        assert_eq!(claims(Claim::new(2, 0), "rm a"), [true, false]);
     }
 }

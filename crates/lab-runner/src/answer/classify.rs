@@ -104,23 +104,48 @@ pub fn changes_shell(line: &str) -> bool {
     line.contains("()") || shell::calls(line).iter().any(|call| BUILTINS.contains(&call.program()))
 }
 
-/// Returns whether a line can fail just because it runs too early, as `docker node rm` does before the node is down.
-pub fn needs_time(line: &str) -> bool {
-    const WORDS: &[&str] = &[
-        "rm", "remove", "leave", "join", "promote", "demote", "exec", "cp", "kill", "push", "pull", "login", "curl",
-        "wget",
-    ];
-    let needs = |call: &Call| {
-        call.argv().iter().take(3).any(|word| WORDS.contains(word)) && !["rm", "cp"].contains(&call.program())
-    };
-    line.contains("$(docker") || shell::calls(line).iter().any(needs)
+/// Returns whether a line that failed can be run again without repeating what its first parts did.
+pub(crate) fn can_be_repeated(line: &str) -> bool {
+    let calls = shell::calls(line);
+    let mut before_last = calls.iter().rev().skip(1);
+    before_last
+        .all(|call| call.piped || call.program().is_empty() || line.get(call.range.clone()).is_some_and(only_reads))
+}
+
+/// Returns whether a line is one request that Docker either carries out or refuses, so that its failure changed nothing.
+pub(crate) fn is_all_or_nothing(line: &str) -> bool {
+    let calls = shell::calls(line);
+    let [call] = calls.as_slice() else { return false };
+    let operands = call.argv().iter().filter(|word| !word.starts_with('-')).count();
+    match call.argv().as_slice() {
+        _ if line.contains(['$', '`']) || !call.outputs.is_empty() => false,
+        ["docker", "swarm", "leave" | "update", ..] | ["docker", "node", "update", ..] => true,
+        ["docker", "rm" | "rmi" | "stop" | "kill", ..] => operands == 3,
+        ["docker", "stack", ..] => false,
+        ["docker", _, "rm" | "remove" | "stop" | "kill" | "promote" | "demote", ..] => operands == 4,
+        _ => false,
+    }
+}
+
+/// Returns `true` if a line makes sense only for running containers, and `false` if only for stopped ones or nodes that are down.
+pub(crate) fn needs_operands_up(line: &str) -> Option<bool> {
+    let calls = shell::calls(line);
+    let [call] = calls.as_slice() else { return None };
+    let mut argv = call.argv();
+    argv.retain(|word| *word != "container");
+    match argv.as_slice() {
+        ["docker", "stop" | "kill" | "exec" | "pause", ..] => Some(true),
+        _ if argv.iter().any(|word| word.starts_with('-')) => None,
+        ["docker", "rm" | "start", ..] | ["docker", "node", "rm" | "remove", ..] => Some(false),
+        _ => None,
+    }
 }
 
 /// Returns whether a line reads from standard input, such as `docker secret create NAME -`.
 pub fn reads_input(line: &str) -> bool {
     shell::calls(line).iter().any(|call| match call.argv().as_slice() {
         _ if call.has_input => false,
-        ["bash" | "sh"] | ["docker", "swarm", "unlock"] => true,
+        ["bash" | "sh"] | ["docker", "swarm", "unlock"] | ["docker", _, "prune", ..] => true,
         ["docker", rest @ ..] => {
             rest.iter().any(|word| ["-", "-i", "--interactive", "--password-stdin"].contains(word))
         }
@@ -133,6 +158,7 @@ pub fn needs_keyboard(line: &str) -> bool {
     shell::calls(line).iter().any(|call| match call.argv().as_slice() {
         _ if call.has_input => false,
         ["read", ..] | ["docker", "attach", ..] => true,
+        ["docker", _, "prune", rest @ ..] => !rest.iter().any(|word| ["-f", "-af", "-fa", "--force"].contains(word)),
         ["docker", "login", rest @ ..] => {
             !rest.iter().any(|word| word.starts_with("-p") || word.starts_with("--password"))
         }
@@ -181,9 +207,14 @@ mod tests {
             &["A=1 docker ps", "echo cd"],
         );
         assert_classifies(
-            needs_time,
-            &["docker node rm a", "docker logs $(docker ps -q)"],
-            &["rm a", "docker service ls"],
+            can_be_repeated,
+            &["docker node rm a", "cd /tmp && echo a | docker secret create a -"],
+            &["echo a >> b; docker node rm a"],
+        );
+        assert_classifies(
+            is_all_or_nothing,
+            &["docker node rm -f a", "docker stop a", "docker swarm leave"],
+            &["docker rm a b", "docker rm $A", "docker service update a", "docker rm a; touch b"],
         );
         assert_classifies(
             reads_input,

@@ -1,0 +1,210 @@
+//! Decides which of the replay's values each ID, token or address in a student's command stands for.
+//!
+//! The evidence is, in this order: an earlier use of the word, the lab's record, the pasted output, and there being only one
+//! object that could be meant. Without evidence a word stays as it is. No value is ever tried out.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use classroom::sheet::facts::{self, Facts};
+use lab::Command;
+
+use super::classify;
+use super::inventory::{Inventory, Object};
+use super::mention::{Kind, Mention, Shape, mentions, words};
+use super::pasted::Listing;
+
+/// The length to which Docker shortens IDs.
+const SHORT_ID: usize = 12;
+
+/// A command with the replay's values.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct Bound {
+    pub(crate) line: String,
+    /// The first word that has no value, if any.
+    pub(crate) unbound: Option<Unbound>,
+}
+
+/// Why a word has no value.
+#[derive(Debug, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Unbound {
+    #[error("uses {0}, which the replay doesn't have")]
+    Missing(String),
+    #[error("uses `{0}`, and the sheet doesn't show which object that is")]
+    Unknown(String),
+}
+
+/// What is known about the words of one answer.
+#[derive(Default)]
+pub(crate) struct Bindings {
+    /// The replay's values by the student's words.
+    values: BTreeMap<String, String>,
+    /// Words that come from the exercise, and so weren't copied from a cluster.
+    given: BTreeSet<String>,
+    listings: Vec<Listing>,
+    /// The values that the answer's commands have printed in the replay.
+    printed: BTreeSet<String>,
+}
+
+impl Bindings {
+    /// Starts an answer. `given` is the exercise's text, and `of_chapter` has the replay's values for those in the book.
+    pub(crate) fn new(given: &str, of_chapter: BTreeMap<String, String>) -> Self {
+        let given = words(given).map(|range| given[range].to_owned()).collect();
+        Self { given, values: of_chapter, ..Self::default() }
+    }
+
+    /// Returns whether [`bind`](Self::bind) needs a current inventory for this command.
+    pub(crate) fn needs_inventory(&self, command: &Command, facts: &Facts) -> bool {
+        mentions(&command.line).iter().any(|mention| match facts.meanings.get(mention.word) {
+            Some(meaning) => meaning.is_some(),
+            None => !self.given.contains(mention.word) && (mention.looks_copied() || self.shown(mention).is_some()),
+        })
+    }
+
+    /// Remembers what a command printed in the replay.
+    pub(crate) fn observe(&mut self, command: &Command, output: &str) {
+        let printed = words(output).map(|range| &output[range]).filter(|word| Shape::of(word).is_some());
+        self.printed.extend(printed.map(str::to_owned));
+
+        // An error that repeats the student's ID says nothing about that ID.
+        let own: Vec<_> =
+            mentions(&command.line).into_iter().filter(|mention| mention.word.len() >= SHORT_ID).collect();
+        let is_echo = |line: &&str| own.iter().any(|mention| mention.looks_copied() && line.contains(mention.word));
+        let pasted: Vec<&str> =
+            facts::pasted_output(command).map(|(_, line)| line).filter(|line| !is_echo(line)).collect();
+        if !pasted.is_empty() {
+            self.listings.push(Listing::new(pasted.into_iter(), output));
+        }
+    }
+
+    /// Replaces the student's values in a command.
+    pub(crate) fn bind(&mut self, command: &Command, facts: &Facts, inventory: &Inventory) -> Bound {
+        // Addresses are reused, and a short prefix can mean something else in the next command.
+        self.values.retain(|word, _| word.len() >= 4 && Shape::of(word) != Some(Shape::Address));
+
+        let mentions = mentions(&command.line);
+        let mut unbound = None;
+        let mut words_by_candidates: BTreeMap<BTreeSet<String>, BTreeSet<&str>> = BTreeMap::new();
+        for mention in &mentions {
+            if self.values.contains_key(mention.word) {
+                continue;
+            }
+            match facts.meanings.get(mention.word) {
+                Some(Some(description)) => match inventory.described_as(description) {
+                    Some(object) => drop(self.values.insert(mention.word.to_owned(), object.value.clone())),
+                    None => drop(unbound.get_or_insert(Unbound::Missing(description.clone()))),
+                },
+                Some(None) => {}
+                None => {
+                    if let Some(candidates) = self.candidates(mention, command, facts, inventory) {
+                        words_by_candidates.entry(candidates).or_default().insert(mention.word);
+                    }
+                }
+            }
+        }
+
+        // If one call names two of two containers, it doesn't matter which is which.
+        let is_one_call = classroom::shell::calls(&command.line).len() == 1;
+        for (candidates, words) in words_by_candidates {
+            if candidates.len() == words.len() && (is_one_call || words.len() == 1) {
+                self.values.extend(words.into_iter().map(str::to_owned).zip(candidates));
+            } else {
+                unbound = unbound.or(words.first().map(|word| Unbound::Unknown((*word).to_owned())));
+            }
+        }
+
+        let mut line = command.line.clone();
+        for mention in mentions.iter().rev() {
+            if let Some(value) = self.values.get(mention.word) {
+                line.replace_range(mention.range.clone(), abbreviate(value, mention));
+            }
+        }
+        Bound { line, unbound }
+    }
+
+    /// Returns the values that an unrecorded word could stand for, or `None` if it's ordinary text.
+    fn candidates(
+        &self,
+        mention: &Mention<'_>,
+        command: &Command,
+        facts: &Facts,
+        inventory: &Inventory,
+    ) -> Option<BTreeSet<String>> {
+        let word = mention.word;
+        if self.given.contains(word) || inventory.is_name(word) {
+            return None;
+        }
+        if let Some(shown) = self.shown(mention) {
+            // Output can differ without naming an object, as a random password does.
+            let is_object = |value: &String| inventory.objects().any(|object| object.value.starts_with(value));
+            return (shown.is_empty() || shown.iter().any(is_object)).then_some(shown);
+        }
+
+        // Some values are the same everywhere, such as the IDs of the built-in images.
+        let shape = Shape::of(word);
+        let may_be_constant = mention.is_distinctive() && shape != Some(Shape::Address);
+        if !mention.looks_copied() || may_be_constant && inventory.identified_by(mention, &command.node).is_some() {
+            return None;
+        }
+
+        // Where any text may stand, the word was copied only if the answer printed something like it.
+        if mention.kinds.is_empty() {
+            let printed: BTreeSet<_> = self.printed.iter().filter(|value| Shape::of(value) == shape).cloned().collect();
+            let was_replaced = facts.is_from_earlier_release && shape != Some(Shape::Address);
+            return (!printed.is_empty()).then(|| if was_replaced { printed } else { BTreeSet::new() });
+        }
+
+        let mut objects: Vec<&Object> =
+            inventory.objects().filter(|object| object.fits(mention, &command.node)).collect();
+        let names = objects.iter().map(|object| object.name.as_str()).filter(|name| !name.is_empty());
+        if !lab::nearest(word, names).is_empty() {
+            return None;
+        }
+        // `nginx2` could be a prefix or a wrong name.
+        if shape.is_none() && !word.bytes().all(|byte| byte.is_ascii_hexdigit()) {
+            return Some(BTreeSet::new());
+        }
+
+        objects.retain(|object| is_alike(object, word));
+        if objects.iter().any(|object| self.was_printed(object)) {
+            objects.retain(|object| self.was_printed(object));
+        }
+        // Earlier releases recorded no exit codes, and gave the points if the command could succeed.
+        let succeeded = facts.status == Some(0) || facts.is_from_earlier_release;
+        if let Some(is_up) = classify::needs_operands_up(&command.line).filter(|_| succeeded) {
+            objects.retain(|object| object.is_up == is_up);
+        }
+        Some(objects.into_iter().map(|object| object.value.clone()).collect())
+    }
+
+    /// Returns the candidates according to the most telling pasted output that has the word.
+    fn shown(&self, mention: &Mention<'_>) -> Option<BTreeSet<String>> {
+        let sets = self.listings.iter().rev().filter_map(|listing| listing.candidates(mention.word));
+        sets.min_by_key(|set| (set.is_empty(), set.len()))
+    }
+
+    fn was_printed(&self, object: &Object) -> bool {
+        self.printed.contains(&object.value) || object.value.get(..SHORT_ID).is_some_and(|id| self.printed.contains(id))
+    }
+}
+
+/// Returns whether an object's value has the form of the student's word.
+fn is_alike(object: &Object, word: &str) -> bool {
+    match Shape::of(word) {
+        Some(Shape::TaskName) => {
+            object.kind == Kind::ContainerName && object.value.split('.').next() == word.split('.').next()
+        }
+        Some(Shape::Id(_)) | None => {
+            matches!(Shape::of(&object.value), Some(Shape::Id(length)) if length >= word.len())
+        }
+        shape => Shape::of(&object.value) == shape,
+    }
+}
+
+/// Shortens an ID as the student did. Docker gets at least a short ID, because a shorter prefix may be ambiguous here.
+fn abbreviate<'v>(value: &'v str, mention: &Mention<'_>) -> &'v str {
+    let length = if mention.kinds.is_empty() { mention.word.len() } else { mention.word.len().max(SHORT_ID) };
+    match Shape::of(value) {
+        Some(Shape::Id(_)) => value.get(..length).unwrap_or(value),
+        _ => value,
+    }
+}

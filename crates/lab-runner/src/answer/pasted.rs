@@ -1,0 +1,102 @@
+//! Matches the output that a student pasted into a sheet with the output of the replay.
+//!
+//! If the student's `docker ps` shows `4be19c07d2a3` beside `swarmlab/web:1.0`, that ID means the container that the replay lists
+//! beside the same image. The order of the rows is no evidence, because it often depends on the IDs.
+
+use std::collections::BTreeSet;
+
+use lab::recording;
+
+use super::mention::{Shape, words};
+
+/// The most rows of one command's output that are compared.
+const MAX_ROWS: usize = 500;
+/// The most rows with the same word that are tried.
+const MAX_OCCURRENCES: usize = 8;
+
+/// One command's output in the student's lab and in the replay.
+pub(super) struct Listing {
+    pasted: Vec<Row>,
+    replayed: Vec<Row>,
+}
+
+struct Row {
+    /// The words that may differ between clusters.
+    values: Vec<(Shape, String)>,
+    /// The cells that could tell this row from others.
+    features: BTreeSet<String>,
+}
+
+impl Listing {
+    pub(super) fn new<'a>(pasted: impl Iterator<Item = &'a str>, replayed: &str) -> Self {
+        Self {
+            pasted: pasted.take(MAX_ROWS).map(Row::of).collect(),
+            replayed: replayed.lines().take(MAX_ROWS).map(Row::of).collect(),
+        }
+    }
+
+    /// Returns the replay's values that `word` could stand for, or `None` if no pasted value is or starts with that word.
+    pub(super) fn candidates(&self, word: &str) -> Option<BTreeSet<String>> {
+        let is_meant = |(shape, value): &&(Shape, String)| match shape {
+            Shape::Id(_) => value.starts_with(word),
+            _ => value == word,
+        };
+        let meant: Vec<_> =
+            self.pasted.iter().filter_map(|row| Some((row, row.values.iter().find(is_meant)?))).collect();
+        let (_, first @ (shape, value)) = *meant.first()?;
+
+        // A word that both clusters print, such as `datacenter01`, is no ID. Addresses come from a small pool, though.
+        if *shape != Shape::Address && self.replayed.iter().any(|row| row.values.contains(first)) {
+            return Some([word.to_owned()].into());
+        }
+        if meant.iter().any(|(_, (_, other))| !other.starts_with(value) && !value.starts_with(other)) {
+            return Some(BTreeSet::new());
+        }
+
+        let sets =
+            meant.iter().take(MAX_OCCURRENCES).map(|(row, (shape, value))| self.counterparts(row, *shape, value));
+        Some(sets.filter(|set| !set.is_empty()).min_by_key(BTreeSet::len).unwrap_or_default())
+    }
+
+    /// Returns the values in the same column of the replayed rows that agree with a pasted row.
+    fn counterparts(&self, row: &Row, shape: Shape, value: &str) -> BTreeSet<String> {
+        let column = row.column(shape).position(|other| other == value).unwrap_or_default();
+        let has_column = |row: &&Row| row.column(shape).nth(column).is_some();
+        let rows: Vec<&Row> = self.replayed.iter().filter(has_column).collect();
+
+        // A cell that no replayed row has, such as another engine version, is harmless unless the row itself may be missing.
+        let (shared, foreign): (Vec<&String>, Vec<&String>) =
+            row.features.iter().partition(|feature| rows.iter().any(|row| row.features.contains(*feature)));
+        let is_unexplained = |feature: &&String| Shape::of(feature).is_none();
+        if foreign.iter().any(is_unexplained) && rows.len() != self.pasted.iter().filter(has_column).count() {
+            return BTreeSet::new();
+        }
+
+        let agreeing = rows.iter().filter(|row| shared.iter().all(|feature| row.features.contains(*feature)));
+        agreeing.filter_map(|row| row.column(shape).nth(column)).map(str::to_owned).collect()
+    }
+}
+
+impl Row {
+    fn of(line: &str) -> Self {
+        let words = words(line).map(|range| &line[range]);
+        let values: Vec<_> = words.filter_map(|word| Some((Shape::of(word)?, word.to_owned()))).collect();
+
+        let mut features = BTreeSet::new();
+        let has_address =
+            |cell: &str| values.iter().any(|(shape, value)| *shape == Shape::Address && cell.contains(value));
+        for cell in recording::normalise(line).split_whitespace() {
+            // Leave out placeholders, and the dots with which people shorten a row.
+            if !cell.starts_with('<') && cell.contains(char::is_alphanumeric) && !has_address(cell) {
+                features.insert(cell.to_owned());
+                // `web.2` still names its service if the replay has `web.3` on this node.
+                features.extend(cell.split_once('.').map(|(name, _)| name.to_owned()));
+            }
+        }
+        Self { values, features }
+    }
+
+    fn column(&self, shape: Shape) -> impl Iterator<Item = &str> {
+        self.values.iter().filter(move |(other, _)| *other == shape).map(|(_, value)| value.as_str())
+    }
+}

@@ -1,0 +1,169 @@
+//! Tests recording and binding on two made-up clusters that differ only in their IDs.
+#![allow(clippy::unwrap_used)]
+
+use classroom::sheet::facts::{self, Claim, Facts};
+use lab::{Command, Recording};
+use serde_json::{Value, json};
+
+use super::binding::{Bindings, Bound, Unbound};
+use super::doubt::{Difference, Doubt};
+use super::inventory::{Inventory, Section};
+use super::mention::mentions;
+
+/// Returns a cluster whose IDs start with the given characters: two entries of worker4, of which the second is down, a service,
+/// and the containers of `ledger` and `shop`.
+fn cluster(starts: [&str; 5]) -> Inventory {
+    let [ready, down, service, ledger, shop] = starts;
+    let node = |id, state, year| {
+        json!({"ID": format!("{id:x<25}"), "CreatedAt": format!("{year}-01-01T00:00:00Z"),
+               "Description": {"Hostname": "worker4"}, "Status": {"State": state}})
+    };
+    let container = |id, service| {
+        json!({"Id": format!("{id:0<64}"), "Names": [format!("/{service}.1.{id:y<25}")], "State": "running",
+               "Labels": {"com.docker.swarm.service.name": service}})
+    };
+    let get = |path: &str| {
+        Ok(match path {
+            "/nodes" => json!([node(down, "down", 2025), node(ready, "ready", 2026)]),
+            "/services" => json!([{"ID": format!("{service:x<25}"), "Spec": {"Name": "web"},
+                                   "Endpoint": {"VirtualIPs": [{"Addr": format!("10.0.1.{}/24", service.len())}]}}]),
+            "/swarm" => {
+                json!({"JoinTokens": {"Worker": format!("SWMTKN-1-{ready}"), "Manager": format!("SWMTKN-1-{down}")}})
+            }
+            "/containers/json?all=1" => json!([container(ledger, "ledger"), container(shop, "shop")]),
+            _ => Value::Null,
+        })
+    };
+
+    let mut inventory = Inventory::default();
+    inventory.insert(Section::of_swarm(&get).unwrap());
+    inventory.insert(Section::of_node("worker1", &get).unwrap());
+    inventory
+}
+
+fn command(line: &str, below: &str) -> Command {
+    let recording = Some(Recording { text: below.into(), range: 0..0 });
+    Command { node: "worker1".into(), line: line.into(), source_line: 1, exit: 0, save: None, recording }
+}
+
+/// Binds a command after a listing, which is given as its pasted and its replayed output.
+fn replay(line: &str, below: &str, (pasted, replayed): (&str, &str)) -> Bound {
+    let mut bindings = Bindings::default();
+    bindings.observe(&command("list", pasted), replayed);
+    let command = command(line, below);
+    bindings.bind(&command, &Facts::of(&command), &cluster(["r1", "d1", "s1", "a1", "b1"]))
+}
+
+#[test]
+fn a_recorded_word_names_the_same_object_in_the_replay() {
+    let lab = cluster(["q5w8", "z3x6", "3k7", "4be1", "80aa"]);
+    for (typed, replayed) in [
+        ("docker stop 4be100000000", "docker stop a10000000000"),
+        ("docker stop -t 80 4", "docker stop -t 80 a10000000000"),
+        ("docker exec -it 80 nc -l 80", "docker exec -it b10000000000 nc -l 80"),
+        ("docker cp 4b:/a 80", "docker cp a10000000000:/a 80"),
+        ("docker service scale 3=3", "docker service scale s1xxxxxxxxxx=3"),
+        ("docker service update --replicas 3 web", "docker service update --replicas 3 web"),
+        ("until docker node rm -f z; do :; done", "until docker node rm -f d1xxxxxxxxxx; do :; done"),
+        ("echo $(docker inspect 'q5') > a", "echo $(docker inspect 'r1xxxxxxxxxx') > a"),
+        (
+            "cat > a <<E\n- node.id == q5w8xxxxxxxxxxxxxxxxxxxxx\nE",
+            "cat > a <<E\n- node.id == r1xxxxxxxxxxxxxxxxxxxxxxx\nE",
+        ),
+        ("docker kill shop.1.80aayyyyyyyyyyyyyyyyyyyyy", "docker kill shop.1.b1yyyyyyyyyyyyyyyyyyyyyyy"),
+        ("T=SWMTKN-1-z3x6; curl 10.0.1.3:80 10.0.1.30", "T=SWMTKN-1-d1; curl 10.0.1.2:80 10.0.1.30"),
+        ("docker service rm k7k7k7k7k7k7", "docker service rm k7k7k7k7k7k7"),
+        (
+            "docker node update --label-add a=datacenter01 q",
+            "docker node update --label-add a=datacenter01 r1xxxxxxxxxx",
+        ),
+    ] {
+        let mut facts = Facts::default();
+        facts.meanings = lab.meanings("worker1", typed);
+        let written = facts.append_to(typed);
+        assert_eq!(replay(typed, facts::split(&written).1, ("", "")), Bound { line: replayed.into(), unbound: None });
+    }
+}
+
+#[test]
+fn descriptions_keep_the_wording_that_sheets_store() {
+    let descriptions: Vec<String> =
+        cluster(["r", "d", "s", "a", "b"]).objects().map(|one| one.description.clone()).collect();
+    for stored in
+        ["the node worker4 #2", "the service web", "the worker token", "the running container of shop on worker1"]
+    {
+        assert!(descriptions.iter().any(|description| description == stored), "{stored}: {descriptions:?}");
+    }
+}
+
+#[test]
+fn pasted_rows_are_matched_by_content_and_not_by_order() {
+    let replayed = "b10000000000   web:2.0   Up 9 seconds   shop.2.b1yyyyyyyyyyyyyyyyyyyyyyy\n\
+                    a10000000000   web:1.0   Up 2 seconds   ledger.1.a1yyyyyyyyyyyyyyyyyyyyyyy";
+    for pasted in [
+        "4be19c07d2a3 web:1.0 Up 9 seconds\ne07a55c1b9f2 web:2.0 Up 2 seconds",
+        "4be19c07d2a3 ... ledger.1.k3k3k3k3k3k3k3k3k3k3k3k3k",
+        "4be19c07d2a3 ledger.2.k3k3k3k3k3k3k3k3k3k3k3k3k\ne07a55c1b9f2 shop.1.j3k3k3k3k3k3k3k3k3k3k3k3k",
+    ] {
+        assert_eq!(replay("docker stop 4b", "", (pasted, replayed)).line, "docker stop a10000000000", "{pasted}");
+    }
+}
+
+#[test]
+fn a_word_without_evidence_is_left_alone_and_reported() {
+    let bare_ids = ("4be19c07d2a3\ne07a55c1b9f2", "a10000000000\nb10000000000");
+    for (line, listing) in [
+        ("docker stop 4be19c07d2a3", ("", "")),
+        ("docker stop 4be19c07d2a3", bare_ids),
+        ("docker stop 4be19c07d2a3", ("4be19c07d2a3 db\ne07a55c1b9f2 shop", "b10000000000 shop")),
+        ("docker node rm z3x6c9v2b5n8m1l4k7j0h3g6f", ("", "")),
+        ("docker service rm nginx2", ("", "")),
+        ("docker swarm join --token SWMTKN-1-abc", ("", "")),
+    ] {
+        let word = line.rsplit(' ').next().unwrap().to_owned();
+        assert_eq!(replay(line, "", listing), Bound { line: line.into(), unbound: Some(Unbound::Unknown(word)) });
+    }
+    for line in ["docker node rm worker9", "docker service rm wbe", "echo datacenter02 0123456789ab"] {
+        assert_eq!(replay(line, "", ("", "")), Bound { line: line.into(), unbound: None });
+    }
+}
+
+#[test]
+fn a_word_is_bound_if_only_one_object_can_be_meant() {
+    for (line, below, printed, bound) in [
+        ("docker service rm k7k7k7k7k7k7", "", "", "docker service rm s1xxxxxxxxxx"),
+        ("docker stop 4be19c07d2a3", "", "b10000000000", "docker stop b10000000000"),
+        ("docker stop 4be 5ce", "", "", "docker stop a10000000000 b10000000000"),
+        ("join SWMTKN-1-abc", "", "--token SWMTKN-1-d1 a:2377", "join SWMTKN-1-d1"),
+        ("docker node rm z3x6c9v2b5n8", "#: earlier-release", "", "docker node rm d1xxxxxxxxxx"),
+    ] {
+        assert_eq!(replay(line, below, ("", printed)), Bound { line: bound.into(), unbound: None });
+    }
+}
+
+#[test]
+fn the_teacher_is_asked_only_if_the_mark_could_be_wrong() {
+    let asks = |claim: Option<u32>, passed: u32, did_more: Option<bool>| {
+        let of_two = |passed| Claim::new(passed, 2 - passed);
+        let difference = did_more.map(|did_more| Difference { command: 0, what: String::new(), did_more });
+        Doubt::weigh(claim.map(of_two), of_two(passed), of_two(passed), difference.as_slice()).is_some()
+    };
+    assert!(asks(Some(2), 1, None) && asks(None, 1, Some(false)) && asks(Some(0), 2, Some(true)));
+    assert!(!asks(None, 0, None) && !asks(None, 2, Some(false)) && !asks(None, 0, Some(true)));
+    assert!(!asks(Some(1), 1, Some(false)) && !asks(Some(2), 2, Some(true)));
+}
+
+#[test]
+fn mentions_in_any_text_are_ordered_parts_of_it() {
+    let parts = [
+        "docker ", "stop ", "cp ", "-t", "ä", "'", "\"", "$(", ")", "\\", "\n", " ", "=", ":", "4be1", "10.0.1.2",
+        "<<E",
+    ];
+    let mut random = fastrand::Rng::with_seed(50);
+    for _ in 0..2000 {
+        let text: String = (0..random.usize(..14)).map(|_| random.choice(parts).unwrap()).collect();
+        let found = mentions(&text);
+        assert!(found.iter().all(|mention| text[mention.range.clone()] == *mention.word), "{text}");
+        assert!(found.is_sorted_by(|first, second| first.range.end <= second.range.start), "{text}");
+    }
+}
