@@ -65,8 +65,8 @@ tests_under_load() (
 # A made-up class of forty, hostile ones among them, graded as root and as an ordinary user.
 whole_class() { cargo test --test e2e -- --ignored classroom::; }
 
-# Every exercise of the book, solved in a student's shell, submitted and graded. SWARMLAB_CHAPTERS=2,10 chooses chapters.
-homework() { cargo test --test e2e -- --ignored --nocapture homework::; }
+# Every exercise of the book, answered by an untidy student, submitted and graded. SWARMLAB_CHAPTERS=2,10 and SWARMLAB_SEEDS=1,2 choose a part.
+homework() { SWARMLAB_BIN=$(realpath "${release:?}") cargo test --test e2e -- --ignored --nocapture homework::; }
 
 # Managers that die and are cut off, again and again.
 crashes() { cargo test --test e2e -- --ignored crashes::; }

@@ -2,11 +2,12 @@
 //! node's shell through `submit` to the grade.
 #![allow(clippy::unwrap_used)]
 
+mod untidy;
+
 use std::fs;
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::Command;
-use std::sync::Mutex;
 
 use nix::sys::signal::{SigHandler, Signal, signal};
 use serde_json::Value;
@@ -100,25 +101,21 @@ impl Student {
         fs::read_to_string(self.folder.join("sheet.md")).unwrap()
     }
 
-    /// Grades the packed submission as the teacher, and returns the result for each exercise.
-    fn grades(&self) -> Vec<Value> {
-        let (packed, teacher) = (self.folder.join("hw-ada.zip"), self.teacher.to_str().unwrap());
-        let json = self.user.ok(&[
-            "grade",
-            packed.to_str().unwrap(),
-            "--trusted",
-            "--assignment",
-            teacher,
-            "--format",
-            "json",
-        ]);
-        serde_json::from_str::<Value>(&json).unwrap()["grades"][0]["exercises"].as_array().unwrap().clone()
+    /// Grades the packed submission as the teacher, and returns the exit code and the results.
+    fn grade(&self, more: &[&str]) -> (Option<i32>, Value) {
+        let mut command = self.user.command(&["grade", "--trusted", "--format", "json", "--assignment"]);
+        command.arg(&self.teacher).arg(self.folder.join("hw-ada.zip")).args(more);
+
+        let done = CommandResult::of(command.output().unwrap());
+        (done.code, serde_json::from_str(&done.out).unwrap_or_else(|_| panic!("{done:?}")))
     }
 
     #[track_caller]
     fn gets_all_points(&self) {
-        let grades = self.grades();
+        let (code, results) = self.grade(&[]);
+        let grades = results["grades"][0]["exercises"].as_array().unwrap();
         assert!(grades.iter().all(|grade| grade["status"] == "pass"), "{}\n{grades:#?}", self.sheet());
+        assert_eq!(code, Some(0), "{results:#}");
     }
 }
 
@@ -195,7 +192,9 @@ fn newer_work_is_handed_in_and_no_work_is_lost() {
         "{printed}"
     );
     let order = "manager1$ echo mine > /tmp/a\nlab$ swarmlab fault kill manager1\nlab$ swarmlab fault start manager1\nmanager1$ until";
-    assert!(student.sheet().contains(order), "{}", student.sheet());
+    let sheet = student.sheet();
+    let commands: Vec<&str> = sheet.lines().filter(|line| !line.starts_with("#: ")).collect();
+    assert!(commands.join("\n").contains(order), "{}", student.sheet());
     student.gets_all_points();
 }
 
@@ -230,74 +229,40 @@ fn submit_shows_no_verdict_when_checks_are_hidden() {
     assert!(printed.contains(GREEN) && !printed.contains("Replay"), "{printed}");
 }
 
-/// Set `SWARMLAB_CHAPTERS=2,10` to test only some chapters.
 #[test]
-#[ignore = "slow: `.ci/run deep` runs it"]
-fn every_exercise_of_the_book_gets_the_verdict_of_the_lab() {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let all = || fs::read_dir(root.join("labs")).unwrap().map(|lab| lab.unwrap().file_name().into_string().unwrap());
-    let chapters: Vec<String> = match std::env::var("SWARMLAB_CHAPTERS") {
-        Ok(numbers) => numbers.split(',').map(|number| format!("chapter-{}", number.trim())).collect(),
-        Err(_) => all().filter(|id| root.join("labs").join(id).join("lab.toml").is_file()).collect(),
-    };
-    let mut exercises = Vec::new();
-    for chapter in chapters {
-        let paths = [format!("book/src/{chapter}.md"), format!("labs/{chapter}/lab.toml")];
-        let [text, toml] = paths.each_ref().map(|path| fs::read_to_string(root.join(path)).unwrap());
-        let steps = lab::parse(&paths[0], &text, &paths[1], &toml).unwrap().steps.into_iter();
-        let steps = steps.filter(|step| step.kind == lab::StepKind::Exercise);
-        exercises.extend(steps.map(|step| (format!("{chapter}/{}", step.id), step)));
-    }
-    let (queue, failed) = (Mutex::new(exercises.iter()), Mutex::new(Vec::new()));
-    let work = || {
-        while let Some((from, step)) = { queue.lock().unwrap().next() } {
-            let passed = std::thread::scope(|scope| scope.spawn(|| solve_submit_and_grade(from, step)).join().is_ok());
-            println!("{from}: {}", if passed { "ok" } else { "FAILED" });
-            failed.lock().unwrap().extend((!passed).then_some(from));
-        }
-    };
-    // The simulated students spend most of their time waiting, so run several per CPU.
-    let students = 3 * std::thread::available_parallelism().unwrap().get();
-    std::thread::scope(|scope| (0..students).for_each(|_| drop(scope.spawn(work))));
-    let (failed, tried) = (failed.into_inner().unwrap(), exercises.len());
-    assert!(tried > 0 && failed.is_empty(), "{} of {tried} exercises failed: {failed:?}", failed.len());
-}
-
-fn solve_submit_and_grade(from: &str, step: &lab::Step) {
-    let student = Student::with("", &[("it", from)]);
+fn copied_ids_name_the_same_objects_in_the_replay_and_a_claim_earns_nothing() {
+    needs!(Namespaces);
+    let student = Student::with("", &[("tea", "tea/label")]);
     student.ok(&["start"]);
-    // Start the student's lab a second time, so that it is restored from a snapshot if one was saved. The grader always
-    // runs the earlier steps instead, so this also tests that both methods give the same lab.
-    let again = student.ok(&["start", "--fresh", "--yes"]);
-    assert!(!again.contains("can't be restored"), "{again}");
-    if again.contains("Restored the state") {
-        let unsolved = CommandResult::of(student.command(&["check"]).output().unwrap());
-        assert_eq!(unsolved.code, Some(1), "{unsolved:?}");
-    }
-    // Some solutions save a command's output in a shell variable. Imitate a student, who would copy and paste that
-    // output instead.
-    let mut copied = String::new();
-    for command in &step.solution {
-        if command.node == lab::LAB_NODE {
-            if let Some(args) = command.line.strip_prefix("swarmlab ") {
-                student.ok(&args.split_whitespace().collect::<Vec<_>>());
-            }
-            continue;
-        }
-        let mut shell = Terminal::open(student.command(&["shell", &command.node]), (40, 200));
-        shell.until(&format!("{}$ ", command.node));
-        shell.types(&format!("{copied}{}\nexit\n", command.line));
-        let (code, output) = shell.finish_with_output();
-        assert_eq!(code, Some(command.exit), "{}: {output}", command.line);
-        if let Some(name) = &command.save {
-            let value = student.sh(&command.node, &command.line);
-            copied.push_str(&format!("export {name}={}\n", classroom::shell::quote(value.trim())));
-        }
-    }
-    // `check` may give up while the swarm is converging, and a student would then run it again.
-    let solved = || student.command(&["check"]).output().unwrap().status.success();
-    assert!((0..10).any(|_| solved()), "the lab doesn't accept the solution");
-    student.submit(&["--no-replay"]);
-    student.ok(&["stop", "--discard"]);
+    let run = |colour| student.sh("manager1", &format!("docker run -d -e TEA={colour} swarmlab/tools:1.0 sleep 600"));
+    let green = run("green");
+    run("red");
+    let node = student.sh("manager1", "docker node ls -q");
+
+    let mut shell = student.terminal();
+    enter(&mut shell, &format!("docker rm {green:.12}"));
+    shell.types("echo $((6*7))ready; tee node >/dev/null\n");
+    shell.until("42ready");
+    enter(&mut shell, &(node + "\u{4}"));
+    enter(&mut shell, "docker network create unused");
+    shell.types("docker network prune\n");
+    shell.until("[y/N]");
+    enter(&mut shell, "y");
+    enter(&mut shell, &format!("TEA=$(docker exec -it {green:.6} sh -c 'ls -d / >/dev/null; printf $TEA')"));
+    enter(&mut shell, "docker network inspect unused || docker node update --label-add tea=$TEA $(cat node)");
+    student.ok(&["check"]);
+
+    // Playing on afterwards doesn't cost the points that the lab showed.
+    enter(&mut shell, "docker node update --label-rm tea manager1");
+    student.submit(&[]);
     student.gets_all_points();
+
+    let sheet = student.sheet().replace("$(cat node)", "nobody; false");
+    fs::write(student.folder.join("sheet.md"), sheet).unwrap();
+    student.submit(&["--no-replay"]);
+    let (code, results) = student.grade(&[]);
+    let question = results["questions"][0].as_str().unwrap();
+    assert_eq!((code, results["grades"][0]["points"].as_f64()), (Some(1), Some(0.0)));
+    assert!(question.contains("claims that 1 of 1") && question.contains("nobody; false`, failed"), "{question}");
+    assert_eq!(student.grade(&["--accept-replays"]).0, Some(0));
 }

@@ -77,13 +77,21 @@ impl Terminal {
     /// Waits until `text` appears in the raw output after the previous match.
     #[track_caller]
     pub fn until(&mut self, text: &str) {
-        let deadline = Instant::now() + TIMEOUT;
+        assert!(self.read_until(text, TIMEOUT).is_some(), "no {text:?} in {:?}", self.seen);
+    }
+
+    /// Like [`Self::until`], but returns the output before `text`, or `None` if it doesn't appear in time.
+    pub fn read_until(&mut self, text: &str, timeout: Duration) -> Option<String> {
+        let deadline = Instant::now() + timeout;
         loop {
-            if let Some(at) = self.seen.find(text) {
-                self.seen.drain(..at + text.len());
-                return;
+            if let Some((before, after)) = self.seen.split_once(text) {
+                let before = before.to_owned();
+                self.seen = after.to_owned();
+                return Some(before);
             }
-            assert!(self.reads(deadline), "no {text:?} in {:?}", self.seen);
+            if !self.reads(deadline) {
+                return None;
+            }
         }
     }
 

@@ -1,0 +1,303 @@
+//! A seeded student who works as people do: lists things, copies IDs and tokens from the screen, mistypes, gets refused and
+//! pauses. Whether the answer is right or wrong, the grader must give the verdict that the lab gave, or ask the teacher.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::path::Path;
+use std::sync::Mutex;
+use std::time::Duration;
+
+use fastrand::Rng;
+use lab::{Example, ExampleKind, StepKind};
+
+use super::Student;
+use crate::support::{CommandResult, Terminal};
+
+/// How long the student waits for a command before pressing Ctrl-C.
+const PATIENCE: Duration = Duration::from_secs(60);
+const LISTINGS: [&str; 5] =
+    ["docker node ls", "docker service ls", "docker ps -a", "docker network ls", "docker images"];
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Outcome {
+    BothSolved,
+    BothUnsolved,
+    TeacherAsked,
+    WrongMark,
+    Broken,
+}
+
+struct Trial {
+    /// The exercise, such as `chapter-2/ghost`.
+    from: String,
+    seed: u64,
+    answer: Example,
+}
+
+/// `SWARMLAB_CHAPTERS=2,11/fence` chooses chapters or exercises, and `SWARMLAB_SEEDS=1,2` seeds. An even seed gives wrong answers.
+#[test]
+#[ignore = "slow: `.ci/run deep` runs it"]
+fn every_mark_is_the_verdict_of_the_lab() {
+    let seeds = std::env::var("SWARMLAB_SEEDS").unwrap_or_else(|_| "1,2,3,4,5".into());
+    let trials: Vec<Trial> = seeds.split(',').flat_map(|seed| trials(seed.parse().unwrap())).collect();
+
+    let queue = Mutex::new(trials.iter());
+    let counts = Mutex::new(BTreeMap::new());
+    let work = || {
+        while let Some(trial) = { queue.lock().unwrap().next() } {
+            let outcome = std::thread::scope(|scope| scope.spawn(|| trial.run()).join().unwrap_or(Outcome::Broken));
+            println!("{outcome:?}: {}, seed {}, {}", trial.from, trial.seed, trial.answer.name);
+            *counts.lock().unwrap().entry(outcome).or_insert(0) += 1;
+        }
+    };
+    // Students mostly wait. This many keep the machine under load.
+    let default = 8 * std::thread::available_parallelism().unwrap().get();
+    let students = std::env::var("SWARMLAB_STUDENTS").map_or(default, |count| count.parse().unwrap());
+    std::thread::scope(|scope| (0..students).for_each(|_| drop(scope.spawn(work))));
+
+    let counts = counts.into_inner().unwrap();
+    let count = |outcome| counts.get(&outcome).copied().unwrap_or(0);
+    println!("{} answers: {counts:?}", trials.len());
+    assert!(!trials.is_empty());
+    assert_eq!(count(Outcome::WrongMark) + count(Outcome::Broken), 0);
+    assert!(count(Outcome::TeacherAsked) * 100 <= trials.len());
+}
+
+fn trials(seed: u64) -> Vec<Trial> {
+    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let chosen = std::env::var("SWARMLAB_CHAPTERS").ok();
+    let is_chosen = |from: &str| {
+        let has = |list: &String| list.split(',').any(|one| format!("{from}/").starts_with(&format!("chapter-{one}/")));
+        chosen.as_ref().is_none_or(has)
+    };
+
+    let mut trials = Vec::new();
+    for chapter in (1..).map(|number| format!("chapter-{number}")).take_while(|id| root.join("labs").join(id).is_dir())
+    {
+        let chapter_path = format!("book/src/{chapter}.md");
+        let lab_path = format!("labs/{chapter}/lab.toml");
+        let read = |path: &str| fs::read_to_string(root.join(path)).unwrap();
+        let source = lab::Source {
+            id: chapter.clone(),
+            chapter: read(&chapter_path),
+            lab: read(&lab_path),
+            chapter_path,
+            lab_path,
+        };
+        let lab = source.parse(false).unwrap();
+        let examples = source.examples();
+
+        for step in lab.steps.iter().filter(|step| step.kind == StepKind::Exercise) {
+            let from = format!("{chapter}/{}", step.id);
+            let mut answers = examples[&step.id].with_solution(step);
+            answers.retain(|answer| matches!(answer.kind, ExampleKind::Wrong { .. }) == seed.is_multiple_of(2));
+
+            let answer = random(&from, seed).choice(answers).unwrap();
+            trials.extend(is_chosen(&from).then_some(Trial { from, seed, answer }));
+        }
+    }
+    // Mix the heavy chapters with the light ones.
+    Rng::with_seed(seed).shuffle(&mut trials);
+    trials
+}
+
+fn random(exercise: &str, seed: u64) -> Rng {
+    Rng::with_seed(exercise.bytes().fold(seed, |sum, byte| sum.wrapping_mul(31).wrapping_add(byte.into())))
+}
+
+impl Trial {
+    fn run(&self) -> Outcome {
+        let student = Student::with("", &[("it", &self.from)]);
+        student.ok(&["start"]);
+        // A lab that is started again may come from a snapshot, which has to be the same lab.
+        if self.seed.is_multiple_of(5) {
+            let again = student.ok(&["start", "--fresh", "--yes"]);
+            assert!(!again.contains("can't be restored"), "{again}");
+        }
+
+        let random = random(&self.from, self.seed);
+        let mut desk = Desk { student: &student, random, terminals: BTreeMap::new(), copied: BTreeMap::new() };
+        self.answer.commands.iter().for_each(|command| desk.work_on(command));
+
+        let checks = (0..5).map(|_| CommandResult::of(student.command(&["check", "--plain"]).output().unwrap()));
+        let check = checks.into_iter().find(|check| !check.out.contains("again in a moment")).unwrap();
+        assert!(matches!(check.code, Some(0 | 1)), "{check:?}");
+        student.submit(&["--no-replay"]);
+        student.ok(&["stop", "--discard"]);
+
+        let (code, results) = student.grade(&[]);
+        let grade = &results["grades"][0]["exercises"][0];
+        let graded = grade["checks"].as_array().unwrap().iter().map(|check| check["status"].as_str().unwrap());
+        let shown =
+            check.out.lines().filter_map(|line| Some(line.strip_prefix("    ")?.split_once("  ")?.0.to_lowercase()));
+        let shown = shown.filter(|word| ["pass", "fail", "skip"].contains(&word.as_str()));
+
+        let is_solved = check.code == Some(0);
+        let agrees = if grade["answered"] == true { shown.eq(graded) } else { !is_solved };
+        let outcome = match code {
+            Some(0) if agrees && is_solved => Outcome::BothSolved,
+            Some(0) if agrees => Outcome::BothUnsolved,
+            Some(0) => Outcome::WrongMark,
+            Some(1) => Outcome::TeacherAsked,
+            _ => Outcome::Broken,
+        };
+
+        // The lab itself must accept a right answer and reject a wrong one.
+        let is_right = !matches!(self.answer.kind, ExampleKind::Wrong { .. });
+        let outcome = if is_solved == is_right { outcome } else { Outcome::Broken };
+        if outcome > Outcome::BothUnsolved {
+            let sheet = student.sheet();
+            let answer = sheet.split("```console").last().unwrap();
+            println!("--- {}, seed {}{answer}{}{}\n{grade}", self.from, self.seed, check.out, results["questions"]);
+        }
+        outcome
+    }
+}
+
+/// The student's open terminals.
+struct Desk<'a> {
+    student: &'a Student,
+    random: Rng,
+    terminals: BTreeMap<String, Terminal>,
+    /// The outputs that the example answer keeps in variables.
+    copied: BTreeMap<String, String>,
+}
+
+impl Desk<'_> {
+    fn work_on(&mut self, command: &lab::Command) {
+        let node = &command.node;
+        if node == lab::LAB_NODE {
+            self.terminals.clear();
+            if let Some(args) = command.line.strip_prefix("swarmlab ") {
+                self.student.command(&args.split_whitespace().collect::<Vec<_>>()).output().unwrap();
+            }
+            return;
+        }
+
+        for _ in 0..self.random.usize(1..=2) {
+            self.digress(node, &command.line);
+        }
+
+        let line = self.paste_variables(node, &command.line);
+        let line = self.paste_substitution(node, &line).unwrap_or(line);
+        let line = self.replace_names(node, &line).unwrap_or(line);
+        let output = self.enter(node, &line);
+        self.copied.extend(command.save.clone().map(|name| (name, output)));
+    }
+
+    /// Does something that doesn't help.
+    fn digress(&mut self, node: &str, next: &str) {
+        let line = match self.random.usize(..6) {
+            0 => return std::thread::sleep(Duration::from_millis(self.random.u64(500..4000))),
+            1 if next.starts_with("docker ") && is_simple(next) => {
+                let (right, wrong) = self.random.choice([("docker", "dokcer"), ("docker ", "docker s")]).unwrap();
+                Some(next.replacen(right, wrong, 1))
+            }
+            // Docker refuses to remove the leader or a running container.
+            2 => self.id_of(node, "docker node ls", "Leader").map(|id| format!("docker node rm {id}")),
+            3 => self.id_of(node, "docker ps -a", "Up").map(|id| format!("docker rm {id}")),
+            4 => Some("docker service rm k7x2m9q4w1z8".to_owned()),
+            _ => self.random.choice(LISTINGS).map(str::to_owned),
+        };
+        if let Some(line) = line {
+            self.enter(node, &line);
+        }
+    }
+
+    fn paste_variables(&mut self, node: &str, line: &str) -> String {
+        let mut line = line.to_owned();
+        for (name, value) in self.copied.clone() {
+            let quoted = classroom::shell::quote(&value);
+            if quoted == value {
+                line = line.replace(&format!("${name}"), &value);
+            }
+            if line.contains(&name) {
+                self.enter(node, &format!("export {name}={quoted}"));
+            }
+        }
+        line
+    }
+
+    /// Runs the first half of `A | xargs B` or `B $(A)`, and pastes its output into the second.
+    fn paste_substitution(&mut self, node: &str, line: &str) -> Option<String> {
+        let (before, inner, after) = match line.split_once(" | xargs ") {
+            Some((inner, outer)) => (format!("{} ", outer.trim_start_matches("-r ")), inner, ""),
+            None => {
+                let (before, rest) = line.split_once("$(")?;
+                let (inner, after) = rest.rsplit_once(')')?;
+                (before.to_owned(), inner, after)
+            }
+        };
+        if !before.starts_with("docker ") || !inner.starts_with("docker ") || !is_simple(&before) || inner.contains('$')
+        {
+            return None;
+        }
+
+        let output = self.enter(node, inner);
+        Some(format!("{before}{}{after}", output.split_whitespace().collect::<Vec<_>>().join(" ")))
+    }
+
+    /// Replaces the names at the end of a command with IDs from a listing.
+    fn replace_names(&mut self, node: &str, line: &str) -> Option<String> {
+        let mut words: Vec<String> = line.split(' ').map(str::to_owned).collect();
+        let (listing, most) = match line.split(' ').collect::<Vec<_>>().as_slice() {
+            _ if !is_simple(line) => return None,
+            ["docker", "rm" | "stop" | "kill" | "start", ..] => ("docker ps -a".to_owned(), words.len() - 2),
+            ["docker", "stack" | "volume" | "swarm" | "image" | "container", ..] => return None,
+            ["docker", noun, "update" | "rollback", ..] => (format!("docker {noun} ls"), 1),
+            ["docker", noun, "rm" | "scale" | "promote" | "demote", ..] => {
+                (format!("docker {noun} ls"), words.len() - 3)
+            }
+            _ => return None,
+        };
+
+        for word in words.iter_mut().rev().take(most).filter(|word| !word.starts_with('-')) {
+            let name = word.split('=').next().unwrap().to_owned();
+            if let Some(id) = self.id_of(node, &listing, &name) {
+                *word = word.replacen(&name, &id, 1);
+            }
+        }
+        Some(words.join(" "))
+    }
+
+    /// Runs a listing and returns the ID in the only row that has `cell`, or enough of it to be unique.
+    fn id_of(&mut self, node: &str, listing: &str, cell: &str) -> Option<String> {
+        let screen = self.enter(node, listing);
+        let rows: Vec<&str> =
+            screen.lines().skip(1).filter(|row| row.split_whitespace().any(|one| one == cell)).collect();
+        let [row] = rows.as_slice() else { return None };
+        let id = row.split(' ').next().filter(|id| id.len() >= 12)?;
+
+        let shortest = self.random.choice([1, 2, 3, 4, 7, id.len(), id.len()]).unwrap();
+        let is_unique = |prefix: &&str| screen.split_whitespace().filter(|cell| cell.starts_with(prefix)).count() == 1;
+        (shortest..=id.len()).map(|length| &id[..length]).find(is_unique).map(str::to_owned)
+    }
+
+    /// Pastes a command into the node's terminal, presses Enter and returns what the command printed.
+    fn enter(&mut self, node: &str, line: &str) -> String {
+        let prompt = format!("\x1b[?2004h{node}$ ");
+        let mut terminal = match self.terminals.remove(node) {
+            Some(terminal) => terminal,
+            None => {
+                let mut terminal = Terminal::open(self.student.command(&["shell", node]), (50, 250));
+                // The node may be off.
+                let Some(_) = terminal.read_until(&prompt, PATIENCE) else { return String::new() };
+                terminal
+            }
+        };
+
+        terminal.types(&format!("\x1b[200~{}\x1b[201~\n", line.trim_end()));
+        terminal.until("\x1b[?2004l");
+        let output = terminal.read_until(&prompt, PATIENCE).or_else(|| {
+            terminal.types("\x03");
+            terminal.read_until(&prompt, PATIENCE)
+        });
+
+        self.terminals.extend(output.is_some().then(|| (node.to_owned(), terminal)));
+        lab::recording::tidy(&output.unwrap_or_default())
+    }
+}
+
+fn is_simple(line: &str) -> bool {
+    !line.contains(['\n', '|', ';', '&', '>', '$'])
+}
