@@ -30,6 +30,7 @@ enum Outcome {
 struct Trial {
     /// The exercise, such as `chapter-2/ghost`.
     from: String,
+    nodes: Vec<String>,
     seed: u64,
     answer: Example,
 }
@@ -93,7 +94,7 @@ fn trials(seed: u64) -> Vec<Trial> {
             answers.retain(|answer| matches!(answer.kind, ExampleKind::Wrong { .. }) == seed.is_multiple_of(2));
 
             let answer = random(&from, seed).choice(answers).unwrap();
-            trials.extend(is_chosen(&from).then_some(Trial { from, seed, answer }));
+            trials.extend(is_chosen(&from).then_some(Trial { from, nodes: lab.cluster.nodes(), seed, answer }));
         }
     }
     // Mix the heavy chapters with the light ones.
@@ -116,7 +117,15 @@ impl Trial {
         }
 
         let random = random(&self.from, self.seed);
-        let mut desk = Desk { student: &student, random, terminals: BTreeMap::new(), copied: BTreeMap::new() };
+        let mut desk = Desk {
+            student: &student,
+            random,
+            terminals: BTreeMap::new(),
+            copied: BTreeMap::new(),
+            screen: String::new(),
+        };
+        let node = desk.random.choice(&self.nodes).unwrap();
+        desk.visit(node);
         self.answer.commands.iter().for_each(|command| desk.work_on(command));
 
         let checks = (0..5).map(|_| CommandResult::of(student.command(&["check", "--plain"]).output().unwrap()));
@@ -128,9 +137,7 @@ impl Trial {
         let (code, results) = student.grade(&[]);
         let grade = &results["grades"][0]["exercises"][0];
         let graded = grade["checks"].as_array().unwrap().iter().map(|check| check["status"].as_str().unwrap());
-        let shown =
-            check.out.lines().filter_map(|line| Some(line.strip_prefix("    ")?.split_once("  ")?.0.to_lowercase()));
-        let shown = shown.filter(|word| ["pass", "fail", "skip"].contains(&word.as_str()));
+        let shown = check.out.lines().filter_map(status_in);
 
         let is_solved = check.code == Some(0);
         let agrees = if grade["answered"] == true { shown.eq(graded) } else { !is_solved };
@@ -142,16 +149,30 @@ impl Trial {
             _ => Outcome::Broken,
         };
 
+        let is_visit = |ran: &&serde_json::Value| ran["command"].as_str().unwrap().ends_with(" hostname");
+        if let Some(visit) = grade["commands"].as_array().unwrap().iter().find(is_visit) {
+            println!("Visit: {} in {}, seed {}: {}", visit["end"], self.from, self.seed, visit["output"]);
+        }
+
         // The lab itself must accept a right answer and reject a wrong one.
         let is_right = !matches!(self.answer.kind, ExampleKind::Wrong { .. });
         let outcome = if is_solved == is_right { outcome } else { Outcome::Broken };
         if outcome > Outcome::BothUnsolved {
             let sheet = student.sheet();
             let answer = sheet.split("```console").last().unwrap();
-            println!("--- {}, seed {}{answer}{}{}\n{grade}", self.from, self.seed, check.out, results["questions"]);
+            println!(
+                "--- {}, seed {}{answer}{}{}{}\n{grade}",
+                self.from, self.seed, desk.screen, check.out, results["questions"]
+            );
         }
         outcome
     }
+}
+
+/// Returns the status of the check that a line of `swarmlab check` reports.
+fn status_in(line: &str) -> Option<&'static str> {
+    let starts = [("    pass ", "pass"), ("    not yet: ", "fail"), ("    skip", "skip")];
+    starts.into_iter().find(|(start, _)| line.starts_with(start)).map(|(_, status)| status)
 }
 
 /// The student's open terminals.
@@ -161,6 +182,8 @@ struct Desk<'a> {
     terminals: BTreeMap<String, Terminal>,
     /// The outputs that the example answer keeps in variables.
     copied: BTreeMap<String, String>,
+    /// The last line that each command printed, for the report of a failure.
+    screen: String,
 }
 
 impl Desk<'_> {
@@ -181,8 +204,24 @@ impl Desk<'_> {
         let line = self.paste_variables(node, &command.line);
         let line = self.paste_substitution(node, &line).unwrap_or(line);
         let line = self.replace_names(node, &line).unwrap_or(line);
-        let output = self.enter(node, &line);
+        let mut output = self.enter(node, &line);
+        for _ in 0..3 {
+            // On a busy machine, a manager can miss a heartbeat. People try again.
+            if output.contains("loss of quorum") || output.contains("update out of sequence") {
+                std::thread::sleep(Duration::from_secs(1));
+                output = self.enter(node, &line);
+            }
+        }
         self.copied.extend(command.save.clone().map(|name| (name, output)));
+    }
+
+    /// Runs a command in a container on `node`, which works in the replay only if the tasks were placed alike.
+    fn visit(&mut self, node: &str) {
+        let screen = self.enter(node, "docker ps --format '{{.ID}} {{.Names}}'");
+        let words: Vec<&str> = screen.split_whitespace().collect();
+        if let Some(container) = self.random.choice(words) {
+            self.enter(node, &format!("docker exec -it {container} hostname"));
+        }
     }
 
     /// Does something that doesn't help.
@@ -294,7 +333,9 @@ impl Desk<'_> {
         });
 
         self.terminals.extend(output.is_some().then(|| (node.to_owned(), terminal)));
-        lab::recording::tidy(&output.unwrap_or_default())
+        let output = lab::recording::tidy(&output.unwrap_or_default());
+        self.screen += &format!("{node}$ {line:.60}: {:.200}\n", output.lines().last().unwrap_or_default());
+        output
     }
 }
 
