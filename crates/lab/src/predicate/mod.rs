@@ -285,18 +285,24 @@ fn as_number(value: &Value) -> Option<f64> {
     value.as_f64()
 }
 
+/// An integer equals its digits, because a numeric placeholder becomes a number even where the observed value is text.
 fn same(a: &Value, b: &Value) -> bool {
-    match (a.as_f64(), b.as_f64()) {
-        (Some(a), Some(b)) => a == b,
-        _ => a == b,
+    match (a, b) {
+        (Value::Number(a), Value::Number(b)) => a.as_f64() == b.as_f64(),
+        (Value::Array(a), Value::Array(b)) => a.len() == b.len() && a.iter().zip(b).all(|(a, b)| same(a, b)),
+        _ => a == b || as_text(a).is_some_and(|a| Some(a) == as_text(b)),
     }
+}
+
+fn as_text(value: &Value) -> Option<String> {
+    value.as_str().map(str::to_owned).or_else(|| value.as_i64().map(|number| number.to_string()))
 }
 
 fn contains(value: &Value, want: &Value) -> bool {
     match value {
-        Value::String(text) => want.as_str().is_some_and(|w| text.contains(w)),
+        Value::String(text) => as_text(want).is_some_and(|want| text.contains(&want)),
         Value::Array(list) => list.iter().any(|v| same(v, want)),
-        Value::Object(map) => want.as_str().is_some_and(|w| map.contains_key(w)),
+        Value::Object(map) => as_text(want).is_some_and(|want| map.contains_key(&want)),
         _ => false,
     }
 }
@@ -403,6 +409,21 @@ mod tests {
         let mut sink = Sink { file: "lab.toml", lines: Lines::new(text), found: &mut found };
         let read = Predicate::read(&value, "`expect`", 0, &mut sink);
         read.filter(|_| found.is_empty()).ok_or(found)
+    }
+
+    #[test]
+    fn an_integer_matches_its_digits() {
+        for (text, right, wrong) in [
+            ("12340", json!("12340"), json!("012340")),
+            ("'3'", json!(3), json!(4)),
+            ("[1, 2]", json!(["1", "2"]), json!(["1"])),
+            ("{ one_of = [1, 2] }", json!("2"), json!("3")),
+            ("{ contains = 8100 }", json!("port 8100"), json!("port 8101")),
+            ("{ lacks = 8100 }", json!("port 8101"), json!("port 8100")),
+        ] {
+            let predicate = predicate(text).unwrap();
+            assert!(predicate.test(Some(&right)) && !predicate.test(Some(&wrong)), "{text}");
+        }
     }
 
     #[test]
