@@ -117,14 +117,24 @@ fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&(Forwar
     }
 }
 
-/// Lists an assignment's exercises. Only the open one has a state, because each starts on a new cluster.
+/// Lists an assignment's exercises.
 fn exercises(active: &ActiveLab, homework: &Homework) {
-    let now = Notes::read(&homework.folder).ok().and_then(|notes| notes.now);
+    let notes = Notes::read(&homework.folder).unwrap_or_default();
     let width = homework.exercises().iter().map(|exercise| exercise.title.chars().count()).max().unwrap_or(0);
     say!("");
     for (number, exercise) in (1..).zip(homework.exercises()) {
-        let (here, state) =
-            if now.as_ref() == Some(&exercise.id) { (">", mark(active, exercise.step())) } else { (" ", "") };
+        let is_open = notes.now.as_ref() == Some(&exercise.id);
+        let here = if is_open { ">" } else { " " };
+
+        // Progress is shared with the book's chapter, and also has the steps that only ran to set up another exercise.
+        let is_done = active.progress_file.step(&exercise.lab.id, &exercise.step).state == StepState::Done;
+        let state = match is_open {
+            true => mark(active, exercise.step()),
+            false if is_done && notes.attempts(&exercise.id).iter().any(|lines| !lines.is_empty()) => {
+                StepState::Done.name()
+            }
+            false => "",
+        };
         say!("{here} {state:7} {number:>3}  {:width$}  {}, worth {}", exercise.title, exercise.id, exercise.points);
     }
 }
