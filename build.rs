@@ -9,6 +9,9 @@ use std::{env, fs, io};
 /// The paths to embed. Anything else, such as a built book, is left out.
 const ROOTS: [&str; 4] = ["book/src", "book/theme", "labs", "book.toml"];
 
+/// The exercises of earlier releases. The online book opens no assignments, so its build leaves them out.
+const RELEASED: &str = "released-labs";
+
 /// Marks the start of the embedded bytes in the binary.
 const MARK: [u8; 8] = *b"the book";
 
@@ -22,7 +25,8 @@ fn main() -> io::Result<()> {
     let here = PathBuf::from(env::var_os("CARGO_MANIFEST_DIR").unwrap_or_default());
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
     let mut files = Vec::new();
-    for root in ROOTS {
+    println!("cargo:rerun-if-env-changed=SWARMLAB_IN_PAGE");
+    for root in ROOTS.into_iter().chain(env::var_os("SWARMLAB_IN_PAGE").is_none().then_some(RELEASED)) {
         let path = here.join(root);
         if path.exists() {
             // Cargo watches a directory recursively.
