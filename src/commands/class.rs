@@ -5,6 +5,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use clap::ValueEnum;
+use classroom::assignment::Provenance;
 
 use crate::commands::args::LabsDir;
 use lab_cluster::{engine, interrupt};
@@ -16,11 +17,14 @@ use lab_runner::error::CliError;
 use lab_runner::executor::StartError;
 use lab_runner::folder;
 use lab_runner::report::{self, count};
+use lab_runner::tasks::Basis;
 use lab_runner::worker_pool::Jobs;
 use lab_teach::assignment;
+use lab_teach::freeze::{self, Adopt, Revision};
 use lab_teach::grader::{ci, proof, reports, repositories};
 
 mod open;
+mod update;
 
 /// How long `class leave` waits for the class server to respond.
 const TIMEOUT: Duration = Duration::from_secs(3);
@@ -81,7 +85,7 @@ enum Action {
         #[arg(long, value_name = "N", value_parser = clap::value_parser!(u16).range(1..=200))]
         jobs: Option<u16>,
     },
-    /// Generate the handout for students: the answer sheet and the files that `swarmlab start` needs
+    /// Freeze the exercises, and generate the handout for students: the answer sheet and the files that `swarmlab start` needs
     Handout {
         /// Assignment folder [default: the current folder or its nearest parent with an assignment.toml]
         folder: Option<PathBuf>,
@@ -95,6 +99,8 @@ enum Action {
         #[arg(long, value_name = "DIR")]
         out: Option<PathBuf>,
     },
+    /// Adopt your edits and the book's corrections in an assignment that was handed out, and show what changes
+    Update(update::Args),
     /// Generate an autograder: a repository for GitHub or GitLab, an archive for Gradescope, or jobs for Kubernetes
     Ci {
         /// Assignment folder [default: the current folder or its nearest parent with an assignment.toml]
@@ -171,14 +177,20 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         Action::Handout { folder, student, roster, out } => {
             let assignment_dir = assignment_dir(folder)?;
             let out = out.clone().unwrap_or_else(|| assignment_dir.join("handout"));
-            let mut class = Class::read(&assignment_dir, &content)?;
+            let mut revision = with_edits(&assignment_dir, &content)?;
+            let class = &mut revision.class;
             if roster.is_some() && class.roster.students.is_empty() {
                 return Err(CliError::usage("the assignment has no roster yet; save the worksheet as roster.csv"));
             }
             roster.iter().try_for_each(|file| class.add_roster(file))?;
-            print_handouts(assignment::write_handouts(&class, student.as_deref(), &out)?, &out);
 
-            let packed = if student.is_none() { assignment::pack_for_moodle(&class, &out)? } else { None };
+            let written = assignment::write_handouts(class, student.as_deref(), &out)?;
+            update::print_changes(&revision);
+            print_handouts(written, &out);
+            update::print_frozen(&revision);
+            warn_of_own_chapters(&revision.class);
+
+            let packed = if student.is_none() { assignment::pack_for_moodle(&revision.class, &out)? } else { None };
             if let Some(packed) = packed {
                 say!("To deliver them in Moodle, upload {} as multiple feedback files.", packed.display());
             } else if roster.is_some() {
@@ -197,13 +209,17 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             say!("  verify it    swarmlab class verify {}", dir.display());
         }
         Action::Ci { folder, system, shards, out } => {
-            let class = Class::read(&assignment_dir(folder)?, &content)?;
+            let Revision { class, basis, .. } = Revision::prepare(&assignment_dir(folder)?, &content, Adopt::Nothing)?;
+            if let Some(warning) = freeze::unadopted_edits(&class, &content)? {
+                eprintln!("Warning: {warning}.");
+            }
             let name = system.to_possible_value().map(|value| value.get_name().to_owned()).unwrap_or_default();
             say!(
                 "{}",
                 ci::generate(
                     *system,
                     &class,
+                    &basis,
                     *shards,
                     env!("SWARMLAB_RELEASE"),
                     &out.clone().unwrap_or_else(|| class.folder.join(name))
@@ -228,6 +244,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             say!("{}", classroom::report::table::term(&classes).trim_end());
         }
         Action::Open(args) => open::run(args, &content)?,
+        Action::Update(args) => update::run(args, &content)?,
         Action::Leave => {}
         Action::Students { folder } => {
             let class = Class::read(&assignment_dir(folder)?, &content)?;
@@ -237,6 +254,27 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         Action::Schema { of: Schema::Assignment } => say!("{}", classroom::assignment::SCHEMA.trim_end()),
     }
     Ok(ExitCode::SUCCESS)
+}
+
+/// Returns the edition that `class handout` hands out.
+fn with_edits(dir: &Path, content: &Content) -> Result<Revision, CliError> {
+    let revision = Revision::prepare(dir, content, Adopt::Edits)?;
+    if let Basis::Release(release) = revision.basis {
+        eprintln!("Note: {}.", freeze::release_note(release));
+    }
+    Ok(revision)
+}
+
+/// Warns about chapters that, unlike the built-in ones, students may not have seen.
+fn warn_of_own_chapters(class: &Class) {
+    for (id, chapter) in &class.assignment.chapters().chapters {
+        if chapter.provenance == Provenance::Own {
+            eprintln!(
+                "Warning: the handout has a copy of `{id}` from your book, with its checks and hints, and the solutions that set \
+                 up later exercises. To keep a lab's answers private, move it to `exercises/`."
+            );
+        }
+    }
 }
 
 fn read_grades(folder: &Path) -> Result<classroom::report::ClassGrades, CliError> {
@@ -264,7 +302,7 @@ fn leave() -> Result<ExitCode, CliError> {
 }
 
 fn verify(assignment_dir: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result<ExitCode, CliError> {
-    let class = Class::read(assignment_dir, content)?;
+    let class = with_edits(assignment_dir, content)?.class;
     let has_variants = !class.assignment.choices.is_empty();
     let ids = class.roster.students.iter().map(|student| student.id.clone());
     let generated = (1..).map(|number| format!("student-{number}"));

@@ -161,7 +161,12 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let out = args.out.clone().unwrap_or_else(|| assignment_dir.join("grades"));
     let expected =
         Expectation { one: args.format.is_single() && args.student.is_none(), student: args.student.as_deref() };
-    let download = Download::open(&args.folder, &mut class, expected)?;
+    let mut download = Download::open(&args.folder, &mut class, expected)?;
+    let about_tasks = lab_teach::freeze::select_tasks(&mut class, &download, &content)?;
+    if download.is_single || args.student.is_some() {
+        about_tasks.iter().for_each(|warning| eprintln!("Warning: {warning}."));
+    }
+    download.warnings.extend(about_tasks);
     let is_single = download.is_single;
     // A student can be named in any way that the roster knows.
     let known = args.student.as_ref().and_then(|name| class.directory.find(name).one());

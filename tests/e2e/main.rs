@@ -25,6 +25,7 @@ mod encrypted;
 mod engine_resources;
 mod fault;
 mod forward;
+mod frozen;
 mod homework;
 mod hostile;
 mod image;

@@ -32,6 +32,7 @@ const PAGES: &[(&str, &str)] = pages![
     "in-the-room",
     "several-machines",
     "grading",
+    "editions",
     "course-systems",
     "own-exercises",
     "authors",
@@ -78,8 +79,8 @@ fn every_reference_page_is_covered() {
 }
 
 #[test]
-fn the_glossary_and_the_timetable_have_no_commands() {
-    for name in ["glossary", "timetable"] {
+fn the_pages_without_a_test_have_no_commands() {
+    for name in ["glossary", "timetable", "editions"] {
         assert_eq!(Page::new(text(name)).rest(), [] as [&str; 0]);
     }
 }

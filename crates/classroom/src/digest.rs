@@ -13,6 +13,11 @@ pub(crate) fn hex(parts: &[&[u8]]) -> String {
     format!("{:x}", digest.finalize())
 }
 
+/// Returns the start of [`hex`], for a digest that people read.
+pub(crate) fn short(parts: &[&[u8]]) -> String {
+    hex(parts).chars().take(8).collect()
+}
+
 /// Returns the HMAC-SHA256 of `text` under `key`.
 pub(crate) fn keyed(key: &[u8], text: &[u8]) -> [u8; 32] {
     let mut block = [0u8; 64];

@@ -4,6 +4,8 @@
 pub const FILE_BYTES: usize = 1 << 20;
 /// The maximum unpacked size of a submission, in bytes.
 pub const FILES_BYTES: usize = 4 << 20;
+/// The maximum size of an assignment's frozen copy, in bytes.
+pub const FROZEN_BYTES: usize = 12 << 20;
 /// The maximum number of files in a submission.
 pub const FILES: usize = 200;
 /// The maximum number of entries in an archive, including folders and ignored files.

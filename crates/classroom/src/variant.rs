@@ -5,10 +5,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use serde::{Deserialize, Serialize};
+
 use crate::digest;
 
 /// The possible values of a placeholder.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
 pub enum Choice {
     /// One of these strings.
     OneOf(Vec<String>),
@@ -57,6 +60,11 @@ pub fn draw(choices: &Choices, secret: &[u8], assignment: &str, student: &str) -
         values.insert(name.clone(), free.unwrap_or_else(|| choice.nth(start)));
     }
     values
+}
+
+/// Returns the first value of each placeholder, which depends on no student and no secret.
+pub(crate) fn first(choices: &Choices) -> Values {
+    choices.iter().map(|(name, choice)| (name.clone(), choice.nth(0))).collect()
 }
 
 /// Returns the name and 1-based line of each `@name@` placeholder in `text`.

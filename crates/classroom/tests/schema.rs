@@ -24,7 +24,10 @@ fn the_schema_of_assignments_has_the_keys_and_limits_of_the_parser() {
     same(&top["late"], keys::LATE);
     same(&schema["$defs"]["exercise"], keys::EXERCISE);
     same(&schema["$defs"]["number"], keys::NUMBER);
-    assert_eq!(top["format_version"]["const"], assignment::FORMAT_VERSION);
+    assert_eq!(
+        top["format_version"]["enum"],
+        serde_json::json!([assignment::FORMAT_VERSION, assignment::Book::HANDOUT_VERSION])
+    );
     assert_eq!(top["exercise"]["maxItems"], limits::EXERCISES);
     assert_eq!(top["attempts"]["maximum"], limits::ATTEMPTS);
     assert_eq!(schema["$defs"]["exercise"]["properties"]["points"]["maximum"], lab::limits::POINTS);

@@ -15,6 +15,7 @@ use crate::progress_file::{Open, ProgressFile, StepState, cluster_name};
 use lab_cluster::engine::{self, EngineError};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
+use lab_runner::released;
 use lab_runner::report::count;
 use lab_runner::say;
 use lab_runner::steps::find_step;
@@ -195,6 +196,7 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
         let at = request.at.map(|step| find_step(&lab, step).cloned()).transpose()?;
         return Ok(Target { content, lab, at, exercise: None });
     };
+    warn_of_other_release(&homework);
     let current = Notes::read(&homework.folder)?.now;
     let exercise = match (request.chapter, &current) {
         (Some(name), _) => homework.named(name)?,
@@ -212,6 +214,27 @@ fn resolve_target(request: &OpenRequest<'_>, class: Option<&PendingJoin<'_>>) ->
     let resumes = current.as_deref() == Some(&exercise.id) && same_origin && !request.fresh && cluster_exists();
     let exercise = Some(exercise.id.clone());
     Ok(Target { content, lab, at: (!resumes).then_some(step), exercise })
+}
+
+/// Tells the student if a handout's exercises may differ from the book that they read, or from what the teacher set.
+fn warn_of_other_release(homework: &Homework) {
+    let assignment = &homework.class.assignment;
+    let chapters = assignment.chapters();
+    if !chapters.depends_on_release() {
+        return;
+    }
+
+    if let Some(release) = released::RELEASES.iter().find(|release| chapters.is_from(release)) {
+        eprintln!(
+            "Note: this handout has the exercises of release {release}, which may differ from those in today's book."
+        );
+    } else if matches!(released::book_of_handout(&homework.folder), Ok(None)) {
+        eprintln!(
+            "Warning: this handout (edition `{}`) doesn't show which release of swarmlab made it, so the lab uses today's \
+             exercises. If they differ from those in sheet.md, ask your teacher for a new handout.",
+            assignment.edition
+        );
+    }
 }
 
 /// Closes the open lab, and returns the new progress and a message for the learner. The caller must hold

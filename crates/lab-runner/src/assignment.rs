@@ -13,7 +13,7 @@ use lab::{Diagnostic, Source};
 
 use crate::content::Content;
 use crate::error::CliError;
-use crate::folder;
+use crate::tasks::{Tasks, in_folder};
 
 /// The names that a roster may have, unless `assignment.toml` gives another.
 const ROSTERS: [&str; 6] = ["roster.csv", "roster.xlsx", "roster.xls", "roster.tsv", "roster.txt", "roster.ods"];
@@ -39,11 +39,15 @@ pub struct Class {
 }
 
 impl Class {
-    /// Reads an assignment's folder, and prints any problems with single rows of its roster.
+    /// Reads an assignment as it was handed out, and its roster.
     pub fn read(folder: &Path, content: &Content) -> Result<Self, CliError> {
-        let to_error = |found| in_folder(folder, found);
-        let assignment = Assignment::read(&folder::read(folder)?, &book(content)?).map_err(to_error)?;
-        let any = assignment.edition_of("").map_err(to_error)?;
+        let (assignment, _) = Tasks::open(folder, content)?.as_set(&Default::default())?;
+        Self::with(folder, assignment)
+    }
+
+    /// Reads the roster of the assignment in `folder`, and prints any problems with single rows.
+    pub fn with(folder: &Path, assignment: Assignment) -> Result<Self, CliError> {
+        let any = assignment.edition_of("").map_err(|found| in_folder(folder, found))?;
         let named = assignment.exceptions.roster.file.as_ref().map(|file| vec![folder.join(file)]);
         let files = named
             .unwrap_or_else(|| ROSTERS.iter().map(|name| folder.join(name)).filter(|file| file.exists()).collect());
@@ -130,11 +134,6 @@ impl Class {
         self.gradebooks.push((book, links));
         self.assignment.enroll(&mut self.directory).map_err(|found| in_folder(&self.folder, found))
     }
-}
-
-fn in_folder(folder: &Path, diagnostics: Vec<Diagnostic>) -> CliError {
-    let line = |diagnostic: &Diagnostic| folder.join(diagnostic.to_string()).display().to_string();
-    CliError::usage(diagnostics.iter().map(line).collect::<Vec<_>>().join("\n"))
 }
 
 /// Returns the chapters that exercises can be taken from.

@@ -8,9 +8,10 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use classroom::assignment::Book;
 use lab::{Diagnostic, Lab, Source};
 
-use crate::fixtures;
+use crate::{fixtures, released};
 use lab_sandbox::embedded;
 
 /// An error from finding or parsing a lab.
@@ -50,8 +51,8 @@ pub enum Content {
     Embedded,
     /// A directory that contains `book/` and `labs/`.
     Folder(PathBuf),
-    /// An assignment folder that was handed out to a student. The assignment's own labs are in `exercises/`, and all
-    /// other labs come from the binary.
+    /// An assignment folder that was handed out to a student. The assignment's own labs are in `exercises/`, the chapters
+    /// that it uses are those that it was made from, and all other labs come from the binary.
     Assignment(PathBuf),
 }
 
@@ -109,12 +110,8 @@ impl Content {
     /// Locates the chapters and labs. The first available source is used: `labs_dir` (`--labs DIR`), then the
     /// assignment handout or Git checkout that contains the current directory, then the content embedded in the binary.
     pub fn find(labs_dir: Option<&Path>) -> Result<Self, ContentError> {
-        let is_handout = |folder: &Path| {
-            let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
-            text.lines().any(|line| line == ASSIGNMENT.1)
-        };
         if let Some(folder) = labs_dir {
-            if is_handout(folder) {
+            if Self::is_handout(folder) {
                 return Ok(Self::Assignment(folder.to_owned()));
             }
             return match folder.join("labs").is_dir() {
@@ -123,7 +120,7 @@ impl Content {
             };
         }
         let cwd = std::env::current_dir().unwrap_or_default();
-        if is_handout(&cwd) {
+        if Self::is_handout(&cwd) {
             return Ok(Self::Assignment(cwd));
         }
         let checkout = cwd.ancestors().find(|f| f.join("labs").is_dir() && f.join("book/src/SUMMARY.md").is_file());
@@ -132,6 +129,21 @@ impl Content {
             None if embedded::is_empty() => Err(ContentError::Inside),
             None => Ok(Self::Embedded),
         }
+    }
+
+    /// Returns whether `folder` is a student's copy of an assignment.
+    pub fn is_handout(folder: &Path) -> bool {
+        let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
+        text.lines().any(|line| line == ASSIGNMENT.1)
+    }
+
+    /// Returns the chapters that a handout was made from. Other content has none.
+    fn handed_out(&self) -> Result<Book, ContentError> {
+        let Self::Assignment(folder) = self else { return Ok(Book::default()) };
+        released::book_of_handout(folder).map(Option::unwrap_or_default).map_err(|mut error| {
+            error.file = display_path(&folder.join(&error.file));
+            ContentError::Malformed(vec![error])
+        })
     }
 
     /// Returns the content's directory, or `None` for embedded content.
@@ -152,7 +164,8 @@ impl Content {
             Self::Assignment(folder) => {
                 let entries = fs::read_dir(folder.join("exercises")).into_iter().flatten().flatten();
                 let entries = entries.filter(|entry| entry.path().join("lab.toml").is_file());
-                entries.filter_map(|entry| entry.file_name().into_string().ok()).chain(Self::Embedded.ids()?).collect()
+                let own = entries.filter_map(|entry| entry.file_name().into_string().ok());
+                own.chain(self.handed_out()?.chapters.into_keys()).chain(Self::Embedded.ids()?).collect()
             }
             Self::Folder(folder) => {
                 let labs = folder.join("labs");
@@ -169,6 +182,7 @@ impl Content {
         ids.sort_by_key(|id| {
             (id.rsplit('-').next().and_then(|n| n.parse::<u32>().ok()).unwrap_or(u32::MAX), id.clone())
         });
+        ids.dedup();
         Ok(ids)
     }
 
@@ -176,7 +190,7 @@ impl Content {
     pub fn source(&self, id: &str) -> Result<Source, ContentError> {
         if let Self::Assignment(folder) = self {
             if !self.is_exercise(id) {
-                return Self::Embedded.source(id);
+                return self.handed_out()?.source(id).map_or_else(|| Self::Embedded.source(id), Ok);
             }
             let exercise_dir = folder.join("exercises").join(id);
             let read = |name: &str| {
@@ -217,14 +231,14 @@ impl Content {
         }
     }
 
-    /// Returns whether the lab belongs to an assignment that was handed out to students. Such a lab may omit solutions
-    /// and other parts that students must not see.
+    /// Returns whether the lab is one of a handout's own.
     fn is_exercise(&self, id: &str) -> bool {
         matches!(self, Self::Assignment(folder) if folder.join("exercises").join(id).join("lab.toml").is_file())
     }
 
     fn parse(&self, source: &Source) -> Result<Lab, ContentError> {
-        let parsed = if self.is_exercise(&source.id) { source.parse(true) } else { parse(source) };
+        // A handout omits solutions and other parts that students must not see.
+        let parsed = if matches!(self, Self::Assignment(_)) { source.parse(true) } else { parse(source) };
         parsed.map_err(ContentError::Malformed)
     }
 
@@ -278,6 +292,11 @@ impl Content {
                 folder.join("exercises").join(id).join("fixtures")
             }
             Self::Embedded | Self::Assignment(_) => {
+                if let Some(files) = self.handed_out()?.fixtures(id) {
+                    let all = files.iter().map(|(path, content)| (Path::new(path), content));
+                    fixtures::write(all, dest).map_err(|why| ContentError::Io { path: dest.to_owned(), why })?;
+                    return Ok((!files.is_empty()).then(|| dest.to_owned()));
+                }
                 let prefix = format!("labs/{id}/fixtures/");
                 return Ok(extract(&prefix, dest)?.then(|| dest.to_owned()));
             }

@@ -42,7 +42,8 @@ pub fn write<'f>(files: impl Iterator<Item = (&'f Path, &'f [u8])>, dest: &Path)
         }
         let to = dest.join(path);
         fs::write(&to, for_nodes(path, content))?;
-        fs::set_permissions(to, mode(false))?;
+        // Copies don't record modes, so a script is recognized by its first line.
+        fs::set_permissions(to, mode(content.starts_with(b"#!")))?;
     }
     Ok(())
 }

@@ -37,7 +37,6 @@ pub fn assignment(explicit: Option<&Path>, search_from: &[&Path]) -> Result<Path
 
 /// Reads an assignment's own files, ignoring the roster and any submissions and reports in its folder.
 pub fn read(folder: &Path) -> Result<Files, CliError> {
-    let mut files = Files::new();
     let mut all = Vec::new();
     for name in [ASSIGNMENT, "secret.txt"] {
         if folder.join(name).exists() {
@@ -47,6 +46,18 @@ pub fn read(folder: &Path) -> Result<Files, CliError> {
     let mut exercise_files = Vec::new();
     walk(&folder.join("exercises"), "", 0, &mut exercise_files);
     all.extend(exercise_files.into_iter().map(|(path, entry)| (format!("exercises/{path}"), entry)));
+    validated(folder, all)
+}
+
+/// Reads every file below `folder`, which may be missing.
+pub fn read_all(folder: &Path) -> Result<Files, CliError> {
+    let mut all = Vec::new();
+    walk(folder, "", 0, &mut all);
+    validated(folder, all)
+}
+
+fn validated(folder: &Path, all: Vec<(String, Entry)>) -> Result<Files, CliError> {
+    let mut files = Files::new();
     for (path, entry) in all {
         let Entry::File(content) = entry else {
             let path = folder.join(path);

@@ -4,11 +4,11 @@ use std::fs::{self, File};
 use std::io::Read;
 use std::path::{Path, PathBuf};
 
-use classroom::assignment::New;
+use classroom::assignment::{Book, New};
 use classroom::report::upload::moodle_folder;
-use classroom::{Files, Student, archive};
+use classroom::{Files, Student, archive, limits};
 
-use crate::grader;
+use crate::{freeze, grader};
 use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -64,6 +64,8 @@ fn local_time_zone() -> String {
 
 /// Writes handouts to `out`, as directories and `.zip` files: one handout for `student`, or else one for each variant
 /// of the assignment. Returns the number of handouts written. Fails if a handout would leak an answer.
+///
+/// The assignment is frozen before the first handout, so that no handout exists without its frozen copy.
 pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Result<usize, CliError> {
     let assignment = &class.assignment;
     let students: Vec<Option<&Student>> = match student {
@@ -83,13 +85,23 @@ pub fn write_handouts(class: &Class, student: Option<&str>, out: &Path) -> Resul
         }
         None => class.roster.students.iter().map(Some).collect(),
     };
-    for recipient in &students {
+    for (position, recipient) in students.iter().enumerate() {
         let id = recipient.map(|student| student.id.as_str());
         let edition = assignment.edition_of(id.unwrap_or_default()).map_err(|found| CliError::diagnostics(&found))?;
         let (files, leaks) = assignment.handout(&edition, id);
         if !leaks.is_empty() {
             return Err(CliError::diagnostics(&leaks));
         }
+        if files.get(Book::FILE).is_some_and(|book| book.len() > limits::FILE_BYTES) {
+            return Err(CliError::usage(format!(
+                "the chapters and their fixtures take more than {} MiB in a handout; put large files into an image",
+                limits::FILE_BYTES >> 20
+            )));
+        }
+        if position == 0 {
+            freeze::save(class)?;
+        }
+
         let name = recipient.map_or_else(|| assignment.id.clone(), Student::file_name);
         grader::write_files(&files, &out.join(&name))?;
         let zip = out.join(format!("{name}.zip"));

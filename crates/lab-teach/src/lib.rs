@@ -3,6 +3,7 @@
 //! This crate is internal to the `swarmlab` binary and has no stable API.
 
 pub mod assignment;
+pub mod freeze;
 pub mod grader;
 pub mod live_class;
 pub mod scaffold;

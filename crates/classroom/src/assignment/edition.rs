@@ -10,7 +10,7 @@ use toml::de::DeTable;
 
 use super::exceptions::FILE;
 use super::read::validate_step;
-use super::{Assignment, Edition, Exercise, Weighed};
+use super::{Assignment, Edition, Exercise, Plan, Weighed};
 use crate::variant::{Values, fill, fill_toml};
 use crate::{Files, Points, limits};
 
@@ -20,7 +20,10 @@ impl Assignment {
     /// Any student id is accepted, so that the per-student versions can be verified before there is a roster. Fails if
     /// a lab is invalid once the student's placeholder values are filled in.
     pub fn edition_of(&self, student: &str) -> Result<Edition, Vec<Diagnostic>> {
-        let values = self.values(student);
+        self.edition_with(student, self.values(student))
+    }
+
+    pub(super) fn edition_with(&self, student: &str, values: Values) -> Result<Edition, Vec<Diagnostic>> {
         let mut found = Vec::new();
         let mut labs = self.labs.clone();
         for (id, source) in &self.custom_labs {
@@ -43,24 +46,13 @@ impl Assignment {
             let hidden = hidden.remove(&plan.id).unwrap_or_default().into_iter().map(|check| (check, true));
             let checks: Vec<(Check, bool)> = open.chain(hidden).collect();
             let from_book = self.labs.contains_key(&plan.lab);
-            let weights = plan.weights.clone().map(|weights| match from_book {
-                true => with_added_checks(
-                    weights,
-                    &format!("{}/{}", plan.lab, plan.step),
-                    step.checks.len(),
-                    checks.len() - step.checks.len(),
-                ),
-                false => weights,
-            });
+            let weights = self.listed_weights(plan, step.checks.len(), checks.len() - step.checks.len());
             if let Some(weights) = weights.as_ref().filter(|weights| weights.len() != checks.len()) {
                 let text =
                     format!("{} weights are listed for the {} checks of `{}`", weights.len(), checks.len(), plan.id);
-                found.push(Diagnostic::new(
-                    FILE,
-                    plan.line,
-                    text,
-                    "one weight for each check, with hidden checks last",
-                ));
+                let list: String = checks.iter().map(|(check, _)| format!("\n  {}", check.words)).collect();
+                let expected = format!("one weight for each check, with hidden checks last:{list}");
+                found.push(Diagnostic::new(FILE, plan.line, text, expected));
             }
             let weight = |at: usize| weights.as_ref().map_or(1, |weights| weights.get(at).copied().unwrap_or(0));
             let weighted = checks.into_iter().enumerate();
@@ -75,11 +67,28 @@ impl Assignment {
                 read_on: plan.read_on.as_ref().map(|text| fill(text, &values)),
             });
         }
-        let fixtures = self.fixtures.iter().map(|(lab, files)| (lab.clone(), filled_files(files, &values))).collect();
+
+        let own = self.fixtures.iter().map(|(lab, files)| (lab.clone(), filled_files(files, &values)));
+        let of_book = self.labs.keys().filter_map(|lab| Some((lab.clone(), self.chapters.fixtures(lab)?)));
+        let fixtures = own.chain(of_book).collect();
         match found.is_empty() {
             true => Ok(Edition { student: student.to_owned(), values, exercises, fixtures }),
             false => Err(found),
         }
+    }
+
+    /// Returns the teacher's weights. A list for a chapter's [`earlier_checks`](super::Chapter::earlier_checks) is extended as
+    /// release 0.2.0 did it: each added check gets the smallest nonzero weight.
+    fn listed_weights(&self, plan: &Plan, visible: usize, hidden: usize) -> Option<Vec<u32>> {
+        let mut weights = plan.weights.clone()?;
+        let listed = weights.len().saturating_sub(hidden);
+
+        let earlier = self.chapters.chapters.get(&plan.lab).and_then(|chapter| chapter.earlier_checks.get(&plan.step));
+        if listed < visible && earlier == Some(&listed) {
+            let smallest = weights[..listed].iter().copied().filter(|weight| *weight > 0).min().unwrap_or(0);
+            weights.splice(listed..listed, core::iter::repeat_n(smallest, visible - listed));
+        }
+        Some(weights)
     }
 
     /// Returns the example answers of an exercise that the teacher wrote, with one student's placeholder values filled
@@ -132,20 +141,6 @@ impl Assignment {
     }
 }
 
-/// Extends an exercise's list of check weights if the assignment was written for an older swarmlab release.
-///
-/// A newer release may append checks to an exercise in the book. Each added check gets the smallest nonzero weight in
-/// the list.
-fn with_added_checks(mut weights: Vec<u32>, exercise: &str, visible: usize, hidden: usize) -> Vec<u32> {
-    let listed = weights.len().saturating_sub(hidden);
-    let released = format!("{exercise} {listed}");
-    if listed < visible && include_str!("released_checks.txt").lines().any(|line| line == released) {
-        let smallest = weights[..listed].iter().copied().filter(|weight| *weight > 0).min().unwrap_or(0);
-        weights.splice(listed..listed, core::iter::repeat_n(smallest, visible - listed));
-    }
-    weights
-}
-
 /// Fills in the placeholders in a lab's text fixtures (the files that nodes see in `/lab`).
 fn filled_files(files: &Files, values: &Values) -> Files {
     let mut filled = Files::new();
@@ -156,17 +151,4 @@ fn filled_files(files: &Files, values: &Values) -> Files {
         }
     }
     filled
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn weights_written_before_a_check_was_added_stay_with_their_checks() {
-        let weights = |listed: &[u32]| with_added_checks(listed.to_vec(), "chapter-3/workers-only", 4, 1);
-        assert_eq!(weights(&[3, 2, 9]), [3, 2, 2, 2, 9]);
-        assert_eq!(weights(&[0, 0, 1]), [0, 0, 0, 0, 1], "only the hidden check counted");
-        assert_eq!(weights(&[3, 9]), [3, 9], "a list that was never valid is left unchanged, to be rejected later");
-    }
 }

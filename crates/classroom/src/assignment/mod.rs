@@ -7,6 +7,7 @@
 //!   assignment.toml             the settings, parsed by `Assignment::read`
 //!   roster.csv                  the students, parsed by `crate::Roster`
 //!   secret.txt                  the seed for variants; never handed out
+//!   frozen.json                 the tasks as they were handed out, parsed by `Assignment::read_frozen`
 //!   exercises/NAME/chapter.md   custom exercises, in the same format as the book's
 //!                 /lab.toml
 //!                 /fixtures/    files that nodes see in /lab
@@ -14,14 +15,19 @@
 //!
 //! An [`Edition`] is one student's version of the assignment, with the placeholders filled in.
 
+mod book;
+mod changes;
 mod create;
 mod custom;
 mod edition;
 mod exceptions;
+mod frozen;
 mod handout;
 mod read;
 pub mod sheet;
 mod sheet_format;
+mod stamp;
+mod stored;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -33,12 +39,19 @@ use crate::due::{Due, LateRule, Lateness};
 use crate::variant::{Choices, Values};
 use crate::{Files, Points, Roster, variant};
 
+pub use book::{Book, Chapter, Provenance};
+pub use changes::Change;
 pub use create::{New, create};
 pub use custom::copy;
 pub use exceptions::{Adjustment, Exceptions};
+pub use frozen::FROZEN;
 pub use read::keys;
+pub use stamp::Stamp;
 
-/// The only version of `assignment.toml` so far.
+/// The release that sheets and frozen copies record.
+pub(crate) const RELEASE: &str = env!("CARGO_PKG_VERSION");
+
+/// The version of a teacher's `assignment.toml`. A handout may have [`Book::HANDOUT_VERSION`] instead.
 pub const FORMAT_VERSION: i64 = 1;
 
 /// The JSON schema of `assignment.toml`, for editors.
@@ -80,8 +93,7 @@ pub struct Assignment {
     /// The book's URL without a trailing `/`. If it's empty, reports name chapters and sections without linking to
     /// them.
     pub book: String,
-    /// A digest of the text that students see. It's used to detect answer sheets that were written for an earlier
-    /// version of the assignment.
+    /// The name of this version of the tasks, which answer sheets record.
     pub edition: String,
     /// Whether this is the students' copy (a handout), which has no solutions, `secret.txt` or placeholders.
     pub handed_out: bool,
@@ -98,9 +110,20 @@ pub struct Assignment {
     /// Parsed labs of the book, by id.
     labs: BTreeMap<String, Arc<Lab>>,
     book_digest: String,
+    /// The copy of those labs' chapters. It's empty if the caller supplied the book without its files.
+    chapters: Book,
+    /// A digest of the ids, the instructions and the possible placeholder values.
+    texts_digest: String,
+    /// A digest of everything that handing out freezes.
+    tasks_digest: String,
+    earlier_editions: BTreeMap<String, frozen::Asked>,
+    /// The releases that may have handed it out, if that is in doubt.
+    pub(crate) possible_releases: Vec<String>,
+    /// The current text of `assignment.toml`.
+    settings: String,
     custom_labs: BTreeMap<String, Source>,
     fixtures: BTreeMap<String, Files>,
-    /// The text of `assignment.toml`. The text is parsed again for each student, because the teacher's hidden checks
+    /// The `assignment.toml` with the tasks. It is parsed again for each student, because the teacher's hidden checks
     /// can contain placeholders whose values differ per student.
     toml: String,
 }
@@ -127,8 +150,8 @@ pub struct Edition {
     pub values: Values,
     /// The exercises in order.
     pub exercises: Vec<Exercise>,
-    /// The files that nodes see in `/lab`, for each lab that the teacher wrote, keyed by lab id. The book's labs aren't
-    /// included, because their files come with the book.
+    /// The files that nodes see in `/lab`, by lab id. The book's labs are included only if the assignment has a copy of
+    /// their [chapters](Assignment::chapters).
     pub fixtures: BTreeMap<String, Files>,
 }
 
@@ -198,6 +221,7 @@ impl Assignment {
     /// Returns a digest of everything in the assignment that can affect a grade.
     pub(crate) fn fingerprint(&self) -> String {
         let mut parts: Vec<&[u8]> = vec![self.toml.as_bytes(), &self.secret, self.book_digest.as_bytes()];
+        parts.extend([self.settings.as_bytes(), self.tasks_digest.as_bytes()]);
         parts.extend(self.custom_labs.values().flat_map(|source| [source.chapter.as_bytes(), source.lab.as_bytes()]));
         let fixtures = self.fixtures.values().flat_map(Files::iter);
         parts.extend(fixtures.flat_map(|(path, content)| [path.as_bytes(), content]));

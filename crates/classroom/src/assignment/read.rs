@@ -1,7 +1,7 @@
 //! Parses an assignment folder into an [`Assignment`], or reports all errors with file and line.
 
 use core::time::Duration;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use image_reference::ImageReference;
@@ -9,6 +9,7 @@ use lab::table::{Sink, Table, cut, describe};
 use lab::{Diagnostic, ID_EXPECTED, Source, StepKind, is_id};
 use toml::de::DeValue;
 
+use super::book::{Book, Provenance};
 use super::exceptions::{FILE, points};
 use super::{Assignment, Exceptions, FORMAT_VERSION, Keep, Plan};
 use crate::due::{Due, LateRule};
@@ -60,18 +61,98 @@ const DAY: Duration = Duration::from_secs(86_400);
 impl Assignment {
     /// Parses an assignment folder. `book` contains the chapters that exercises can be taken from.
     pub fn read(folder: &Files, book: &[Source]) -> Result<Self, Vec<Diagnostic>> {
-        let mut found = Vec::new();
-        let read = read(folder, book, &mut found);
-        found.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
-        found.dedup();
-        match read {
-            Some(assignment) if found.is_empty() => Ok(assignment),
-            _ => Err(found),
+        match folder.get(Book::FILE) {
+            Some(packed) => with_book(folder, None, &Book::unpack(Some(packed)).map_err(|error| vec![error])?),
+            None => validated(folder, None, book, &Book::default()),
         }
+    }
+
+    /// Returns the ids of the labs that a folder's exercises come from, as far as its `assignment.toml` can be parsed.
+    pub fn labs_named_in(folder: &Files) -> Vec<String> {
+        let plans = Tasks::of_folder(folder, &mut Vec::new()).into_iter().flat_map(|tasks| tasks.plans);
+        plans.map(|plan| plan.lab).collect::<BTreeSet<_>>().into_iter().collect()
     }
 }
 
-fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<Assignment> {
+/// Parses an assignment that keeps a copy of its chapters. The tasks in `frozen` replace those in `folder`.
+pub(super) fn with_book(folder: &Files, frozen: Option<&Files>, book: &Book) -> Result<Assignment, Vec<Diagnostic>> {
+    let sources: Vec<Source> = book.chapters.keys().filter_map(|id| book.source(id)).collect();
+    validated(folder, frozen, &sources, book)
+}
+
+fn validated(
+    folder: &Files,
+    frozen: Option<&Files>,
+    book: &[Source],
+    copy: &Book,
+) -> Result<Assignment, Vec<Diagnostic>> {
+    let mut found = Vec::new();
+    let read = read(folder, frozen, book, copy, &mut found);
+    found.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
+    found.dedup();
+    match read {
+        Some(assignment) if found.is_empty() => Ok(assignment),
+        _ => Err(found),
+    }
+}
+
+/// The part of `assignment.toml` that handing out freezes.
+struct Tasks {
+    id: String,
+    choices: Choices,
+    images: Vec<String>,
+    plans: Vec<Plan>,
+    toml: String,
+}
+
+impl Tasks {
+    fn of_folder(folder: &Files, found: &mut Vec<Diagnostic>) -> Option<Self> {
+        let toml = text::decode(FILE, folder.get(FILE).unwrap_or_default()).map_err(|error| found.push(error)).ok()?;
+        let mut sink = Sink::new(FILE, &toml, found);
+        let document = sink.parse(&toml)?;
+        Some(Self::read(&Table::new(FILE, 1, document.get_ref()), &toml, &mut sink))
+    }
+
+    fn read(top: &Table<'_, '_>, toml: &str, sink: &mut Sink<'_>) -> Self {
+        let mut plans: Vec<Plan> = Vec::new();
+        for table in top.tables("exercise", limits::EXERCISES, sink) {
+            let Some(plan) = plan(table, sink) else { continue };
+            match plans.iter().find(|other| other.id == plan.id) {
+                Some(first) => {
+                    let text = format!("duplicate exercise `{}` (first defined on line {})", plan.id, first.line);
+                    sink.report(plan.line, text, "a unique `id`, because answer sheets refer to exercises by id");
+                }
+                None => plans.push(plan),
+            }
+        }
+
+        let id = id(top, sink).unwrap_or_default();
+        Self { id, choices: choices(top, sink), images: images(top, sink), plans, toml: toml.to_owned() }
+    }
+
+    /// Takes over the keys of each exercise that a teacher can change without a new edition.
+    fn with_settings_of(mut self, current: &Self) -> Self {
+        for plan in &mut self.plans {
+            if let Some(now) = current.plans.iter().find(|now| now.id == plan.id) {
+                plan.points = now.points;
+                plan.title.clone_from(&now.title);
+                plan.read_on.clone_from(&now.read_on);
+            }
+        }
+        self
+    }
+}
+
+fn read(
+    folder: &Files,
+    frozen: Option<&Files>,
+    book: &[Source],
+    copy: &Book,
+    found: &mut Vec<Diagnostic>,
+) -> Option<Assignment> {
+    let frozen_tasks = frozen.and_then(|frozen| Tasks::of_folder(frozen, found));
+    let task_files = frozen.unwrap_or(folder);
+
     let Some(bytes) = folder.get(FILE) else {
         found.push(Diagnostic::new(FILE, 1, "no such file", "a folder created by `swarmlab class new`"));
         return None;
@@ -82,7 +163,7 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
     let top = Table::new(FILE, 1, document.get_ref());
     top.only(keys::TOP, &mut sink);
     let handed_out = top.flag("handout", &mut sink).unwrap_or(false);
-    version(&top, &mut sink);
+    version(&top, handed_out, &mut sink);
     for (key, expected) in [
         ("id", "a short name for sheets and reports, such as `id = \"orchestration-1\"`"),
         ("title", "a title, such as `title = \"Orchestration 1\"`"),
@@ -92,25 +173,16 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
             top.missing(key, expected, &mut sink);
         }
     }
-    let id = id(&top, &mut sink).unwrap_or_default();
-    let choices = choices(&top, &mut sink);
-    let mut plans: Vec<Plan> = Vec::new();
-    for table in top.tables("exercise", limits::EXERCISES, &mut sink) {
-        let Some(plan) = plan(table, &mut sink) else { continue };
-        match plans.iter().find(|other| other.id == plan.id) {
-            Some(first) => {
-                let text = format!("duplicate exercise `{}` (first defined on line {})", plan.id, first.line);
-                sink.report(plan.line, text, "a unique `id`, because answer sheets refer to exercises by id");
-            }
-            None => plans.push(plan),
-        }
-    }
+
+    let current = Tasks::read(&top, &toml, &mut sink);
+    let tasks = frozen_tasks.map(|frozen| frozen.with_settings_of(&current)).unwrap_or(current);
+
     let keeps = [("best", Keep::Best), ("last", Keep::Last)];
     let percent = |key, sink: &mut Sink<'_>| top.integer(key, 0..=100, sink).and_then(|n| u32::try_from(n).ok());
     let due = due(&top, &mut sink);
     let mut assignment = Assignment {
-        exceptions: Exceptions::read(&top, due.as_ref(), &plans, &mut sink),
-        id,
+        exceptions: Exceptions::read(&top, due.as_ref(), &tasks.plans, &mut sink),
+        id: tasks.id,
         title: top.text("title", &mut sink).unwrap_or_default(),
         text: top.text("text", &mut sink).unwrap_or_default(),
         due,
@@ -124,15 +196,21 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
         edition: top.text("edition", &mut sink).unwrap_or_default(),
         handed_out,
         student: top.text("student", &mut sink),
-        choices,
-        images: images(&top, &mut sink),
-        secret: folder.get("secret.txt").unwrap_or_default().trim_ascii().to_vec(),
-        plans,
+        choices: tasks.choices,
+        images: tasks.images,
+        secret: task_files.get("secret.txt").unwrap_or_default().trim_ascii().to_vec(),
+        plans: tasks.plans,
+        chapters: Book::default(),
+        texts_digest: String::new(),
+        tasks_digest: String::new(),
+        earlier_editions: BTreeMap::new(),
+        possible_releases: Vec::new(),
         labs: BTreeMap::new(),
         book_digest: String::new(),
         custom_labs: BTreeMap::new(),
         fixtures: BTreeMap::new(),
-        toml: toml.clone(),
+        settings: toml.clone(),
+        toml: tasks.toml,
     };
     if !assignment.choices.is_empty() && assignment.secret.len() < 16 {
         let line = top.line_of("variant", &sink);
@@ -142,9 +220,12 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
             "a `secret.txt` file with at least 16 random characters",
         );
     }
-    sources(&mut assignment, folder, book, found);
+
+    sources(&mut assignment, task_files, book, copy, found);
+    assignment.texts_digest = texts_digest(&assignment);
+    assignment.tasks_digest = assignment.digest_tasks();
     if assignment.edition.is_empty() {
-        assignment.edition = edition(&assignment);
+        assignment.edition.clone_from(&assignment.texts_digest);
     }
     if found.is_empty() {
         // It's enough to validate one student's version of the assignment. Versions differ only in their placeholder
@@ -154,10 +235,11 @@ fn read(folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) -> Option<
     Some(assignment)
 }
 
-fn version(top: &Table<'_, '_>, sink: &mut Sink<'_>) {
+fn version(top: &Table<'_, '_>, handed_out: bool, sink: &mut Sink<'_>) {
+    let known = FORMAT_VERSION..=if handed_out { Book::HANDOUT_VERSION } else { FORMAT_VERSION };
     if !top.has("format_version") {
         top.missing("format_version", "`format_version = 1` on the first line", sink);
-    } else if top.integer("format_version", 0..=i64::MAX, sink).is_some_and(|version| version != FORMAT_VERSION) {
+    } else if top.integer("format_version", 0..=i64::MAX, sink).is_some_and(|version| !known.contains(&version)) {
         let line = top.line_of("format_version", sink);
         let text = "unsupported `format_version`";
         sink.report(
@@ -303,7 +385,7 @@ fn plan(mut table: Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Plan> {
 }
 
 /// Finds the lab of each exercise. A custom lab takes precedence over a chapter of the book with the same id.
-fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: &mut Vec<Diagnostic>) {
+fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], copy: &Book, found: &mut Vec<Diagnostic>) {
     let custom_texts = |lab: &str| {
         let path = |file: &str| format!("exercises/{lab}/{file}");
         let text = |file: &str| Some(text::decode(&path(file), folder.get(&path(file))?));
@@ -330,7 +412,12 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], found: 
             assignment.fixtures.insert(plan.lab.clone(), folder.below(&format!("exercises/{}/fixtures", plan.lab)));
             assignment.custom_labs.insert(plan.lab.clone(), source);
         } else if let Some(source) = book.iter().find(|source| source.id == plan.lab) {
-            match source.parse(false) {
+            let chapter = copy.chapters.get(&plan.lab);
+            assignment.chapters.chapters.extend(chapter.map(|chapter| (plan.lab.clone(), chapter.clone())));
+
+            // The chapters of earlier releases lack their example answers, as handouts do.
+            let is_abridged = chapter.is_some_and(|chapter| matches!(chapter.provenance, Provenance::Release(_)));
+            match source.parse(assignment.handed_out || is_abridged) {
                 Ok(lab) => {
                     let parts = [&assignment.book_digest, &source.chapter, &source.lab].map(|text| text.as_bytes());
                     assignment.book_digest = digest::hex(&parts);
@@ -360,8 +447,9 @@ fn unknown_placeholders(path: &str, text: &str, choices: &Choices, found: &mut V
     }
 }
 
-/// Returns a digest of what students see: the ids, the instructions and the possible placeholder values.
-fn edition(assignment: &Assignment) -> String {
+/// Returns a digest of what students see: the ids, the instructions and the possible placeholder values. Releases up to
+/// 0.2.0 named their editions with it, so it must not change.
+fn texts_digest(assignment: &Assignment) -> String {
     let mut parts = vec![assignment.id.clone(), format!("{:?}", assignment.choices)];
     for plan in &assignment.plans {
         parts.push(format!("{} {}/{}", plan.id, plan.lab, plan.step));
@@ -372,7 +460,7 @@ fn edition(assignment: &Assignment) -> String {
         }
     }
     let parts: Vec<&[u8]> = parts.iter().chain(&assignment.images).map(String::as_bytes).collect();
-    digest::hex(&parts).get(..8).unwrap_or_default().to_owned()
+    digest::short(&parts)
 }
 
 /// Returns an error if the step doesn't exist or isn't an exercise.

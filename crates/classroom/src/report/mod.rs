@@ -10,6 +10,7 @@ pub mod markdown;
 pub mod mistakes;
 mod questions;
 mod results;
+mod stamps;
 pub mod student;
 pub mod systems;
 pub mod table;

@@ -9,7 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::owners::Owners;
 use super::parse::{Parsed, RawSubmission, Submission, parse};
 use crate::assignment::sheet::Sheet;
-use crate::assignment::{Assignment, Edition, Keep};
+use crate::assignment::{Assignment, Edition, Keep, Stamp};
 use crate::course::{Directory, Label, Match};
 use crate::files::shown;
 use crate::{Roster, Student, digest, limits, text};
@@ -142,6 +142,7 @@ pub struct Origin {
     pub variant: String,
     /// Whether the student handed it in, rather than another member of their group.
     pub is_own: bool,
+    pub(crate) stamp: Stamp,
     digest: String,
     by_claim: bool,
     /// Whether a classmate could have put the author's name on it.
@@ -225,6 +226,9 @@ impl Intake {
             if directory.is_anonymous && owners.first.is_none() {
                 owners.trust_variant(parsed.claim.as_deref(), !assignment.choices.is_empty());
             }
+            if let Some(recipient) = &parsed.stamp.variant {
+                owners.use_handout_of(directory, recipient);
+            }
             if !upload.is_assigned {
                 owners.check_for_unknown_group(directory, top);
             }
@@ -292,7 +296,7 @@ fn share(
     record: &mut FileRecord,
     keep_strays: bool,
 ) -> Vec<(Submission, Origin)> {
-    let Parsed { mut submission, claim, digest, .. } = parsed;
+    let Parsed { mut submission, claim, stamp, digest, .. } = parsed;
     let (name, students) = (submission.name.clone(), &directory.roster().students);
     let id = |at: &usize| students[*at].id.clone();
     submission.notes.extend(owners.note);
@@ -311,6 +315,7 @@ fn share(
         file,
         variant: String::new(),
         is_own: true,
+        stamp,
         digest,
         by_claim,
         is_doubtful: owners.is_doubtful,

@@ -125,6 +125,17 @@ impl Owners {
         }
     }
 
+    /// Selects the variant that the sheet records, if `recipient` is one of the students that it counts for.
+    pub fn use_handout_of(&mut self, directory: &Directory, recipient: &str) {
+        let Some(at) = directory.find(recipient).one() else { return };
+        if self.authors.iter().any(|author| directory.teammates(*author).contains(&at)) {
+            // The values were drawn for this id, even if the roster now lists the student under another.
+            self.variant = Some(recipient.to_owned());
+        } else if self.partners.contains(&at) {
+            self.first = Some(at);
+        }
+    }
+
     /// Takes the variant from the sheet, because an anonymous roster lacks the id that the handout was made for.
     pub fn trust_variant(&mut self, claim: Option<&str>, has_variants: bool) {
         let mut ids = claim.unwrap_or_default().split([',', ';']).map(|id| id.trim_matches([' ', '`']));

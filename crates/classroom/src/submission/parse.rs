@@ -6,7 +6,7 @@ use lab::Diagnostic;
 use super::online_text;
 use crate::archive::{is_archive, not_regular_file, unpack};
 use crate::assignment::sheet::{self, Sheet};
-use crate::assignment::{Assignment, Edition};
+use crate::assignment::{Assignment, Edition, Stamp};
 use crate::{Files, Student, digest, limits, text};
 
 /// How much of an undecodable sheet is searched for its header.
@@ -81,6 +81,8 @@ pub(crate) struct Parsed {
     pub submission: Submission,
     /// The sheet's `Student` line.
     pub claim: Option<String>,
+    /// What the sheet records about its handout.
+    pub stamp: Stamp,
     /// Whether it contains someone's answers, or an archive that may.
     pub is_work: bool,
     /// The path and `Student` line of each further sheet inside it. These aren't graded.
@@ -102,6 +104,7 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
     let (files, mut notes) = open(&name, content);
     let is_damaged = has_archive && !notes.is_empty();
     let mut sheet = None;
+    let mut stamp = Stamp::default();
     let mut sheet_path = name.clone();
     let mut attachments = Files::new();
     let chosen = find_sheet(&files, assignment, edition);
@@ -121,6 +124,7 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
                 Ok(text) => {
                     let (read, found) = Sheet::read(&sheet_path, &text, assignment, edition);
                     notes.extend(found);
+                    stamp = Stamp::read(&text);
                     let folder = path.rsplit_once('/').map_or("", |(folder, _)| folder);
                     attachments = files.below(folder);
                     let file_name = path.rsplit('/').next().unwrap_or_default();
@@ -172,12 +176,25 @@ pub(crate) fn parse(assignment: &Assignment, edition: &Edition, upload: RawSubmi
         let text = text::decode(path, content).unwrap_or_default();
         (path.to_owned(), Sheet::read_head(&text, assignment).student)
     };
-    Parsed { submission, claim, is_work, other_sheets: others.map(signed).collect(), digest: digest::hex(&parts) }
+    Parsed {
+        submission,
+        claim,
+        stamp,
+        is_work,
+        other_sheets: others.map(signed).collect(),
+        digest: digest::hex(&parts),
+    }
 }
 
 /// Returns the `Student` line of a submission's sheet.
 pub fn claim_of(assignment: &Assignment, edition: &Edition, upload: RawSubmission) -> Option<String> {
     parse(assignment, edition, upload).claim
+}
+
+/// Returns what a submission's sheet records about its handout, or `None` if it has no sheet for this assignment.
+pub fn stamp_of(assignment: &Assignment, edition: &Edition, upload: RawSubmission) -> Option<Stamp> {
+    let parsed = parse(assignment, edition, upload);
+    parsed.submission.sheet.map(|_| parsed.stamp)
 }
 
 /// Returns whether a file has the blocks of an answer sheet, in any encoding.

@@ -5,10 +5,12 @@ use std::fs;
 use std::os::unix::fs::symlink;
 use std::path::Path;
 
+use classroom::assignment::FROZEN;
 use classroom::{Files, archive};
 use lab_runner::assignment::Class;
 use lab_runner::error::CliError;
 use lab_runner::folder;
+use lab_runner::tasks::Basis;
 use sha2::{Digest, Sha256};
 use versioned_file::replace;
 
@@ -29,12 +31,22 @@ pub enum System {
 
 /// Writes the autograder for `system` to `out`, and returns instructions for the teacher. `shards` machines share the work, and
 /// `release` is the URL of the directory with this version's files, if it has one.
-pub fn generate(system: System, class: &Class, shards: u8, release: &str, out: &Path) -> Result<String, CliError> {
+pub fn generate(
+    system: System,
+    class: &Class,
+    basis: &Basis,
+    shards: u8,
+    release: &str,
+    out: &Path,
+) -> Result<String, CliError> {
     let io = CliError::io("cannot write the autograder");
     let program = fs::read("/proc/self/exe").map_err(CliError::io("cannot read the swarmlab binary"))?;
     let assignment = folder::read(&class.folder)?;
-    // A roster may exceed the size that `Files` allows.
-    let mut rosters = Vec::new();
+    // A roster or the frozen copy may exceed the size that `Files` allows.
+    let mut extra_files = Vec::new();
+    if *basis != Basis::Draft {
+        extra_files.push((FROZEN.to_owned(), class.assignment.frozen().into_bytes()));
+    }
     for (book, _) in &class.gradebooks {
         let name = class.assignment.exceptions.roster.file.clone().unwrap_or_else(|| book.file.clone());
         if Path::new(&name).file_name() != Some(name.as_ref()) {
@@ -42,7 +54,7 @@ pub fn generate(system: System, class: &Class, shards: u8, release: &str, out: &
                 "an autograder needs the roster in the assignment's own folder; copy {name} there"
             )));
         }
-        rosters
+        extra_files
             .push((name.clone(), fs::read(class.folder.join(&name)).map_err(CliError::io("cannot read the roster"))?));
     }
     let archive = format!("swarmlab-{}-linux-{}.tar.xz", env!("CARGO_PKG_VERSION"), std::env::consts::ARCH);
@@ -68,7 +80,7 @@ pub fn generate(system: System, class: &Class, shards: u8, release: &str, out: &
             add("trial.md", &trial_sheet(class))?;
             add("run_autograder", include_str!("ci/run_autograder"))?;
             let own =
-                assignment.iter().chain(rosters.iter().map(|(name, content)| (name.as_str(), content.as_slice())));
+                assignment.iter().chain(extra_files.iter().map(|(name, content)| (name.as_str(), content.as_slice())));
             let own: Vec<(String, &[u8])> =
                 own.map(|(path, content)| (format!("assignment/{path}"), content)).collect();
             let large: Vec<(&str, &[u8])> = own
@@ -107,7 +119,7 @@ pub fn generate(system: System, class: &Class, shards: u8, release: &str, out: &
     add("swarmlab.sha256", &format!("{:x}  swarmlab\n", Sha256::digest(&program)))?;
     write_files(&files, out)?;
     write_files(&assignment, out)?;
-    rosters.iter().try_for_each(|(name, content)| replace(&out.join(name), content)).map_err(&io)?;
+    extra_files.iter().try_for_each(|(name, content)| replace(&out.join(name), content)).map_err(&io)?;
     // `Files` is meant for students' submissions, and drops any `.gitignore`.
     fs::write(out.join(".gitignore"), "/grades/\n/shards/\n/submissions/\n/swarmlab\n").map_err(&io)?;
     // The link lets the teacher try grade.sh here. It stays out of the repository.

@@ -51,7 +51,7 @@ pub fn prove(
     for edition in &editions {
         leaks.extend(class.assignment.handout(edition, Some(&edition.student)).1);
         for exercise in &edition.exercises {
-            let fixtures = (!exercise.of_book).then(|| edition.fixtures.get(&exercise.lab.id)).flatten();
+            let fixtures = edition.fixtures.get(&exercise.lab.id);
             // An exercise that is the same in several variants is verified only once.
             if seen.insert(labs.key(&Answer { exercise, fixtures, commands: &[], files: &no_files }, &[])) {
                 todo.push((edition, exercise, fixtures));

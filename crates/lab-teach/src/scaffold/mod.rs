@@ -4,17 +4,17 @@ use std::fs;
 use std::path::Path;
 
 use classroom::Files;
-use lab_runner::assignment::Class;
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::folder::ASSIGNMENT;
 
+use crate::freeze::{Adopt, Revision};
 use crate::grader::write_files;
 
 /// Fills in a template. `count` is the number of replicas that the exercise asks for.
 fn fill(template: &str, name: &str, count: &str) -> String {
     let title = name[..1].to_uppercase() + &name[1..].replace('-', " ");
-    template.replace("NAME", name).replace("COUNT", count).replace("TITLE", &title)
+    template.replace("NAME", name).replace("COUNT", count).replace("TITLE", &title).replace("SERVICE", "shop")
 }
 
 fn check_name(name: &str) -> Result<(), CliError> {
@@ -36,7 +36,8 @@ fn files_of(texts: impl IntoIterator<Item = (String, String)>) -> Result<Files, 
 /// the assignment is unchanged.
 pub fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str>) -> Result<(), CliError> {
     check_name(name)?;
-    let (class, own) = (Class::read(dir, content)?, dir.join("exercises").join(name));
+    let class = Revision::prepare(dir, content, Adopt::Edits)?.class;
+    let own = dir.join("exercises").join(name);
     if own.exists() || class.assignment.exercises().any(|id| id == name) {
         return Err(CliError::usage(format!("this assignment already has an exercise `{name}`; choose another name")));
     }
@@ -54,20 +55,23 @@ pub fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str
                 .split_once('/')
                 .ok_or_else(|| CliError::usage("--from needs a chapter and a step, such as chapter-3/scale"))?;
             toml.push_str(&entry(step));
-            classroom::assignment::copy(&content.lab(chapter)?.0, step, name)
-                .map_err(|found| CliError::diagnostics(&found))?
+            copy_exercise(content, chapter, step, name)?
         }
         None => {
             let placeholder = format!("{}_replicas", name.replace('-', "_"));
+            // Every check names the service, so a copy earns nothing. The range makes it unlikely that two students share a name.
+            let number = format!("{}_number", name.replace('-', "_"));
             toml.push_str(&(entry(name) + include_str!("hidden.toml")));
-            let line = format!("{placeholder} = {{ from = 2, to = 6 }}\n");
+            let line =
+                format!("{placeholder} = {{ from = 2, to = 6 }}\n{number} = {{ from = 1000000, to = 9999999 }}\n");
             let is_header = |line: &str| line.split('#').next().is_some_and(|code| code.trim() == "[variant]");
             toml = match toml.lines().any(is_header) {
                 true => toml.lines().map(|old| format!("{old}\n{}", if is_header(old) { &line } else { "" })).collect(),
                 false => format!("{toml}\n# Values that differ per student.\n[variant]\n{line}"),
             };
-            let file = |(file, template)| {
-                (format!("exercises/{name}/{file}"), fill(template, name, &format!("@{placeholder}@")))
+            let file = |(file, template): (&str, &str)| {
+                let template = template.replace("SERVICE", &format!("shop-@{number}@"));
+                (format!("exercises/{name}/{file}"), fill(&template, name, &format!("@{placeholder}@")))
             };
             files_of(
                 [("chapter.md", include_str!("exercise.md")), ("lab.toml", include_str!("exercise.toml"))].map(file),
@@ -76,10 +80,22 @@ pub fn add_exercise(dir: &Path, content: &Content, name: &str, from: Option<&str
     };
     write_files(&files, dir)?;
     versioned_file::replace(&path, toml.as_bytes()).map_err(&io)?;
-    Class::read(dir, content).map(drop).inspect_err(|_| {
+    Revision::prepare(dir, content, Adopt::Edits).map(drop).inspect_err(|_| {
         let _ = versioned_file::replace(&path, &before);
         let _ = fs::remove_dir_all(&own);
     })
+}
+
+/// Returns the files of `exercises/NAME` for a copy of one of the book's exercises, with the files that it finds in `/lab`.
+fn copy_exercise(content: &Content, chapter: &str, step: &str, name: &str) -> Result<Files, CliError> {
+    let (source, _) = content.lab(chapter)?;
+    let mut files = classroom::assignment::copy(&source, step, name).map_err(|found| CliError::diagnostics(&found))?;
+
+    for (path, bytes) in lab_runner::tasks::fixtures_of(content, &source.id)?.iter() {
+        let added = files.add(&source.id, &format!("exercises/{name}/fixtures/{path}"), bytes.to_vec());
+        added.map_err(|error| CliError::diagnostics(&[error]))?;
+    }
+    Ok(files)
 }
 
 /// Creates the lab `name` in the book in `dir`, and the book if there is none.

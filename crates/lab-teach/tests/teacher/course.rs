@@ -6,7 +6,7 @@ use std::fs;
 use std::io::{Cursor, Write};
 use std::path::{Path, PathBuf};
 
-use classroom::assignment::{Assignment, Exercise};
+use classroom::assignment::{Assignment, Exercise, FROZEN};
 use classroom::grade::Replay;
 use classroom::report::{Decisions, Results};
 use classroom::submission::Intake;
@@ -182,6 +182,9 @@ impl Course {
         }
 
         let mut results = Results::new(assignment, any, roster, &intake, grades);
+        if class.folder.join(FROZEN).exists() {
+            results.verify_stamps(assignment, &intake);
+        }
         download.unfetched.iter().for_each(|(student, why)| results.mark_unfetched(student, why));
         let (book, links) = class.gradebooks.last().unwrap();
         results.compare_with(assignment, book, links, self.decisions, "2026-12-27T22:00:00Z".parse().unwrap());

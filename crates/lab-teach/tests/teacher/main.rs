@@ -3,6 +3,7 @@
 
 mod course;
 mod downloads;
+mod editions;
 mod moodle;
 mod reports;
 mod repositories;

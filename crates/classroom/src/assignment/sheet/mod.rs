@@ -8,6 +8,8 @@
 //!
 //! - Assignment: `orchestration-1`
 //! - Edition: `3fa21c99`
+//! - Release: `0.2.0`
+//! - Variant: `ada`
 //! - Student: `ada`
 //!
 //! ## 1. From three to ten
@@ -87,7 +89,7 @@ impl Sheet {
             let what = format!("this sheet is for a different assignment, `{}`", cut(other, 60));
             report(line_of(text, "assignment"), what, &format!("a sheet for the assignment `{}`", assignment.id));
         }
-        let other = sheet.edition.as_ref().filter(|edition| **edition != assignment.edition);
+        let other = sheet.edition.as_ref().filter(|edition| !assignment.knows_edition(edition));
         if let Some(other) = other.filter(|_| sheet.assignment.as_ref().is_none_or(|id| *id == assignment.id)) {
             let what = format!(
                 "this sheet is for a different edition of the assignment (`{}`), so the exercises may not match",
@@ -234,7 +236,7 @@ impl Sheet {
 }
 
 /// Splits a header line into its lowercased key and its value.
-fn head_key(line: &str) -> Option<(String, &str)> {
+pub(super) fn head_key(line: &str) -> Option<(String, &str)> {
     let (key, value) = line.split_once(':')?;
     Some((key.trim_matches(|c: char| c.is_whitespace() || "-*|`_".contains(c)).to_lowercase(), value))
 }
@@ -332,6 +334,9 @@ pub fn write(
 ) -> String {
     let mut out = format!("# {}\n\n", assignment.title);
     out.push_str(&format!("- Assignment: `{}`\n- Edition: `{}`\n", assignment.id, assignment.edition));
+    out.push_str(&format!("{}\n", release_line()));
+    let recipient = if assignment.handed_out { assignment.student.as_deref() } else { student };
+    out.extend(recipient.map(|id| format!("- Variant: `{id}`\n")));
     match student {
         Some(student) => out.push_str(&format!("- Student: `{student}`\n")),
         None => out.push_str("- Student:\n"),
@@ -346,8 +351,9 @@ pub fn write(
     if !assignment.text.is_empty() {
         out.push_str(&format!("\n{}\n", assignment.text.trim()));
     }
+    // `Stamp` recognizes the sheets of earlier releases by their wording of this paragraph, so don't return to it.
     out.push_str(
-        "\nWrite the commands that solve each exercise in its block. Start each command with its node's prompt, as in a\n\
+        "\nIn each exercise's block, write the commands that solve it. Start each command with its node's prompt, as in a\n\
          terminal. You can leave their output in. Put any files that your commands need next to this sheet.\n",
     );
     for (number, exercise) in edition.exercises.iter().enumerate() {
@@ -361,6 +367,10 @@ pub fn write(
         out.push_str(&format!("{}\n", fenced(&exercise.id, &lines.join("\n"))));
     }
     out
+}
+
+fn release_line() -> String {
+    format!("- Release: `{}`", super::RELEASE)
 }
 
 /// Returns the header line with the hint counts, or `None` if no hints were used.

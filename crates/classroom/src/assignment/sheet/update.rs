@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::{Sheet, Typed, close_fences, fenced, head_key, hints_line, prompted, visit_blocks};
+use super::{Sheet, Typed, close_fences, fenced, head_key, hints_line, prompted, release_line, visit_blocks};
 use crate::assignment::Edition;
 
 /// Returns the answer sheet `text` with its answers, student id and hint counts updated.
@@ -51,10 +51,21 @@ pub fn update(
         lines.push(format!("\n## {}\n\n{}", exercise.title, fenced(&exercise.id, &body.join("\n"))));
     }
     set_head(&mut lines, "student", &format!("- Student: `{student}`"));
+    set_release(&mut lines);
     if let Some(line) = hints_line(hints) {
         set_head(&mut lines, "hints", &line);
     }
     lines.join("\n") + "\n"
+}
+
+/// Records this release in the header. A new line goes above the students, whose lines must stay together.
+fn set_release(lines: &mut Vec<String>) {
+    let has_key = |line: &String, name: &str| head_key(line).is_some_and(|(key, _)| key.starts_with(name));
+    let students = lines.iter().position(|line| has_key(line, "student")).unwrap_or_default();
+    match lines.iter_mut().take(students).find(|line| has_key(line, "release")) {
+        Some(line) => *line = release_line(),
+        None => lines.insert(students, release_line()),
+    }
 }
 
 /// Replaces the answer sheet's header line for `key`. If there is no such line, inserts one after the last known header

@@ -1,0 +1,202 @@
+//! Freezes the tasks of an assignment when it is handed out, and remembers the editions that came before.
+//!
+//! The *tasks* are the exercises with their texts, checks, weights, set-up and files, and the variants and images. Everything
+//! else in `assignment.toml`, such as dates, points and adjustments, is a *setting*, which takes effect when it is edited.
+
+use std::collections::BTreeMap;
+
+use lab::Diagnostic;
+use serde::{Deserialize, Serialize};
+use toml::{Table, Value};
+
+use super::book::Book;
+use super::exceptions::FILE;
+use super::stamp::Stamp;
+use super::{Assignment, RELEASE, read, stored};
+use crate::variant::{self, Choices};
+use crate::{Files, digest};
+
+/// The frozen copy's file name in the teacher's folder.
+pub const FROZEN: &str = "frozen.json";
+
+/// The keys of `assignment.toml` that define the tasks.
+const TASK_KEYS: [&str; 4] = ["id", "exercise", "variant", "images"];
+/// The keys of an `[[exercise]]` that are settings.
+const SETTING_KEYS: [&str; 3] = ["points", "title", "read_on"];
+
+#[derive(Serialize, Deserialize)]
+struct Frozen {
+    release: String,
+    edition: String,
+    earlier_editions: BTreeMap<String, Asked>,
+    #[serde(with = "stored::files")]
+    files: Files,
+    book: Book,
+}
+
+/// What an edition asked, in enough detail to tell whether a later one asks a student the same.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Asked {
+    demands: BTreeMap<String, String>,
+    choices: Choices,
+    /// A digest of the id and the secret, from which the values are drawn.
+    seed: String,
+}
+
+impl Assignment {
+    /// Parses an assignment folder like [`read`](Self::read), but keeps a copy of the chapters that it uses. Handouts then
+    /// contain that copy, and editions contain its files.
+    pub fn draft(folder: &Files, book: &Book) -> Result<Self, Vec<Diagnostic>> {
+        read::with_book(folder, None, book)
+    }
+
+    /// Reads the settings from `folder`, and the tasks from the content of its [`FROZEN`] file.
+    pub fn read_frozen(folder: &Files, frozen: &[u8]) -> Result<Self, Vec<Diagnostic>> {
+        let remedy =
+            "the file as swarmlab wrote it; restore it from a backup, or delete it and run `swarmlab class handout`";
+        let frozen: Frozen = stored::read(FROZEN, frozen, remedy).map_err(|error| vec![error])?;
+
+        let mut assignment = read::with_book(folder, Some(&frozen.files), &frozen.book).map_err(|mut found| {
+            let stamp = Stamp { release: Some(frozen.release.clone()), ..Stamp::default() };
+            if let Some(release) = stamp.unknown_release() {
+                let what = format!("a newer swarmlab ({release}) froze this assignment");
+                found.push(Diagnostic::new(FROZEN, 1, what, "that release or a later one; upgrade swarmlab"));
+            }
+            found
+        })?;
+        assignment.edition = frozen.edition;
+        assignment.earlier_editions = frozen.earlier_editions;
+        Ok(assignment)
+    }
+
+    /// Returns the content of the [`FROZEN`] file. It has the solutions and the secret, so it isn't for students.
+    pub fn frozen(&self) -> String {
+        stored::write(&Frozen {
+            release: RELEASE.to_owned(),
+            edition: self.edition.clone(),
+            earlier_editions: self.earlier_editions.clone(),
+            files: self.task_files(&[]),
+            book: self.chapters.clone(),
+        })
+    }
+
+    /// Returns the copy of the chapters that the exercises come from.
+    pub fn chapters(&self) -> &Book {
+        &self.chapters
+    }
+
+    /// Returns whether both assignments have the same tasks, apart from line endings.
+    pub fn has_tasks_of(&self, other: &Self) -> bool {
+        self.tasks_digest == other.tasks_digest
+    }
+
+    /// Returns whether the edition is named after these texts alone, as releases up to 0.2.0 named it.
+    pub fn is_named_after_texts(&self) -> bool {
+        self.edition == self.texts_digest
+    }
+
+    /// Names the edition after all of its tasks, unless `assignment.toml` names it.
+    pub fn name_edition(&mut self) {
+        if self.is_named_after_texts() {
+            self.edition.clone_from(&self.tasks_digest);
+        }
+    }
+
+    /// Makes this the edition that follows `previous`, whose sheets stay valid.
+    pub fn supersede(&mut self, previous: &Self) {
+        self.earlier_editions.clone_from(&previous.earlier_editions);
+        if self.has_tasks_of(previous) {
+            self.edition.clone_from(&previous.edition);
+            return;
+        }
+
+        self.name_edition();
+        let asked = previous.asked();
+        if !previous.chapters.depends_on_release() {
+            self.earlier_editions.entry(previous.texts_digest.clone()).or_insert_with(|| asked.clone());
+        }
+        self.earlier_editions.insert(previous.edition.clone(), asked);
+    }
+
+    /// Records the teacher's decision that the sheets of `edition` are graded like those of this edition.
+    pub fn accept_edition(&mut self, edition: &str) {
+        self.earlier_editions.insert(edition.to_owned(), self.asked());
+    }
+
+    /// Returns whether `edition` is a name that some release gives to these tasks.
+    pub fn is_called(&self, edition: &str) -> bool {
+        [&self.edition, &self.texts_digest, &self.tasks_digest].iter().any(|name| *name == edition)
+    }
+
+    /// Returns whether the sheets of `edition` are for these tasks, or for ones that they replaced.
+    pub(super) fn knows_edition(&self, edition: &str) -> bool {
+        self.is_called(edition) || self.earlier_editions.contains_key(edition)
+    }
+
+    /// Records that the assignment may have been handed out with any of these releases, so that grading asks the teacher.
+    pub fn doubt_release(&mut self, releases: &[&str]) {
+        self.possible_releases = releases.iter().map(|&release| release.to_owned()).collect();
+    }
+
+    /// Returns the exercises that a student's sheet asked differently or not at all, or `None` if it's unknown what it asked.
+    pub(crate) fn changed_for(&self, stamp: &Stamp, student: &str) -> Option<Vec<&str>> {
+        // Two releases can have the same texts but different checks.
+        let is_same_book = stamp.handed_out_by.is_none_or(|release| self.chapters.is_from(release));
+        let Some(edition) = stamp.edition.as_ref().filter(|edition| **edition != self.edition || !is_same_book) else {
+            return is_same_book.then(Vec::new);
+        };
+        let Some(then) = self.earlier_editions.get(edition) else {
+            return (is_same_book && self.is_called(edition)).then(Vec::new);
+        };
+
+        let now = self.asked();
+        let values = self.values(student);
+        let old_values = variant::draw(&then.choices, &self.secret, &self.id, student);
+        let is_same_variant = old_values
+            .iter()
+            .all(|(name, old)| then.seed == now.seed && values.get(name).is_none_or(|value| value == old));
+        Some(self.exercises().filter(|id| !is_same_variant || then.demands.get(*id) != now.demands.get(*id)).collect())
+    }
+
+    fn asked(&self) -> Asked {
+        let seed = digest::short(&[self.id.as_bytes(), &self.secret]);
+        Asked { demands: self.demands(), choices: self.choices.clone(), seed }
+    }
+
+    pub(super) fn digest_tasks(&self) -> String {
+        let own = self.task_files(&SETTING_KEYS);
+        let folders = self.chapters.chapters.values().map(|chapter| &chapter.files).chain([&own]);
+
+        let mut parts = Vec::new();
+        for (path, content) in folders.flat_map(Files::iter) {
+            parts.push(path.as_bytes().to_vec());
+            parts.push(
+                core::str::from_utf8(content).map_or_else(|_| content.to_vec(), |text| lab::unix_text(text).into()),
+            );
+        }
+        digest::short(&parts.iter().map(Vec::as_slice).collect::<Vec<_>>())
+    }
+
+    /// Returns the part of the teacher's folder that defines the tasks, without the `omitted` keys of each `[[exercise]]`.
+    fn task_files(&self, omitted: &[&str]) -> Files {
+        // This parse can't fail, because the assignment was read from the same text.
+        let mut toml: Table = self.toml.parse().unwrap_or_default();
+        toml.retain(|key, _| TASK_KEYS.contains(&key));
+        let exercises = toml.get_mut("exercise").and_then(Value::as_array_mut).into_iter().flatten();
+        for exercise in exercises.filter_map(Value::as_table_mut) {
+            exercise.retain(|key, _| !omitted.contains(&key));
+        }
+
+        let mut files = Files::new();
+        files.text(FILE, toml::to_string(&toml).unwrap_or_default());
+        files.raw("secret.txt", &self.secret);
+        for (id, source) in &self.custom_labs {
+            files.text(&source.chapter_path, &source.chapter);
+            files.text(&source.lab_path, &source.lab);
+            for (path, content) in self.fixtures.get(id).into_iter().flat_map(Files::iter) {
+                files.raw(&format!("exercises/{id}/fixtures/{path}"), content);
+            }
+        }
+        files
+    }
+}
