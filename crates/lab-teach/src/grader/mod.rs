@@ -133,7 +133,7 @@ pub fn grade(
         for exercise in &edition.exercises {
             let commands = submission.sheet.as_ref().and_then(|sheet| sheet.answers.get(&exercise.id));
             let Some(commands) = commands.filter(|commands| !commands.is_empty()) else { continue };
-            let fixtures = (!exercise.of_book).then(|| edition.fixtures.get(&exercise.lab.id)).flatten();
+            let fixtures = edition.fixtures.get(&exercise.lab.id);
             let answer = Answer { exercise, fixtures, commands, files: &submission.files };
             let key = labs.key(&answer, &assignment.images);
             let chosen = options.student.as_ref().is_none_or(|id| submission.student.id.eq_ignore_ascii_case(id))
@@ -205,6 +205,7 @@ pub fn grade(
     let mut results = Results::new(assignment, any, roster, &intake, grades);
     results.class.notes.extend(notes.iter().cloned());
     results.warnings.extend(download.warnings);
+    results.verify_stamps(assignment, &intake);
 
     for (submission, tasks) in counted.iter().zip(&tasks_by_student).filter(|_| !options.decisions.accept_replays) {
         for Task { answer, key } in tasks {

@@ -42,7 +42,7 @@ pub fn replay(homework: &Homework, engine: &str, files: &Files, choices: &mut [C
     let replayer = Replayer::new(&*engine, &Content::Embedded, &homework.class.assignment.images)?;
     let best = |(_, choice): &(usize, &Choice<'_>)| {
         let exercise = choice.exercise;
-        let fixtures = homework.class.any.fixtures.get(&exercise.lab.id).filter(|_| !exercise.of_book);
+        let fixtures = homework.class.any.fixtures.get(&exercise.lab.id);
         let mut best: Option<(usize, Replayed)> = None;
         for (index, candidate) in choice.candidates.iter().enumerate() {
             let commands = as_graded(homework, exercise, candidate);
