@@ -60,13 +60,16 @@ fn a_frozen_chapter_sets_up_and_grades_in_place_of_todays() {
 fn a_sheet_of_0_1_0_is_graded_against_what_it_asked() {
     needs!(Namespaces);
     let account = teacher("{ id = 'key', from = 'chapter-8/from-file', points = 9 }");
+    account.write("hw/roster.csv", "id\nada\nbob\n");
     let answer = "manager1$ docker secret create --label team=web session-key /lab/session.key";
     account.write(
-        "hw/ada.md",
+        "hw/in/ada.md",
         format!("- Edition: `e28e540c`\n- Student: ada\n\n```console {{step=key}}\n{answer}\n```\n"),
     );
 
-    account.expect("grade hw/ada.md --trusted", 0, &["9 of 9", "release 0.1.0"]);
+    account.expect("grade hw/in --trusted", 0, &["1 solved", "release 0.1.0"]);
+    account.expect("class update hw --dry-run", 0, &["key: checks", "key: text"]);
+    assert!(!account.home.join("hw/frozen.json").exists());
 }
 
 #[test]
@@ -100,13 +103,13 @@ fn every_chapter_of_an_earlier_release_can_be_handed_out_and_updated() {
 
 #[test]
 fn handouts_of_two_releases_need_a_decision() {
-    let account = teacher("{ from = 'chapter-3/workers-only', weights = [3, 2] }");
+    let account = teacher("{ from = 'chapter-8/from-file', weights = [3] }");
     account.write("hw/handout/ada/sheet.md", OLD_SHEETS[0]);
     account.write("hw/handout/bob/sheet.md", OLD_SHEETS[1]);
     account.expect("class ci hw --for github", 2, &["0.2.0 or 0.1.0"]);
 
     account.expect("class update hw --release 0.1.0", 0, &[]);
-    account.expect("class update hw --release 0.2.0", 0, &["+ 3, 2, 2, 2"]);
+    account.expect("class update hw --release 0.2.0", 0, &["+ 3, 3, 3"]);
 }
 
 #[test]

@@ -143,13 +143,17 @@ impl<'a> Tasks<'a> {
     fn last_graded(&self) -> BTreeSet<Stamp> {
         #[derive(serde::Deserialize)]
         struct Grades {
+            assignment: Graded,
+        }
+        #[derive(serde::Deserialize)]
+        struct Graded {
             edition: String,
         }
 
         let file = File::open(self.folder.join("grades/grades.json")).ok();
         let grades = file.and_then(|file| serde_json::from_reader(BufReader::new(file.take(MAX_GRADES_BYTES))).ok());
         let mut stamp = Stamp::default();
-        stamp.edition = grades.map(|grades: Grades| grades.edition);
+        stamp.edition = grades.map(|grades: Grades| grades.assignment.edition);
         BTreeSet::from([stamp])
     }
 }

@@ -66,7 +66,9 @@ pub fn print_changes(revision: &Revision) {
     let Some((previous, changes)) = &revision.replaced else { return };
     say!("Changes since edition `{previous}`:");
     if changes.is_empty() {
-        say!("\nThe labs have changed, but not the exercises' texts, checks or set-up commands.");
+        say!(
+            "\nOnly other parts of the labs have changed, such as prose, example answers, other steps or their files."
+        );
     }
 
     for change in changes {
@@ -93,6 +95,7 @@ pub fn print_frozen(revision: &Revision) {
         class.folder.join(FROZEN).display()
     );
     if revision.replaced.is_some() {
-        say!("Earlier sheets stay valid. If you use an autograder, run `swarmlab class ci` again.");
+        say!("Earlier sheets stay valid; `grade` asks you if one fails an exercise that now asks something else.");
+        say!("If you use an autograder, run `swarmlab class ci` again.");
     }
 }
