@@ -140,6 +140,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "docker-endpoint",
                 "http-connection",
                 "lab-programs",
+                "netlink",
                 "node-daemon",
                 "overlay-network",
                 "versioned-file",

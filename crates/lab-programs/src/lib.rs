@@ -30,6 +30,7 @@ pub use applets::{APPLETS, DIR as APPLETS_DIR};
 pub use board::Board;
 pub use console::Console;
 pub use docker::Docker;
+pub use monitor::trial::{TrialError, try_query, try_rules};
 
 /// A JavaScript module for creating DOM elements, shared by all of swarmlab's web pages.
 pub const ELEMENTS: &str = include_str!("elements.js");

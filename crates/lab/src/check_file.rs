@@ -17,6 +17,7 @@ pub const CHECK_KEYS: &[&str] = &[
     "expect",
     "eventually",
     "always",
+    "weight",
     "riddle",
     "look",
     "wanted",
@@ -95,7 +96,9 @@ fn read(
         Kind::Object(ObjectKind::Swarm) => &[],
         Kind::Object(_) => OBJECT_KEYS,
     };
-    let known: Vec<&str> = CHECK_KEYS.iter().chain(kind_keys).copied().collect();
+    let mut known: Vec<&str> = CHECK_KEYS.iter().chain(kind_keys).copied().collect();
+    // A starting state earns nothing, and an assignment lists the weights of its hidden checks itself.
+    known.retain(|name| *name != "weight" || key == "check");
     table.only(&known, sink);
     if !table.has("words") {
         table.missing("words", "one sentence that tells the reader what must be true", sink);
@@ -115,7 +118,7 @@ fn read(
         Kind::Object(kind) => object(&table, kind, sink),
     };
     let eventually = table.table("eventually", sink).and_then(|t| eventually(&t, sink));
-    Some(Check {
+    let check = Check {
         id: format!("{id_prefix}/{number}"),
         words: words?,
         kind: kind?,
@@ -128,7 +131,20 @@ fn read(
         requires: table.features(FEATURES, sink),
         skip: table.skips(ENGINES, sink),
         line: table.line,
-    })
+    };
+
+    if check.expects("keeps_running") && eventually.is_none_or(|rule| rule.stable_for.is_zero()) {
+        let found = format!("{} has `keeps_running`, but no `stable_for`", table.name);
+        sink.report(table.line, found, "how long, such as `eventually = { timeout = \"60s\", stable_for = \"3s\" }`");
+    }
+    Some(check)
+}
+
+/// Reads the `weight` of each `[[step.check]]`, in order.
+pub(crate) fn weights(step: &Table<'_, '_>, sink: &mut Sink<'_>) -> Vec<u32> {
+    let checks = step.tables("check", limits::CHECKS, sink);
+    let weights = checks.iter().map(|check| check.integer("weight", 1..=limits::WEIGHT, sink));
+    weights.map(|weight| weight.and_then(|weight| u32::try_from(weight).ok()).unwrap_or(1)).collect()
 }
 
 /// Reads the keys that control how a check's result is described to the learner: `wanted`, `unit` and `values`.

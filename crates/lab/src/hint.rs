@@ -32,8 +32,10 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
         return None;
     }
     if check.riddle {
-        // Show only the check's description, because the expected and observed values would give away the answer.
-        return Some(check.words.clone());
+        // The expected and observed values would give away the answer, so show only what the author wrote.
+        let feedback = check.expect.as_ref().filter(|_| result.status == Status::Fail).map(|expect| &expect.feedback);
+        let advice = feedback.and_then(|feedback| feedback.riddle_advice(&result.seen));
+        return Some(advice.map_or_else(|| check.words.clone(), |advice| format!("{}{ADVICE}{advice}", check.words)));
     }
     let look = check.look.clone().map(|l| if l.contains("$ ") { l } else { format!("{}$ {l}", check.node) });
     let look = look.or_else(|| object_inspect_command(check, result)).or_else(|| inspect_command(check));

@@ -73,11 +73,13 @@ impl CheckResult {
     }
 
     /// Hides the expected and observed values if they would give away the answer (the check is marked `riddle`), so
-    /// that the result can be shown to the learner.
+    /// that the result can be shown to the learner. The author's advice, if any applies, replaces the observed value.
     pub fn concealed(mut self, check: &Check) -> Self {
         if check.riddle && matches!(self.status, Status::Pass | Status::Fail) {
             "the right answer".clone_into(&mut self.expected);
-            let seen = if self.status == Status::Pass { "the right answer" } else { "no answer yet, or a wrong one" };
+            let advice = check.expect.as_ref().and_then(|expect| expect.feedback.riddle_advice(&self.seen));
+            let seen =
+                if self.status == Status::Pass { "the right answer" } else { advice.unwrap_or(feedback::CONCEALED) };
             seen.clone_into(&mut self.seen);
             self.asked.clear();
         }

@@ -73,6 +73,8 @@ pub(crate) struct StepFile {
     pub(crate) skip: BTreeMap<String, String>,
     pub(crate) given: Vec<Check>,
     pub(crate) checks: Vec<Check>,
+    /// The weight of each check.
+    pub(crate) weights: Vec<u32>,
     pub(crate) examples: Examples,
 }
 
@@ -213,6 +215,7 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
     let given = check_file::list(&table, "given", &id, sink);
     let errors_before = sink.found.len();
     let mut checks = check_file::list(&table, "check", &id, sink);
+    let weights = if sink.found.len() == errors_before { check_file::weights(&table, sink) } else { Vec::new() };
     // Only read the example answers if the checks parsed without errors. Examples refer to checks by number, and a
     // check that failed to parse would shift the numbers.
     let examples = match sink.found.len() == errors_before {
@@ -245,6 +248,7 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
         skip: table.skips(ENGINES, sink),
         given,
         checks,
+        weights,
         examples,
         id,
     };

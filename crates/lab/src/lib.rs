@@ -59,10 +59,10 @@ pub use example::{Example, ExampleKind, Examples};
 pub use hint::{HintParts, state_hint};
 pub use judge::{CheckResult, Status, judge, judge_exit, judge_recording};
 pub use model::{
-    Check, CheckKind, ClusterNeeds, Command, Eventually, HttpPart, LAB_NODE, Lab, Location, METRICS_PORT, NodeNeeds,
-    Parse, RecordKind, Recording, RecordingMode, Step, StepKind, Stream,
+    ANY_MANAGER, Check, CheckKind, ClusterNeeds, Command, Eventually, HttpPart, LAB_NODE, Lab, Location, METRICS_PORT,
+    NodeNeeds, Parse, RecordKind, Recording, RecordingMode, Step, StepKind, Stream,
 };
-pub use object::Object;
+pub use object::{HealthCheck, Object};
 pub use observation::{Observation, Ran, Reply};
 pub use predicate::Predicate;
 pub use progress::{Progress, ProgressEvent, StepProgress, StepState};

@@ -42,6 +42,8 @@ pub const INTERVAL: Duration = Duration::from_millis(20);
 pub const REQUESTS: i64 = 200;
 /// The maximum number of points for a step.
 pub const POINTS: i64 = 1000;
+/// The maximum weight of a check.
+pub const WEIGHT: i64 = 1000;
 /// The maximum number of managers in a cluster. Docker recommends at most seven.
 pub const MANAGERS: i64 = 7;
 /// The maximum number of workers in a cluster.

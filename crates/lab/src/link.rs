@@ -243,7 +243,7 @@ fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &
         for command in step.solution.iter().chain(&step.reset) {
             check_node(lab_path, command.source_line, &command.node, true);
         }
-        for check in step.given.iter().chain(&step.checks) {
+        for check in step.given.iter().chain(&step.checks).filter(|check| check.node != crate::ANY_MANAGER) {
             // The only kind of check that may run on the learner's own machine is an HTTP request to a published port.
             let is_http = matches!(check.kind, crate::CheckKind::Http { from: crate::Location::Node, .. });
             check_node(lab_path, check.line, &check.node, is_http);

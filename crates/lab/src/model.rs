@@ -18,6 +18,9 @@ pub const FEATURES: &[&str] = &["vip", "delay", "encryption", "user-ids"];
 /// swarmlab fault ...`.
 pub const LAB_NODE: &str = "lab";
 
+/// The `node` of a check that runs on whichever manager can answer.
+pub const ANY_MANAGER: &str = "manager";
+
 /// A chapter's lab.
 #[derive(Debug, Clone)]
 pub struct Lab {
@@ -245,7 +248,7 @@ pub struct Check {
     pub words: String,
     /// How the value is observed.
     pub kind: CheckKind,
-    /// The node on which the check runs.
+    /// The node on which the check runs, [`LAB_NODE`] or [`ANY_MANAGER`].
     pub node: String,
     /// The predicate that the observed value must satisfy.
     pub expect: Option<Predicate>,
@@ -264,6 +267,13 @@ pub struct Check {
     pub skip: BTreeMap<String, String>,
     /// The 1-based line in `lab.toml`.
     pub line: usize,
+}
+
+impl Check {
+    /// Returns whether the check has a condition on this property of a swarm object.
+    pub(crate) fn expects(&self, key: &str) -> bool {
+        self.expect.iter().flat_map(Predicate::properties).any(|(property, _)| property.key == key)
+    }
 }
 
 /// How a check observes the lab. All kinds are read-only.

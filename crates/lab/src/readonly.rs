@@ -71,6 +71,9 @@ pub(crate) fn find_write(command: &str) -> Option<String> {
                 return Some(format!("`docker {pair}`"));
             }
         }
+        if words.starts_with(&["swarmlab", "probe"]) {
+            continue;
+        }
         let writes = ["rm", "mv", "kill", "pkill", "tee", "touch", "mkdir", "reboot", "swarmlab"];
         if let Some(word) = words.first().filter(|w| writes.contains(w)) {
             return Some(format!("`{word}`"));

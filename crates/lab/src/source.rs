@@ -31,7 +31,16 @@ impl Source {
 
     /// Returns the example answers of each exercise, by step id. Errors in them are reported by [`parse`](Self::parse).
     pub fn examples(&self) -> BTreeMap<String, Examples> {
+        self.steps().map(|step| (step.id, step.examples)).collect()
+    }
+
+    /// Returns the weights of each step's checks in order, by step id. A check without a `weight` has 1.
+    pub fn weights(&self) -> BTreeMap<String, Vec<u32>> {
+        self.steps().map(|step| (step.id, step.weights)).collect()
+    }
+
+    fn steps(&self) -> impl Iterator<Item = crate::lab_file::StepFile> {
         let file = crate::lab_file::read(&self.lab_path, &crate::unix_text(&self.lab), false, &mut Vec::new());
-        file.into_iter().flat_map(|file| file.steps).map(|step| (step.id, step.examples)).collect()
+        file.into_iter().flat_map(|file| file.steps)
     }
 }

@@ -79,6 +79,8 @@ struct History {
     late: bool,
     /// How much of the check's timeout is used up.
     waited: Duration,
+    /// The IDs of the tasks that must keep running, as last seen.
+    tasks: Vec<String>,
 }
 
 /// Decides whether one step passes, from repeated observations of its checks.
@@ -149,6 +151,17 @@ impl StepJudge {
         intervals.min().unwrap_or(Duration::from_millis(250)).min(MAX_GAP)
     }
 
+    /// Records the [tasks that must keep running](crate::Object::tasks_to_follow) for the check at `index`, before the
+    /// round is [observed](Self::observe). If one has been replaced, the check's `stable_for` starts over: a crash loop
+    /// without a restart delay can have a running task in every round.
+    pub fn follow_tasks(&mut self, index: usize, tasks: Vec<String>) {
+        let Some(history) = self.history.get_mut(index) else { return };
+        if history.tasks.iter().any(|task| !tasks.contains(task)) {
+            history.passing = None;
+        }
+        history.tasks = tasks;
+    }
+
     /// Records a round and returns the step's new state.
     pub fn observe(&mut self, round: Round) -> Standing {
         let now = round.at;
@@ -196,7 +209,10 @@ impl StepJudge {
         let result = |(index, result): (usize, &CheckResult)| match result.status {
             Status::Pass if !self.has_lasted(index) => {
                 let stable_for = crate::show_duration(self.stable_for(index));
-                let seen = format!("{}, but it hasn't stayed that way for {stable_for}", result.seen);
+                let seen = match self.history[index].tasks.is_empty() {
+                    true => format!("{}, but it hasn't stayed that way for {stable_for}", result.seen),
+                    false => format!("tasks that keep running: the same ones haven't stayed up for {stable_for}"),
+                };
                 CheckResult { status: Status::Fail, seen, ..result.clone() }
             }
             _ => result.clone(),

@@ -2,7 +2,7 @@
 #![allow(clippy::unwrap_used)]
 
 use lab::report::CheckReport;
-use lab::{Object, Observation, Source, Status};
+use lab::{HealthCheck, Object, Observation, Source, Status};
 use serde_json::{Value, json};
 
 fn source(rest: &str) -> Source {
@@ -94,11 +94,47 @@ fn a_wrong_answer_must_fail_its_check_and_show_its_advice() {
 fn mistakes_in_objects_and_examples_are_named() {
     for (rest, wanted) in [
         ("kind = \"service\"\n", "has no `name`"),
+        ("kind = \"service\"\nname = \"a\"\nexpect = { keeps_running = 1 }\n", "no `stable_for`"),
+        ("kind = \"swarm\"\nweight = 0\n", "from 1 to 1000"),
+        ("kind = \"swarm\"\n[[step.given]]\nkind = \"swarm\"\nwords = \"w\"\nweight = 2\n", "unknown key `weight`"),
         ("kind = \"swarm\"\nexpect = { manager = [] }\n", "did you mean `managers`"),
         ("kind = \"swarm\"\n[[step.wrong]]\nname = \"n\"\nrun = \"x\"\nfails = 2\n", "from 1 to 1"),
         ("kind = \"swarm\"\n[[step.alternative]]\nname = \"n\"\nrun = \"worker9$ x\"\n", "unknown node `worker9`"),
     ] {
         let found = source(rest).parse(false).unwrap_err()[0].to_string();
         assert!(found.contains(wanted), "{found}");
+    }
+}
+
+#[test]
+fn a_rollback_counts_only_if_it_can_trigger() {
+    let text = "kind = \"service\"\nname = \"web\"\nexpect = { bad_release = \"rolled back\" }\n";
+    let lab = source(text).parse(false).unwrap();
+    let check = &lab.steps[0].checks[0];
+
+    for (action, ratio, health, status) in [
+        ("rollback", 0.5, HealthCheck::Effective, Status::Pass),
+        ("pause", 0.0, HealthCheck::Effective, Status::Fail),
+        ("rollback", 1.0, HealthCheck::Effective, Status::Fail),
+        ("rollback", 0.0, HealthCheck::PassesOnError, Status::Fail),
+    ] {
+        let update = json!({ "FailureAction": action, "MaxFailureRatio": ratio });
+        let services = json!([{ "Spec": { "Name": "web", "UpdateConfig": update } }]);
+        let observed = Object::of(check).unwrap().observe_with(&[services], health);
+        assert_eq!(lab::judge(check, &observed).status, status, "{update} {health:?}");
+    }
+}
+
+#[test]
+fn a_riddle_shows_advice_but_no_value() {
+    let text = "kind = \"file\"\npath = \"/port\"\nexpect = \"4789\"\nriddle = true\n\
+                [[step.wrong]]\nname = \"n\"\nrun = \"x\"\nfails = 1\nwhen = \"7946\"\nsay = \"Gossip works.\"\n";
+    let lab = source(text).parse(false).unwrap();
+    let check = &lab.steps[0].checks[0];
+
+    for (answer, hint) in [("7946", "w\n  why     Gossip works."), ("2377", "w")] {
+        let result = lab::judge(check, &Observation::File(Some(answer.into())));
+        assert_eq!(lab::state_hint(check, &result).unwrap(), hint);
+        assert_eq!(lab::state_hint(check, &result.concealed(check)).unwrap(), hint);
     }
 }

@@ -129,3 +129,18 @@ fn a_slow_machine_waits_longer_but_needs_no_more_rounds() {
     };
     assert_eq!((passes_at(1), passes_at(4)), (Some(8), Some(12)));
 }
+
+#[test]
+fn a_crash_loop_fails_even_if_a_task_runs_in_every_round() {
+    let verdict = |lifetime: u32| {
+        let mut judge = StepJudge::new(&exercise(&[12]), WAITS[1]);
+        let mut standings = (0..100).map(|tick| {
+            judge.follow_tasks(0, vec![format!("task-{}", tick / lifetime)]);
+            judge.observe(round(TICK * tick, &[true], false))
+        });
+        standings.find(|standing| matches!(standing, Standing::Passed | Standing::Failed))
+    };
+
+    assert_eq!(verdict(8), Some(Standing::Failed));
+    assert_eq!(verdict(100), Some(Standing::Passed));
+}

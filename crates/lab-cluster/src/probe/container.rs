@@ -1,9 +1,12 @@
-//! Gives the probe access to a container's network namespace, hosts file and DNS server.
+//! Gives the probe access to a container's namespaces, settings, hosts file and DNS server.
 
 use std::fs::{self, File};
 use std::net::IpAddr;
 use std::path::Path;
 use std::time::Duration;
+
+use nix::sched::{CloneFlags, setns};
+use serde_json::Value;
 
 use crate::engine::api::{self, ApiError};
 
@@ -19,6 +22,8 @@ pub struct EnterNetworkError(std::io::Error);
 /// A running container of this node.
 pub struct Container {
     pid: i32,
+    /// The response to `docker inspect`.
+    details: Value,
 }
 
 impl Container {
@@ -29,7 +34,7 @@ impl Container {
             Ok(details) => {
                 let pid =
                     details["State"]["Pid"].as_i64().and_then(|pid| i32::try_from(pid).ok()).filter(|pid| *pid > 0);
-                Ok(pid.and_then(container_runtime::process).map(|pid| Self { pid }))
+                Ok(pid.and_then(container_runtime::process).map(|pid| Self { pid, details }))
             }
             Err(ApiError::Refused { status: 404, .. }) => Ok(None),
             Err(error) => Err(error),
@@ -39,8 +44,25 @@ impl Container {
     /// Moves this process into the container's network namespace.
     pub fn enter_network(&self) -> Result<(), EnterNetworkError> {
         let path = format!("/proc/{}/ns/net", self.pid);
-        let enter = || nix::sched::setns(File::open(&path)?, nix::sched::CloneFlags::CLONE_NEWNET).map_err(Into::into);
+        let enter = || setns(File::open(&path)?, CloneFlags::CLONE_NEWNET).map_err(Into::into);
         enter().map_err(EnterNetworkError)
+    }
+
+    /// Gives this process the container's host name and files. The process must have only one thread.
+    pub fn enter_files(&self) -> std::io::Result<()> {
+        setns(File::open(format!("/proc/{}/ns/uts", self.pid))?, CloneFlags::CLONE_NEWUTS)?;
+        Ok(setns(File::open(format!("/proc/{}/ns/mnt", self.pid))?, CloneFlags::CLONE_NEWNS)?)
+    }
+
+    /// Returns the container's settings.
+    pub fn config(&self) -> &Value {
+        &self.details["Config"]
+    }
+
+    /// Inspects the container's image.
+    pub async fn image(&self) -> Result<Value, ApiError> {
+        let id = self.details["Image"].as_str().unwrap_or_default();
+        api::get(Path::new(SOCKET), &format!("/images/{id}/json"), TIMEOUT).await
     }
 
     /// Returns `true` if the container has exited since it was found.
@@ -82,7 +104,7 @@ mod tests {
     #[test]
     fn an_exited_container_is_detected_before_and_after_it_is_reaped() {
         let mut child = std::process::Command::new("sleep").arg("1000").spawn().unwrap();
-        let container = Container { pid: child.id().cast_signed() };
+        let container = Container { pid: child.id().cast_signed(), details: Value::Null };
         assert!(!container.ended());
         child.kill().unwrap();
         // Wait for the exit without reaping the child, so that it stays a zombie.

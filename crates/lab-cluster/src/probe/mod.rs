@@ -1,11 +1,14 @@
 //! The hidden `swarmlab probe` command, which the runner executes in a node to send a check's HTTP or DNS requests.
 //!
 //! A check needs to see what a client in the container would see, but nodes and images may not include a client. So the
-//! probe enters the container's network namespace and sends the requests itself.
+//! probe enters the container's network namespace and sends the requests itself. It also tries a learner's health
+//! check, script, rules or query on inputs of the check's choosing.
 
 mod ask;
 mod container;
+mod health;
 mod http;
+mod mock;
 
 use std::net::SocketAddr;
 use std::process::ExitCode;
@@ -21,10 +24,20 @@ use container::Container;
 /// The exit code for a container that isn't running.
 const NO_CONTAINER: u8 = 44;
 
-const USAGE: &str = "swarmlab probe: expected `http URL COUNT [CONTAINER-ID]` or `dns CONTAINER-ID A|AAAA|PTR NAME`";
+const USAGE: &str = "swarmlab probe: expected one of
+  http URL COUNT [CONTAINER-ID]
+  dns CONTAINER-ID A|AAAA|PTR NAME
+  health CONTAINER-ID
+  mock PORT SCRIPT [PATH=BODY]...
+  rules YAML SERIES...
+  query PROMQL SERIES...";
+
+/// The timeout for the script of `mock`. The check's own timeout normally ends it first.
+const SCRIPT_TIMEOUT: std::time::Duration = lab::limits::TIMEOUT;
 
 /// The entry point of `swarmlab probe`. `http URL COUNT [CONTAINER-ID]` prints one JSON line per response, and `dns
-/// CONTAINER-ID RECORD NAME` prints the answer of the container's DNS server.
+/// CONTAINER-ID RECORD NAME` prints the answer of the container's DNS server. `health CONTAINER-ID` prints a
+/// [`lab::HealthCheck`]. The book's page for authors describes `mock`, `rules` and `query`.
 pub fn main(args: &[std::ffi::OsString]) -> ExitCode {
     let args: Vec<&str> = args.iter().filter_map(|a| a.to_str()).collect();
     match args.as_slice() {
@@ -41,7 +54,39 @@ pub fn main(args: &[std::ffi::OsString]) -> ExitCode {
             };
             with_container(Some(container), async |inside| records(name, wanted, inside).await)
         }
+        ["health", container] => with_container(Some(container), async |inside| {
+            print_json(&health::try_out(inside?).await.map_err(|error| error.to_string()))
+        }),
+        ["mock", port, script, routes @ ..] => with_mock(port, script, routes),
+        ["rules", yaml, series @ ..] => print_lines(lab_programs::try_rules(yaml, series)),
+        ["query", query, series @ ..] => print_lines(lab_programs::try_query(query, series)),
         _ => usage(),
+    }
+}
+
+/// Runs a shell script against a mock server. Succeeds if the script does.
+fn with_mock(port: &str, script: &str, routes: &[&str]) -> ExitCode {
+    let routes =
+        routes.iter().map(|route| route.split_once('=').map(|(path, body)| mock::Route { path, status: 200, body }));
+    let Some(routes) = routes.collect::<Option<Vec<_>>>() else { return usage() };
+    let Ok(port) = port.parse() else { return usage() };
+
+    let mut shell = std::process::Command::new("sh");
+    shell.args(["-c", script]);
+    match mock::isolate().and_then(|()| mock::run(&mut shell, &[port], &routes, SCRIPT_TIMEOUT)) {
+        Ok(trial) if trial.exit.is_some_and(|exit| exit.success()) => ExitCode::SUCCESS,
+        Ok(_) => ExitCode::FAILURE,
+        Err(error) => fail(&format!("couldn't run the script against a mock server: {error}")),
+    }
+}
+
+fn print_lines(lines: Result<Vec<String>, lab_programs::TrialError>) -> ExitCode {
+    match lines {
+        Ok(lines) => {
+            println!("{}", lines.join("\n"));
+            ExitCode::SUCCESS
+        }
+        Err(error) => fail(&error),
     }
 }
 

@@ -14,6 +14,7 @@ mod samples;
 mod scrape;
 mod targets;
 pub(crate) mod tool;
+pub(crate) mod trial;
 
 use std::path::PathBuf;
 use std::process::ExitCode;

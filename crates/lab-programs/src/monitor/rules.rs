@@ -73,20 +73,31 @@ pub struct Rules {
 impl Rules {
     /// Reads all rule files of the configuration at `config_path`.
     pub fn read(config: &Config, config_path: &Path) -> Result<Self, String> {
-        let mut all = Vec::new();
+        let mut rules = Self::default();
         for name in &config.rule_files {
             let path = config_path.parent().unwrap_or(Path::new("/")).join(name);
-            let file: File = yaml(&path)?;
-            for rule in file.groups.into_iter().flat_map(|group| group.rules) {
-                let invalid = |what: &str| format!("{}: {}: {what}", path.display(), rule.expr);
-                if rule.alert.is_some() == rule.record.is_some() {
-                    return Err(invalid("a rule must have exactly one of `alert` or `record`"));
-                }
-                let query = Query::parse(&rule.expr).map_err(|error| invalid(&error))?;
-                all.push((rule, query));
-            }
+            rules.add(yaml(&path)?).map_err(|why| format!("{}: {why}", path.display()))?;
         }
-        Ok(Self { all, ..Self::default() })
+        Ok(rules)
+    }
+
+    /// Parses the text of one rule file.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        let mut rules = Self::default();
+        rules.add(serde_saphyr::from_str(text).map_err(|error| error.to_string())?)?;
+        Ok(rules)
+    }
+
+    fn add(&mut self, file: File) -> Result<(), String> {
+        for rule in file.groups.into_iter().flat_map(|group| group.rules) {
+            let invalid = |what: &str| format!("{}: {what}", rule.expr);
+            if rule.alert.is_some() == rule.record.is_some() {
+                return Err(invalid("a rule must have exactly one of `alert` or `record`"));
+            }
+            let query = Query::parse(&rule.expr).map_err(|error| invalid(&error))?;
+            self.all.push((rule, query));
+        }
+        Ok(())
     }
 
     /// Returns the number of rules.

@@ -95,7 +95,7 @@ fn cut(line: &str) -> String {
     line.chars().take(60).collect()
 }
 
-fn sample(line: &str) -> Option<(Labels, f64)> {
+pub(super) fn sample(line: &str) -> Option<(Labels, f64)> {
     let name = line.find(|c: char| !c.is_ascii_alphanumeric() && c != '_' && c != ':')?;
     let mut labels = Labels::of(&[(NAME, &line[..name])]);
     let mut rest = line[name..].trim_start();

@@ -59,7 +59,7 @@ impl Executor<'_> {
         let mut judge = StepJudge::new(step, policy);
         let mut slow = false;
         let in_progress = loop {
-            let round = self.round(&judge, step);
+            let round = self.round(&mut judge, step);
             slow |= round.latency > OVERLOADED;
             let activity = round.activity.clone();
             if round.results.iter().any(|result| !matches!(result.status, Status::Pass | Status::Skip)) {
@@ -114,7 +114,8 @@ impl Executor<'_> {
     pub fn passes_now(&self, step: &Step) -> bool {
         let mut judge = StepJudge::new(step, WaitPolicy::Timeouts);
         loop {
-            match judge.observe(self.round(&judge, step)) {
+            let round = self.round(&mut judge, step);
+            match judge.observe(round) {
                 Standing::Passed => return true,
                 Standing::Confirming => std::thread::sleep(judge.interval()),
                 Standing::Waiting | Standing::Failed => return false,
@@ -123,7 +124,7 @@ impl Executor<'_> {
     }
 
     /// Observes all of a judge's checks once.
-    pub fn round(&self, judge: &StepJudge, step: &Step) -> Round {
+    pub fn round(&self, judge: &mut StepJudge, step: &Step) -> Round {
         let activity = || {
             let started = Instant::now();
             (convergence::in_progress(self.cluster, step), started.elapsed())
@@ -134,6 +135,12 @@ impl Executor<'_> {
         let observer = Observer::new(self.cluster);
         let results: Vec<CheckResult> =
             judge.checks().iter().map(|check| self.observe_with(&observer, check)).collect();
+        for index in 0..results.len() {
+            if let Some(tasks) = observer.followed_tasks(&judge.checks()[index]) {
+                judge.follow_tasks(index, tasks);
+            }
+        }
+
         let (activity, latency) = before.or_else(|| judge.needs_activity(&results).then(activity)).unwrap_or_default();
         Round { at: self.began.elapsed(), results, activity, latency }
     }

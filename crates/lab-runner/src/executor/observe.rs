@@ -1,10 +1,11 @@
 //! Collects the observations that checks need. This module neither evaluates the checks nor changes the cluster.
 
 use std::cell::RefCell;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use lab::{Check, CheckKind, Location, Object, Observation, Ran, RecordKind};
+use lab::{ANY_MANAGER, Check, CheckKind, HealthCheck, Location, Object, Observation, Ran, RecordKind};
 use serde_json::Value;
 
 use lab_cluster::engine::api::{self, ApiError};
@@ -17,8 +18,10 @@ use lab_cluster::speed;
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The HTTP status with which a worker, or a node outside a swarm, refuses a request that needs a manager.
-const NOT_A_MANAGER: u16 = 503;
+/// The results of the latest health check trials, each with its task. A container's health check never changes,
+/// and a trial starts several processes, so it isn't repeated in every round.
+static TRIALS: Mutex<VecDeque<(Value, HealthCheck)>> = Mutex::new(VecDeque::new());
+const MAX_TRIALS: usize = 64;
 
 /// The timeout for reading a file.
 const FILE_TIMEOUT: Duration = Duration::from_secs(10);
@@ -30,20 +33,27 @@ pub struct Observer<'c> {
     cluster: &'c dyn Cluster,
     /// Cached response bodies or failures, by node and path.
     responses: RefCell<BTreeMap<(String, String), Result<Value, Observation>>>,
+    /// The IDs of the tasks that must keep running, by check.
+    followed: RefCell<BTreeMap<String, Vec<String>>>,
 }
 
 impl<'c> Observer<'c> {
     /// Creates an observer. Nothing is fetched until a check needs it.
     pub fn new(cluster: &'c dyn Cluster) -> Self {
-        Self { cluster, responses: RefCell::default() }
+        Self { cluster, responses: RefCell::default(), followed: RefCell::default() }
     }
 
     /// Collects the data that `check` needs. If the infrastructure fails, the returned observation describes the error.
     pub fn observe(&self, check: &Check) -> Observation {
-        let (cluster, node) = (self.cluster, &check.node);
         if let Some(object) = Object::of(check) {
-            return self.object(node, object);
+            return self.object(check, object).unwrap_or_else(|refusal| refusal);
         }
+
+        let cluster = self.cluster;
+        let node = match check.node.as_str() {
+            ANY_MANAGER => self.manager(ANY_MANAGER),
+            node => node,
+        };
         let observation = match &check.kind {
             CheckKind::Api { path, .. } => Ok(match self.get(node, path) {
                 Ok(body) => Observation::Response { status: 200, body: body.to_string() },
@@ -57,24 +67,63 @@ impl<'c> Observer<'c> {
         observation.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
     }
 
-    /// Observes a swarm object through `node`. If the learner has demoted that node so that it's no longer a manager,
-    /// the other nodes are asked instead.
-    fn object(&self, node: &str, object: Object<'_>) -> Observation {
-        let ask = |node: &str| object.sources().iter().map(|path| self.get(node, path)).collect::<Result<Vec<_>, _>>();
-        let mut others = self.cluster.nodes().iter().filter(|other| other.name != node);
-        let responses = ask(node).or_else(|refusal| match refusal {
-            Observation::Response { status: NOT_A_MANAGER, .. } => {
-                others.find_map(|other| ask(&other.name).ok()).ok_or(refusal)
-            }
-            refusal => Err(refusal),
-        });
-        responses.map_or_else(|refusal| refusal, |responses| object.observe(&responses))
+    /// Returns the IDs of the tasks that `check` has seen in this round, if it expects them to keep running.
+    pub(super) fn followed_tasks(&self, check: &Check) -> Option<Vec<String>> {
+        self.followed.borrow_mut().remove(&check.id)
+    }
+
+    fn object(&self, check: &Check, object: Object<'_>) -> Result<Observation, Observation> {
+        let manager = self.manager(&check.node);
+        let responses = object.sources().iter().map(|path| self.get(manager, path)).collect::<Result<Vec<_>, _>>()?;
+        if let Some(tasks) = object.tasks_to_follow(check, &responses) {
+            self.followed.borrow_mut().insert(check.id.clone(), tasks);
+        }
+
+        let health = match object.task_to_try(check, &responses) {
+            Some((task, node)) => try_health_check(self.cluster, node, task)?,
+            None => HealthCheck::Untried,
+        };
+        Ok(object.observe_with(&responses, health))
+    }
+
+    /// Returns a node that can answer for the swarm, because `preferred` may be demoted, switched off or cut off. If
+    /// none can, returns the first choice, so that the check reports that node's error.
+    fn manager<'n>(&'n self, preferred: &'n str) -> &'n str {
+        let all = self.cluster.nodes().iter().map(|node| node.name.as_str());
+        let mut candidates = std::iter::once(preferred).filter(|node| *node != ANY_MANAGER).chain(all);
+        let first = candidates.clone().next().unwrap_or(preferred);
+        candidates.find(|node| self.get(node, "/nodes").is_ok()).unwrap_or(first)
     }
 
     fn get(&self, node: &str, path: &str) -> Result<Value, Observation> {
         let key = (node.to_owned(), path.to_owned());
         self.responses.borrow_mut().entry(key).or_insert_with(|| fetch(self.cluster, node, path)).clone()
     }
+}
+
+/// Runs a task's health check against a broken server, without disturbing the task.
+fn try_health_check(cluster: &dyn Cluster, node: &str, task: &Value) -> Result<HealthCheck, Observation> {
+    // Compare whole tasks, including their timestamps, because two clusters may use the same IDs.
+    let trials = || TRIALS.lock().unwrap_or_else(PoisonError::into_inner);
+    if let Some((_, result)) = trials().iter().find(|(tried, _)| tried == task) {
+        return Ok(*result);
+    }
+
+    let Some(container) = task["Status"]["ContainerStatus"]["ContainerID"].as_str() else {
+        return Ok(HealthCheck::Untried);
+    };
+    let result = match ask(cluster, node, &["health", container]) {
+        Ok(Answer::Lines(mut lines)) => lines.pop().unwrap_or_else(|| Err("the probe printed nothing".to_owned())),
+        Ok(Answer::NoContainer) => return Ok(HealthCheck::Untried),
+        Ok(Answer::Failed(why)) => Err(why),
+        Err(error) => Err(error.to_string()),
+    };
+    let result = result.map_err(|why| Observation::Trouble(format!("{node}: couldn't try the health check: {why}")))?;
+
+    let mut trials = trials();
+    trials.push_front((task.clone(), result));
+    trials.truncate(MAX_TRIALS);
+    Ok(result)
 }
 
 fn fetch(cluster: &dyn Cluster, node: &str, path: &str) -> Result<Value, Observation> {

@@ -43,7 +43,7 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
                 "the step acts on the lab's own machines and network, which a remote swarm doesn't have".to_owned(),
             );
         }
-        if node != "manager1" {
+        if node != "manager1" && node != lab::ANY_MANAGER {
             return Some(format!(
                 "the step needs a shell on {node}, but only a manager's API is accessible on a remote swarm"
             ));

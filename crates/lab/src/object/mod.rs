@@ -5,12 +5,14 @@
 //! recognises the path with [`Object::of`], fetches [`Object::sources`] from a manager and passes the responses to
 //! [`Object::observe`]. Only the standard Engine API is used, so these checks work on every engine.
 
+mod health;
 mod placement;
 mod service;
 mod snapshot;
 
 use serde_json::Value;
 
+pub use health::HealthCheck;
 use snapshot::Snapshot;
 
 use crate::model::{Check, CheckKind};
@@ -55,10 +57,19 @@ impl<'c> Object<'c> {
 
     /// Describes the object. `responses` are the JSON bodies of [`sources`](Self::sources), in that order.
     pub fn observe(&self, responses: &[Value]) -> Observation {
+        self.observe_with(responses, HealthCheck::Untried)
+    }
+
+    /// Like [`observe`](Self::observe), with the result of trying the health check of [`task_to_try`](Self::task_to_try).
+    pub fn observe_with(&self, responses: &[Value], health: HealthCheck) -> Observation {
         let snapshot = Snapshot::new(self.sources(), responses);
         let name = self.name;
         let described = match self.kind {
-            ObjectKind::Service => service::describe(&snapshot, name),
+            ObjectKind::Service => service::describe(&snapshot, name).map(|mut properties| {
+                properties["bad_release"] = health::bad_release(&properties, health).into();
+                properties["health_check"] = health.words().into();
+                properties
+            }),
             ObjectKind::Swarm => Some(snapshot.swarm()),
             ObjectKind::Node => snapshot.node(name),
             ObjectKind::Stack => snapshot.stack(name),
@@ -70,6 +81,24 @@ impl<'c> Object<'c> {
             Some(properties) => Observation::Response { status: 200, body: properties.to_string() },
             None => Observation::Missing(format!("there is no {} `{name}`", self.kind.name())),
         }
+    }
+
+    /// Returns the task whose health check must be tried for `check`, if any, and the name of its node.
+    pub fn task_to_try<'r>(&self, check: &Check, responses: &'r [Value]) -> Option<(&'r Value, &'r str)> {
+        if !check.expects("health_check") && !check.expects("bad_release") {
+            return None;
+        }
+
+        let snapshot = Snapshot::new(self.sources(), responses);
+        service::current_task(&snapshot, snapshot.service(self.name)?)
+    }
+
+    /// Returns the sorted IDs of the service's running tasks, or `None` unless `check` expects them to keep running.
+    pub fn tasks_to_follow(&self, check: &Check, responses: &[Value]) -> Option<Vec<String>> {
+        let snapshot = Snapshot::new(self.sources(), responses);
+        let service = snapshot.service(self.name).filter(|_| check.expects("keeps_running"))?;
+        let running = service::running(&snapshot, service);
+        Some(snapshot::sorted(running.into_iter().map(|task| snapshot::text(task, "/ID"))))
     }
 
     /// Returns a command that shows the learner this property of the object.

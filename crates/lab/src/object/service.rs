@@ -12,7 +12,7 @@ const MIB: f64 = (1 << 20) as f64;
 
 /// Returns the service's properties, or `None` if no service has exactly this name.
 pub(super) fn describe(snapshot: &Snapshot<'_>, wanted: &str) -> Option<Value> {
-    let service = snapshot.all("/services").find(|service| name(service) == wanted)?;
+    let service = snapshot.service(wanted)?;
     let parts = [
         declaration(service),
         container(&service["Spec"]["TaskTemplate"]),
@@ -63,6 +63,7 @@ fn declaration(service: &Value) -> Value {
         "update_order": text_or(spec, "/UpdateConfig/Order", "stop-first"),
         "update_failure_action": text_or(spec, "/UpdateConfig/FailureAction", "pause"),
         "update_parallelism": spec["UpdateConfig"]["Parallelism"].as_u64().unwrap_or(1),
+        "update_max_failure_ratio": scaled(spec, "/UpdateConfig/MaxFailureRatio", 1.0).unwrap_or(json!(0)),
         "rollback_order": text_or(spec, "/RollbackConfig/Order", "stop-first"),
         "update_state": text_or(service, "/UpdateStatus/State", "none"),
         // A service that has been updated normally has a `PreviousSpec`. An automatic rollback clears that field, so
@@ -105,16 +106,39 @@ fn container(template: &Value) -> Value {
     })
 }
 
+fn node_of<'r>(snapshot: &Snapshot<'r>, task: &Value) -> Option<&'r Value> {
+    snapshot.all("/nodes").find(|node| node["ID"] == task["NodeID"])
+}
+
+/// Returns the service's running tasks.
+pub(super) fn running<'r>(snapshot: &Snapshot<'r>, service: &Value) -> Vec<&'r Value> {
+    let all = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"]);
+    // A node that is down can't report on its tasks, so their last known status is stale.
+    let reachable = |task: &&Value| node_of(snapshot, task).is_some_and(|node| text(node, "/Status/State") != "down");
+    all.filter(|task| is_running(task)).filter(reachable).collect()
+}
+
+/// Returns whether a task's container was created with the settings that the service has now.
+fn is_current(task: &Value, service: &Value) -> bool {
+    ["ContainerSpec", "LogDriver"].iter().all(|key| task["Spec"][key] == service["Spec"]["TaskTemplate"][key])
+}
+
+/// Returns a running task with the service's current settings, and the name of its node.
+pub(super) fn current_task<'r>(snapshot: &Snapshot<'r>, service: &Value) -> Option<(&'r Value, &'r str)> {
+    let task = running(snapshot, service).into_iter().find(|task| is_current(task, service))?;
+    Some((task, hostname(node_of(snapshot, task)?)))
+}
+
 fn tasks(snapshot: &Snapshot<'_>, service: &Value) -> Value {
     let all = snapshot.all("/tasks").filter(|task| task["ServiceID"] == service["ID"]);
-    let node = |task: &Value| snapshot.all("/nodes").find(|node| node["ID"] == task["NodeID"]);
-    // A node that is down can't report on its tasks, so their last known status is stale.
-    let reachable = |task: &&Value| node(task).is_some_and(|node| text(node, "/Status/State") != "down");
-    let running = all.clone().filter(|task| is_running(task)).filter(reachable);
+    let node = |task: &Value| node_of(snapshot, task);
+    let running = running(snapshot, service).into_iter();
     let completed = all.clone().filter(|task| text(task, "/Status/State") == "complete");
     json!({
         "tasks": all.count(),
         "running": running.clone().count(),
+        "keeps_running": running.clone().count(),
+        "outdated": running.clone().filter(|task| !is_current(task, service)).count(),
         "nodes": distinct(running.clone().filter_map(node).map(hostname)),
         "running_images": distinct(running.clone().map(|task| image(&task["Spec"]))),
         "running_commands": distinct(running.map(|task| command(&task["Spec"]))),

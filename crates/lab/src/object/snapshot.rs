@@ -84,6 +84,11 @@ impl<'r> Snapshot<'r> {
         list(self.response(path), "")
     }
 
+    /// Returns the service that has exactly this name.
+    pub(super) fn service(&self, wanted: &str) -> Option<&'r Value> {
+        self.all("/services").find(|service| name(service) == wanted)
+    }
+
     /// Returns the networks that a service is attached to, except the ingress network.
     pub(super) fn networks_of(&self, service: &Value) -> Vec<&'r Value> {
         let attachments = list(service, "/Spec/TaskTemplate/Networks").chain(list(service, "/Spec/Networks"));

@@ -30,6 +30,9 @@ pub(crate) struct Advice {
     pub(crate) say: String,
 }
 
+/// What a learner is shown of a wrong answer to a riddle, if the author has no advice for it.
+pub(crate) const CONCEALED: &str = "no answer yet, or a wrong one";
+
 /// Units of time, largest first, in nanoseconds.
 const TIME: [(&str, f64); 5] =
     [("day", 86_400e9), ("hour", 3_600e9), ("minute", 60e9), ("second", 1e9), ("millisecond", 1e6)];
@@ -158,6 +161,12 @@ impl Feedback {
             Condition::None(inner) => format!("doesn't include {}", element.expectation(inner)),
             Condition::Property(property, inner) => format!("{}: {}", property.label, plain.expectation(inner)),
         }
+    }
+
+    /// Like [`advice`](Self::advice), but the value may already have been replaced with its advice or [`CONCEALED`].
+    pub(crate) fn riddle_advice(&self, seen: &str) -> Option<&str> {
+        let kept = self.advice.iter().map(|advice| advice.say.as_str()).find(|say| *say == seen);
+        kept.or_else(|| self.advice(seen).filter(|_| seen != CONCEALED))
     }
 
     /// Returns the advice that applies to this observed value.
