@@ -26,8 +26,10 @@ impl Assignment {
     pub(super) fn edition_with(&self, student: &str, values: Values) -> Result<Edition, Vec<Diagnostic>> {
         let mut found = Vec::new();
         let mut labs = self.labs.clone();
+        let mut lab_weights = self.lab_weights.clone();
         for (id, source) in &self.custom_labs {
             let source = self.filled(source, &values);
+            lab_weights.insert(id.clone(), source.weights());
             match source.parse(self.handed_out) {
                 Ok(lab) => drop(labs.insert(id.clone(), Arc::new(lab))),
                 Err(diagnostics) => found.extend(diagnostics),
@@ -54,7 +56,10 @@ impl Assignment {
                 let expected = format!("one weight for each check, with hidden checks last:{list}");
                 found.push(Diagnostic::new(FILE, plan.line, text, expected));
             }
-            let weight = |at: usize| weights.as_ref().map_or(1, |weights| weights.get(at).copied().unwrap_or(0));
+            let default = |at: usize| lab_weights.get(&plan.lab)?.get(&plan.step)?.get(at).copied();
+            let weight = |at: usize| {
+                weights.as_ref().map_or(default(at).unwrap_or(1), |weights| weights.get(at).copied().unwrap_or(0))
+            };
             let weighted = checks.into_iter().enumerate();
             exercises.push(Exercise {
                 id: plan.id.clone(),
@@ -127,7 +132,7 @@ impl Assignment {
                 if check.node.is_empty() {
                     "manager1".clone_into(&mut check.node);
                 }
-                if !nodes.contains(&check.node) && check.node != lab::LAB_NODE {
+                if !nodes.contains(&check.node) && ![lab::LAB_NODE, lab::ANY_MANAGER].contains(&check.node.as_str()) {
                     sink.report(
                         check.line,
                         format!("unknown node `{}`", check.node),

@@ -109,6 +109,8 @@ pub struct Assignment {
     plans: Vec<Plan>,
     /// Parsed labs of the book, by id.
     labs: BTreeMap<String, Arc<Lab>>,
+    /// The weights that those labs give their checks, by lab id and step id.
+    lab_weights: BTreeMap<String, BTreeMap<String, Vec<u32>>>,
     book_digest: String,
     /// The copy of those labs' chapters. It's empty if the caller supplied the book without its files.
     chapters: Book,
@@ -208,6 +210,7 @@ impl Exercise {
     pub fn node(&self) -> String {
         let solved_on = self.step().solution.iter().map(|command| &command.node).find(|node| *node != lab::LAB_NODE);
         let node = solved_on.or_else(|| self.step().checks.first().map(|check| &check.node));
+        let node = node.filter(|node| *node != lab::ANY_MANAGER);
         node.filter(|node| *node != lab::LAB_NODE).cloned().unwrap_or_else(|| "manager1".to_owned())
     }
 }

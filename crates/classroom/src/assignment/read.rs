@@ -206,6 +206,7 @@ fn read(
         earlier_editions: BTreeMap::new(),
         possible_releases: Vec::new(),
         labs: BTreeMap::new(),
+        lab_weights: BTreeMap::new(),
         book_digest: String::new(),
         custom_labs: BTreeMap::new(),
         fixtures: BTreeMap::new(),
@@ -422,6 +423,7 @@ fn sources(assignment: &mut Assignment, folder: &Files, book: &[Source], copy: &
                     let parts = [&assignment.book_digest, &source.chapter, &source.lab].map(|text| text.as_bytes());
                     assignment.book_digest = digest::hex(&parts);
                     assignment.labs.insert(plan.lab.clone(), Arc::new(lab));
+                    assignment.lab_weights.insert(plan.lab.clone(), source.weights());
                 }
                 Err(diagnostics) => found.extend(diagnostics),
             }
