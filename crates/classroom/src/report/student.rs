@@ -159,7 +159,11 @@ fn check_item(check: &CheckGrade) -> String {
     match report.status {
         Status::Pass => format!("- ✓ {}\n", report.words),
         Status::Skip => format!("- ○ {} This check can't run on the grading machine.\n", report.words),
-        Status::Fail | Status::Error if check.riddle => format!("- ✗ {}\n", report.words),
+        Status::Fail | Status::Error if check.riddle => {
+            let advice = lab::HintParts::of(report.hint.as_deref().unwrap_or_default()).advice;
+            let why = advice.map(|why| format!("  - why: {}\n", code(why.trim())));
+            format!("- ✗ {}\n{}", report.words, why.unwrap_or_default())
+        }
         Status::Fail | Status::Error => {
             let mut out = format!(
                 "- ✗ {}\n  - expected {}\n  - seen {}\n",
@@ -195,7 +199,7 @@ pub(crate) fn brief(exercise: &ExerciseGrade) -> String {
     let mut lines: Vec<String> = open
         .into_iter()
         .map(|check| match check.riddle {
-            true => check.report.words.clone(),
+            true => format!("{}{}", check.report.words, why_line(check)),
             false => format!(
                 "{}\n  expected {}\n  seen {}{}",
                 check.report.words,
