@@ -6,15 +6,22 @@ use std::path::Path;
 
 use lab::{CheckResult, ExampleKind, Examples, Source, Step, StepKind};
 
-/// Returns every exercise, with a name to use in failure messages.
-fn exercises() -> Vec<(String, Step, Examples)> {
+fn sources() -> Vec<Source> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let mut all = Vec::new();
     for entry in fs::read_dir(root.join("labs")).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_dir()) {
         let id = entry.file_name().into_string().unwrap();
         let (chapter_path, lab_path) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
         let read = |path: &str| fs::read_to_string(root.join(path)).unwrap();
-        let source = Source { chapter: read(&chapter_path), lab: read(&lab_path), id, chapter_path, lab_path };
+        all.push(Source { chapter: read(&chapter_path), lab: read(&lab_path), id, chapter_path, lab_path });
+    }
+    all
+}
+
+/// Returns every exercise, with a name to use in failure messages.
+fn exercises() -> Vec<(String, Step, Examples)> {
+    let mut all = Vec::new();
+    for source in sources() {
         let mut examples = source.examples();
         for step in source.parse(false).unwrap().steps.into_iter().filter(|step| step.kind == StepKind::Exercise) {
             let listed = examples.remove(&step.id).unwrap();
@@ -55,4 +62,30 @@ fn failure_messages_contain_no_jargon_and_no_solution() {
         }
     }
     assert_eq!(found, [""; 0]);
+}
+
+#[test]
+fn conditions_that_hold_from_the_start_earn_less_than_half() {
+    for source in sources() {
+        let weights = source.weights();
+        let steps = source.parse(false).unwrap().steps;
+
+        // The goal of the capstone's last exercise is that everything still holds.
+        for step in steps.iter().filter(|step| step.kind == StepKind::Exercise && step.id != "handover") {
+            let weighted = step.checks.iter().zip(&weights[&step.id]);
+            let side: u32 = weighted.filter(|(check, _)| check.always.is_some()).map(|(_, weight)| weight).sum();
+            assert!(2 * side < weights[&step.id].iter().sum(), "{}/{}", source.id, step.id);
+        }
+    }
+}
+
+#[test]
+fn every_riddle_has_advice_for_a_wrong_answer() {
+    for (name, step, _) in exercises() {
+        for check in step.checks.iter().filter(|check| check.riddle) {
+            let result = lab::judge(check, &lab::Observation::Missing("something else".to_owned()));
+            let hint = lab::state_hint(check, &result.concealed(check)).unwrap();
+            assert!(lab::HintParts::of(&hint).advice.is_some(), "{name}: {hint}");
+        }
+    }
 }
