@@ -240,8 +240,19 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
             }
         }
         Action::Table { folders } => {
-            let classes = folders.iter().map(|folder| read_grades(folder)).collect::<Result<Vec<_>, _>>()?;
+            let mut classes = Vec::new();
+            let mut has_questions = false;
+            for folder in folders {
+                let results = read_grades(folder)?;
+                for question in &results.questions {
+                    eprintln!("{}: still to decide: {question}.", folder.display());
+                    has_questions = true;
+                }
+                classes.push(results.class);
+            }
+
             say!("{}", classroom::report::table::term(&classes).trim_end());
+            return Ok(ExitCode::from(u8::from(has_questions)));
         }
         Action::Open(args) => open::run(args, &content)?,
         Action::Update(args) => update::run(args, &content)?,
@@ -277,7 +288,7 @@ fn warn_of_own_chapters(class: &Class) {
     }
 }
 
-fn read_grades(folder: &Path) -> Result<classroom::report::ClassGrades, CliError> {
+fn read_grades(folder: &Path) -> Result<classroom::report::Results, CliError> {
     let places = [folder.join("grades").join(reports::RESULTS), folder.join(reports::RESULTS), folder.to_owned()];
     let grades = places.iter().find(|file| file.is_file()).map(|file| reports::FORMAT.read(file)).transpose();
     let missing =

@@ -245,6 +245,9 @@ fn copied_ids_name_the_same_objects_in_the_replay_and_a_claim_earns_nothing() {
     shell.until("42ready");
     enter(&mut shell, &(node + "\u{4}"));
     enter(&mut shell, "docker network create unused");
+    enter(&mut shell, "docker service create -d --replicas 0 swarmlab/web:1.0");
+    let unnamed = student.sh("manager1", "docker service ls --format '{{.Name}}'");
+    enter(&mut shell, &format!("docker service rm {} || rm node", unnamed.trim()));
     shell.types("docker network prune\n");
     shell.until("[y/N]");
     enter(&mut shell, "y");

@@ -63,7 +63,7 @@ pub use daemon::events::{Event, EventKind};
 pub use daemon::exec::{ExecConfig, ExecState};
 pub use daemon::health::{Health, HealthStatus, Probe};
 pub use daemon::logs::{LogLine, LogOptions};
-pub use daemon::names::choose_name;
+pub use daemon::names::{choose_name, is_default_name};
 pub use daemon::record::{Inspect, State, Status};
 pub use daemon::stream::{Attached, Input, Output};
 pub use daemon::top::{Counts, Process, Stats, Traffic};

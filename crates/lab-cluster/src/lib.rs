@@ -21,3 +21,5 @@ pub mod probe;
 pub mod speed;
 pub mod trial;
 pub mod tunnel;
+
+pub use container_runtime::is_default_name;

@@ -30,3 +30,10 @@ pub fn choose_name(taken: &BTreeSet<String>) -> Result<String> {
         tries += 1;
     }
 }
+
+/// Returns whether [`choose_name`] may have chosen this name.
+pub fn is_default_name(name: &str) -> bool {
+    let Some((first, rest)) = name.split_once('_') else { return false };
+    let mut suffixes = SECOND.iter().filter_map(|second| rest.strip_prefix(second));
+    FIRST.contains(&first) && suffixes.any(|suffix| suffix.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}

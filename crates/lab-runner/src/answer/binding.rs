@@ -10,7 +10,7 @@ use lab::Command;
 
 use super::classify;
 use super::inventory::{Inventory, Object};
-use super::mention::{Kind, Mention, Shape, mentions, words};
+use super::mention::{Mention, Shape, mentions, words};
 use super::pasted::Listing;
 
 /// The length to which Docker shortens IDs.
@@ -190,9 +190,7 @@ impl Bindings {
 /// Returns whether an object's value has the form of the student's word.
 fn is_alike(object: &Object, word: &str) -> bool {
     match Shape::of(word) {
-        Some(Shape::TaskName) => {
-            object.kind == Kind::ContainerName && object.value.split('.').next() == word.split('.').next()
-        }
+        Some(Shape::TaskName) => object.value.split('.').next() == word.split('.').next(),
         Some(Shape::Id(_)) | None => {
             matches!(Shape::of(&object.value), Some(Shape::Id(length)) if length >= word.len())
         }

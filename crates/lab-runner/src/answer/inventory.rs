@@ -158,11 +158,7 @@ impl Section {
             object.name = name.to_owned();
             object.is_up = text(node, "/Status/State") != "down";
         }
-        for (kind, noun, objects) in [
-            (Kind::Service, "service", &services),
-            (Kind::Secret, "secret", &secrets),
-            (Kind::Config, "config", &configs),
-        ] {
+        for (kind, noun, objects) in [(Kind::Secret, "secret", &secrets), (Kind::Config, "config", &configs)] {
             for object in list(objects) {
                 let name = text(object, "/Spec/Name");
                 section.add(kind, text(object, "/ID"), format!("the {noun} {name}")).name = name.to_owned();
@@ -170,7 +166,7 @@ impl Section {
         }
         section.add_networks(&networks, "swarm");
 
-        list(&services).for_each(|service| section.add_details_of(service));
+        newest_first(&services).into_iter().for_each(|service| section.add_service(service));
         newest_first(&tasks).into_iter().for_each(|task| section.add_task(task));
 
         section.add(Kind::Swarm, text(&swarm, "/ID"), "the swarm".into());
@@ -217,8 +213,14 @@ impl Section {
         }
     }
 
-    fn add_details_of(&mut self, service: &Value) {
-        let name = text(service, "/Spec/Name");
+    fn add_service(&mut self, service: &Value) {
+        let own_name = text(service, "/Spec/Name");
+        let name = stable_name(own_name);
+        self.add(Kind::Service, text(service, "/ID"), format!("the service {name}")).name = name.to_owned();
+        if name != own_name {
+            self.add(Kind::Service, own_name, format!("the name of the service {name}"));
+        }
+
         for (spec, which) in [("Spec", "current"), ("PreviousSpec", "previous")] {
             let image = text(&service[spec], "/TaskTemplate/ContainerSpec/Image");
             self.add(Kind::Digest, digest(image), format!("the {which} digest of {name}"));
@@ -247,11 +249,11 @@ impl Section {
     /// containers of its own node.
     fn add_container(&mut self, container: &Value) {
         let name = text(container, "/Names/0").trim_start_matches('/');
-        let service = text(container, "/Labels/com.docker.swarm.service.name");
+        let service = stable_name(text(container, "/Labels/com.docker.swarm.service.name"));
         let is_up = matches!(text(container, "/State"), "running" | "paused");
         let state = if is_up { "running" } else { "stopped" };
 
-        let has_own_name = service.is_empty() && Shape::of(name) != Some(Shape::GeneratedName);
+        let has_own_name = service.is_empty() && stable_name(name) == name;
         let description = match service {
             _ if has_own_name => format!("the container {name}"),
             "" => {
@@ -269,7 +271,7 @@ impl Section {
         if has_own_name {
             object.name = name.to_owned();
         } else {
-            self.add(Kind::ContainerName, name, format!("the name of {description}")).is_up = is_up;
+            self.add(Kind::Container, name, format!("the name of {description}")).is_up = is_up;
         }
     }
 
@@ -313,6 +315,11 @@ fn newest_first(objects: &Value) -> Vec<&Value> {
     let mut objects: Vec<&Value> = list(objects).collect();
     objects.sort_by_cached_key(|object| Reverse(text(object, "/CreatedAt").parse::<jiff::Timestamp>().ok()));
     objects
+}
+
+/// Returns a name, or a placeholder if the engine chose it at random.
+fn stable_name(name: &str) -> &str {
+    if Shape::of(name) == Some(Shape::GeneratedName) { "(unnamed)" } else { name }
 }
 
 fn digest(reference: &str) -> &str {

@@ -24,8 +24,6 @@ pub(crate) enum Kind {
     Secret,
     Config,
     Container,
-    /// A name that Docker chose, such as `web.1.ID` or `brave_turing`.
-    ContainerName,
     Image,
     Digest,
     Volume,
@@ -34,9 +32,8 @@ pub(crate) enum Kind {
     Address,
 }
 
-const CONTAINER: &[Kind] = &[Kind::Container, Kind::ContainerName];
-const INSPECTABLE: &[Kind] =
-    &[Kind::Container, Kind::ContainerName, Kind::Image, Kind::Network, Kind::Node, Kind::Service, Kind::Task];
+const CONTAINER: &[Kind] = &[Kind::Container];
+const INSPECTABLE: &[Kind] = &[Kind::Container, Kind::Image, Kind::Network, Kind::Node, Kind::Service, Kind::Task];
 
 /// The form of a value that differs between clusters.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -46,23 +43,21 @@ pub(crate) enum Shape {
     Token,
     UnlockKey,
     Address,
+    /// The name of a task's container, such as `web.1.ID`.
     TaskName,
+    /// The name of something that was created without one, such as `brave_harbour`.
     GeneratedName,
 }
 
 impl Shape {
     pub(crate) fn of(word: &str) -> Option<Self> {
-        let is_lowercase = |part: &str| !part.is_empty() && part.bytes().all(|byte| byte.is_ascii_lowercase());
         match word.len() {
             _ if word.starts_with("SWMTKN-1-") => Some(Self::Token),
             _ if word.starts_with("SWMKEY-1-") => Some(Self::UnlockKey),
             _ if word.parse::<std::net::Ipv4Addr>().is_ok() => Some(Self::Address),
             26.. if word.contains('.') => Some(Self::TaskName),
             length @ (12 | 25 | 64) if is_base36(word) => Some(Self::Id(length)),
-            _ => {
-                let (adjective, name) = word.split_once('_')?;
-                (is_lowercase(adjective) && is_lowercase(name)).then_some(Self::GeneratedName)
-            }
+            _ => lab_cluster::is_default_name(word).then_some(Self::GeneratedName),
         }
     }
 }
@@ -90,7 +85,6 @@ impl Mention<'_> {
         match (Shape::of(self.word), self.kinds) {
             // Docker's default pools for overlay and bridge networks. The nodes' own addresses are the same in every lab.
             (Some(Shape::Address), _) => self.word.starts_with("10.0.") || self.word.starts_with("172."),
-            (Some(Shape::GeneratedName), kinds) => kinds == CONTAINER,
             (Some(Shape::Id(12)) | None, CONTAINER | [Kind::Image | Kind::Volume]) | (Some(Shape::Id(12)), []) => {
                 is_hex
             }

@@ -140,6 +140,10 @@ impl Sheet {
                 sheet.answers.insert(answer.step, answer.commands);
             }
         }
+        if super::Stamp::read(text).handed_out_by.is_some() {
+            sheet.answers.values_mut().flatten().for_each(facts::attach_earlier_release);
+        }
+
         found.sort_by_key(|diagnostic| diagnostic.line);
         (sheet, found)
     }
