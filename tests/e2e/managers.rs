@@ -1,7 +1,44 @@
 //! Tests leader failover, quorum loss and disaster recovery with three managers.
 #![allow(clippy::unwrap_used)]
 
-use crate::support::{Cluster, CommandResult};
+use std::net::Ipv4Addr;
+
+use lab_cluster::engine::formation::{HEARTBEAT, Joiner, form_swarm};
+use lab_cluster::engine::{DaemonSettings, NodePlan, Progress, Role};
+
+use crate::support::{Cluster, CommandResult, users};
+
+#[test]
+fn the_first_manager_leads_a_new_swarm_despite_a_refused_join_and_an_election() {
+    needs!(Namespaces);
+    let c = Cluster { user: users().pop().unwrap() };
+    c.user.ok(&["cluster", "up", "c", "--plain", "3", "--election-timeout", "700ms"]);
+    let nodes = [1, 2, 3].map(|number| NodePlan {
+        name: format!("node{number}"),
+        role: Role::Manager,
+        address: Ipv4Addr::new(10, 77, 0, 10 + number),
+        settings: DaemonSettings::default(),
+        election_timeout: None,
+    });
+    let joiners = nodes.each_ref().map(|node| Joiner { node, socket: c.socket(&node.name) });
+    let list = "node ls --format '{{.Hostname}} {{.ManagerStatus}}'";
+
+    // The first attempt ends with status 503, because node2 is already in a swarm. In the second, the leader stalls.
+    c.ok("node2 swarm init");
+    let mut stall_leader = |progress| {
+        if progress == (Progress::Joined { node: "node3".into() }) {
+            c.until(&format!("node3 {list}"), |out| out.matches("Reachable").count() == 2);
+            c.power("node1", "pause");
+            c.until(&format!("node3 {list}"), |out| out.contains("node2 Leader") || out.contains("node3 Leader"));
+            c.power("node1", "start");
+            c.until(&format!("node1 {list}"), |out| out.contains("node1 Reachable"));
+        }
+    };
+    form_swarm(&joiners, HEARTBEAT, &mut stall_leader).unwrap();
+
+    let listed = c.ok(&format!("node1 {list}"));
+    assert!(listed.contains("node1 Leader") && listed.lines().count() == 3, "{listed}");
+}
 
 #[test]
 fn leader_fails_over_and_the_old_leader_rejoins() {

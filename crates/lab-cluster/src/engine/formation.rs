@@ -1,14 +1,18 @@
 //! Joins a cluster's nodes into a swarm. It only uses the Docker API, so it works on every engine.
 
-use std::path::{Path, PathBuf};
+use std::collections::BTreeSet;
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use serde_json::{Value, json};
 
-use super::{EngineError, NodePlan, Progress, Role, api};
+use super::api::{self, ApiError};
+use super::{EngineError, NodePlan, Progress, Role};
 
 /// The timeout for one request to initialize or join a swarm. A join takes well under a second on an idle machine.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(60);
+/// How many times to form the swarm before giving up.
+const MAX_ATTEMPTS: u32 = 5;
 /// Docker's default heartbeat period.
 pub const HEARTBEAT: Duration = Duration::from_secs(5);
 /// The polling interval while waiting for the nodes to become ready.
@@ -22,20 +26,67 @@ pub struct Joiner<'a> {
     pub socket: PathBuf,
 }
 
-/// Initializes a swarm on the first node and joins the other nodes to it. Workers join in parallel. Managers join one
-/// at a time, because each new manager changes the Raft quorum. Returns when the first manager reports that all nodes
-/// are ready.
+/// The reason why one attempt to form the swarm failed.
+enum AttemptError {
+    /// The swarm couldn't serve a request, or changed its leader. Another attempt may succeed.
+    Unstable(EngineError),
+    /// A request was invalid, or a node didn't respond.
+    Fatal(EngineError),
+}
+
+/// Initializes a swarm on the first node and joins the other nodes to it. Returns when all nodes are ready and the first
+/// node is the leader, which labs assume.
+///
+/// On a busy machine, the managers may hold an election meanwhile. All nodes then leave and start over. Repeating only
+/// the failed join wouldn't do: it may have left a node behind in the list, and the API can't move the leadership back.
+///
+/// # Errors
+/// Fails if a node doesn't respond, or if the swarm is unstable in every attempt.
 pub fn form_swarm(
     nodes: &[Joiner<'_>],
     heartbeat: Duration,
     progress: &mut dyn FnMut(Progress),
 ) -> Result<(), EngineError> {
+    let mut announced = BTreeSet::new();
+    let mut joined = |joiner: &Joiner<'_>| {
+        if announced.insert(joiner.node.name.clone()) {
+            progress(Progress::Joined { node: joiner.node.name.clone() });
+        }
+    };
+
+    let mut attempts = 1;
+    loop {
+        match join_all(nodes, heartbeat, &mut joined) {
+            Ok(()) => return Ok(()),
+            Err(AttemptError::Unstable(_)) if attempts < MAX_ATTEMPTS => leave_all(nodes)?,
+            Err(AttemptError::Unstable(error) | AttemptError::Fatal(error)) => return Err(error),
+        }
+        attempts += 1;
+    }
+}
+
+/// Makes every node leave its swarm.
+fn leave_all(nodes: &[Joiner<'_>]) -> Result<(), EngineError> {
+    for joiner in nodes.iter().rev() {
+        // A node that never joined answers with status 503. One that failed to leave will refuse the next join.
+        if let Err(AttemptError::Fatal(error)) = request(joiner, "POST", "/swarm/leave?force=true", None) {
+            return Err(error);
+        }
+    }
+    Ok(())
+}
+
+/// Makes one attempt to form the swarm. Workers join in parallel. Managers join one at a time, because each new manager
+/// changes the Raft quorum.
+fn join_all(
+    nodes: &[Joiner<'_>],
+    heartbeat: Duration,
+    joined: &mut dyn FnMut(&Joiner<'_>),
+) -> Result<(), AttemptError> {
     let Some((first, others)) = nodes.split_first() else {
         return Ok(());
     };
-    let mut joined = |joiner: &Joiner<'_>| {
-        progress(Progress::Joined { node: joiner.node.name.clone() });
-    };
+
     let address = first.node.address;
     let init = json!({
         "ListenAddr": "0.0.0.0:2377",
@@ -43,18 +94,15 @@ pub fn form_swarm(
         "ForceNewCluster": false,
         "Spec": { "Dispatcher": { "HeartbeatPeriod": heartbeat.as_nanos() } },
     });
-    request(first, "POST", "/swarm/init", Some(&init))?;
+    let first_id = request(first, "POST", "/swarm/init", Some(&init))?;
     joined(first);
     if others.is_empty() {
         return Ok(());
     }
     let swarm = request(first, "GET", "/swarm", None)?;
     let token = |role: &str| {
-        swarm["JoinTokens"][role].as_str().map(str::to_owned).ok_or_else(|| EngineError::Api {
-            node: first.node.name.clone(),
-            what: "GET /swarm".into(),
-            why: format!("Docker's response has no {role} join token"),
-        })
+        let missing = || api_error(first, "GET /swarm", format!("Docker's response has no {role} join token"));
+        swarm["JoinTokens"][role].as_str().map(str::to_owned).ok_or_else(|| AttemptError::Fatal(missing()))
     };
     let (manager, worker) = (token("Manager")?, token("Worker")?);
     let remote = format!("{address}:2377");
@@ -95,36 +143,45 @@ pub fn form_swarm(
         }
         result
     })?;
-    await_ready(first, nodes.len())
+    await_ready(first, first_id.as_str().unwrap_or_default(), nodes.len())
 }
 
-/// Polls until `count` nodes are ready. A node becomes ready shortly after its join returns, and the API has no call to
-/// wait for that.
-fn await_ready(first: &Joiner<'_>, count: usize) -> Result<(), EngineError> {
+/// Polls until `count` nodes are ready and the first node leads them. A node becomes ready shortly after its join
+/// returns, and the API has no call to wait for that.
+fn await_ready(first: &Joiner<'_>, first_id: &str, count: usize) -> Result<(), AttemptError> {
     let deadline = Instant::now() + JOIN_TIMEOUT;
     loop {
-        let nodes = request(first, "GET", "/nodes", None)?;
-        let ready =
-            nodes.as_array().map_or(0, |nodes| nodes.iter().filter(|node| node["Status"]["State"] == "ready").count());
+        let response = request(first, "GET", "/nodes", None)?;
+        let nodes = response.as_array().map_or(&[][..], Vec::as_slice);
+
+        if !nodes.iter().any(|node| node["ID"] == first_id && node["ManagerStatus"]["Leader"] == true) {
+            let why = "this manager lost the leadership while the swarm was forming, which happens when the machine \
+                       is too busy for the election timeout. Close other programs and try again";
+            return Err(AttemptError::Unstable(api_error(first, "GET /nodes", why.to_owned())));
+        }
+
+        let ready = nodes.iter().filter(|node| node["Status"]["State"] == "ready").count();
         if ready >= count {
             return Ok(());
         }
         if Instant::now() > deadline {
-            return Err(EngineError::Api {
-                node: first.node.name.clone(),
-                what: "GET /nodes".into(),
-                why: format!("only {ready} of {count} nodes were ready after {} s", JOIN_TIMEOUT.as_secs()),
-            });
+            let why = format!("only {ready} of {count} nodes were ready after {} s", JOIN_TIMEOUT.as_secs());
+            return Err(AttemptError::Fatal(api_error(first, "GET /nodes", why)));
         }
         std::thread::sleep(POLL_INTERVAL);
     }
 }
 
-fn request(joiner: &Joiner<'_>, method: &str, path: &str, body: Option<&Value>) -> Result<Value, EngineError> {
-    let socket: &Path = &joiner.socket;
-    api::call(socket, method, path, body, JOIN_TIMEOUT).map_err(|error| EngineError::Api {
-        node: joiner.node.name.clone(),
-        what: format!("{method} {path}"),
-        why: error.to_string(),
+fn request(joiner: &Joiner<'_>, method: &str, path: &str, body: Option<&Value>) -> Result<Value, AttemptError> {
+    api::call(&joiner.socket, method, path, body, JOIN_TIMEOUT).map_err(|cause| {
+        let error = api_error(joiner, &format!("{method} {path}"), cause.to_string());
+        match cause {
+            ApiError::Refused { status: 500.., .. } => AttemptError::Unstable(error),
+            _ => AttemptError::Fatal(error),
+        }
     })
+}
+
+fn api_error(joiner: &Joiner<'_>, what: &str, why: String) -> EngineError {
+    EngineError::Api { node: joiner.node.name.clone(), what: what.to_owned(), why }
 }

@@ -22,7 +22,7 @@ pub mod docker;
 mod dockerd;
 mod embedded;
 pub mod events;
-mod formation;
+pub mod formation;
 mod local_docker;
 mod node_shell;
 mod remote;
