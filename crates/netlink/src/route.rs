@@ -21,9 +21,10 @@ const REPLACE: i32 = libc::NLM_F_REPLACE;
 const NEIGHBOUR_MASTER: u16 = 9;
 /// The attribute that describes the other end of a veth pair (`VETH_INFO_PEER`).
 const VETH_PEER: u16 = 1;
-/// The attribute types of a bridge (`IFLA_BR_FORWARD_DELAY`, `IFLA_BR_STP_STATE`).
+/// The attribute types of a bridge (`IFLA_BR_FORWARD_DELAY`, `IFLA_BR_STP_STATE`, `IFLA_BR_MCAST_SNOOPING`).
 const BRIDGE_FORWARD_DELAY: u16 = 1;
 const BRIDGE_STP: u16 = 5;
+const BRIDGE_SNOOPING: u16 = 23;
 /// The attribute types of a VXLAN link (`IFLA_VXLAN_*`).
 const VXLAN_ID: u16 = 1;
 const VXLAN_LOCAL: u16 = 4;
@@ -112,9 +113,12 @@ fn create(name: &str, common: Attributes, kind: &str, of_kind: Attributes) -> Re
     Request::new(libc::RTM_NEWLINK, CREATE | EXCLUSIVE, link_header(libc::AF_UNSPEC, 0, 0, 0), list)
 }
 
-/// Creates a bridge with STP off and no forwarding delay.
+/// Creates a bridge without STP, forwarding delay or multicast snooping.
+///
+/// Without a querier, a bridge floods multicast packets either way. But a snooping bridge sends an IGMP report, which
+/// stays in its namespace's conntrack table for ten minutes, and only an empty table is cheap to inspect.
 pub fn create_bridge(name: &str) -> Request {
-    let of_kind = Attributes::new().number(BRIDGE_FORWARD_DELAY, 0).number(BRIDGE_STP, 0);
+    let of_kind = Attributes::new().number(BRIDGE_FORWARD_DELAY, 0).number(BRIDGE_STP, 0).with(BRIDGE_SNOOPING, &[0]);
     create(name, Attributes::new(), "bridge", of_kind)
 }
 
@@ -122,7 +126,14 @@ pub fn create_bridge(name: &str) -> Request {
 /// peer (see [`of_link`], [`in_namespace`]).
 pub fn create_pair(name: &str, common: Attributes, peer: &str, of_peer: Attributes) -> Request {
     let head = link_header(libc::AF_UNSPEC, 0, 0, 0);
-    create(name, common, "veth", Attributes::new().behind(VETH_PEER, &head, named(peer).and(of_peer)))
+    let peer = named(peer).and(of_peer).and(one_queue());
+    create(name, common.and(one_queue()), "veth", Attributes::new().behind(VETH_PEER, &head, peer))
+}
+
+/// Returns the attributes for one queue in each direction. By default, the kernel gives a veth a queue per CPU and then
+/// removes all but one, while it holds the machine-wide lock for links.
+fn one_queue() -> Attributes {
+    Attributes::new().number(libc::IFLA_NUM_TX_QUEUES, 1).number(libc::IFLA_NUM_RX_QUEUES, 1)
 }
 
 /// The parameters of a VXLAN link, which encapsulates Ethernet frames in UDP.
