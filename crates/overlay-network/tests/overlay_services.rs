@@ -139,6 +139,30 @@ fn connections_survive_while_their_task_drains_and_are_reset_once_it_is_gone() {
 }
 
 #[test]
+fn updates_by_difference_leave_the_kernel_as_planned() {
+    in_namespaces("updates_by_difference_leave_the_kernel_as_planned", async || {
+        let lab = Lab::new().await;
+        let ([mut one, mut two], [here, there], [client, server]) = two_nodes(&lab).await;
+        let of_two = exchange_peers([&mut one, &mut two], &peers([&here]), &peers([&there])).await;
+        let _server = Server::start(&server.namespace(), 80, "two");
+        let other = place(9, 2);
+        let moved = place(4, 3);
+
+        for (peers, services) in [
+            (peers([&there, &other]), vec![service(&[other.v4()], vec![])]),
+            (peers([&moved]), vec![]),
+            (BTreeSet::new(), vec![service(&[], vec![])]),
+            (of_two, vec![service(&[there.v4()], vec![])]),
+        ] {
+            one.driver.update(NETWORK, &peers, &services).await.unwrap();
+            assert_eq!(one.missing(NETWORK).await, 0, "{peers:?} {services:?}");
+        }
+
+        assert_eq!(ask(&client.namespace(), (VIRTUAL, 80).into()).unwrap().0, "two");
+    });
+}
+
+#[test]
 fn a_balancers_address_may_change() {
     in_namespaces("a_balancers_address_may_change", async || {
         let lab = Lab::new().await;

@@ -46,12 +46,22 @@ impl NetNamespace {
             }
             Step::SetUp(name) => self.set_up(name, true).await,
             Step::AddRoute(route) => self.add_route(route),
-            Step::Sysctl(key, value) => self
-                .within(|| std::fs::write(format!("/proc/sys/{key}"), value))?
-                .map_err(io(format!("set {key} to {value}"))),
+            Step::Sysctl(..) => self.write_sysctls(std::slice::from_ref(step)),
             Step::Neighbors(link, remove, add) => change_neighbors(&self.socket, link, remove, add),
             Step::Forwarding(link, remove, add) => change_forwarding(&self.socket, link, remove, add),
         }
+    }
+
+    /// Executes the sysctls among `steps`, in order.
+    pub(super) fn write_sysctls(&self, steps: &[Step]) -> Result<(), NetError> {
+        self.within(|| {
+            for step in steps {
+                if let Step::Sysctl(key, value) = step {
+                    std::fs::write(format!("/proc/sys/{key}"), value).map_err(io(format!("set {key} to {value}")))?;
+                }
+            }
+            Ok(())
+        })?
     }
 
     /// Executes a request that identifies a link (a network interface) by its index.

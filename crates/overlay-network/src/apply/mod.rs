@@ -134,9 +134,13 @@ impl NetNamespace {
     }
 
     pub(crate) async fn execute_all(&self, steps: &[Step], underlay: &NetNamespace) -> Result<(), NetError> {
-        for step in steps {
-            tracing::debug!(?step, "network");
-            self.execute(step, underlay).await?;
+        // Entering the namespace takes a thread, so consecutive sysctls share one.
+        for batch in steps.chunk_by(|one, next| matches!((one, next), (Step::Sysctl(..), Step::Sysctl(..)))) {
+            tracing::debug!(?batch, "network");
+            match batch {
+                [step] => self.execute(step, underlay).await?,
+                sysctls => self.write_sysctls(sysctls)?,
+            }
         }
         Ok(())
     }

@@ -8,10 +8,12 @@ use std::sync::Arc;
 
 use crate::apply::{NetError, NetNamespace, io};
 use crate::overlay_config::OverlayConfig;
-use crate::plan::overlay::{self, BRIDGE, INGRESS, OverlayNetwork, OverlayPort, ingress_veth_name, veth_name};
+use crate::plan::overlay::{
+    self, BRIDGE, INGRESS, OverlayNetwork, OverlayPort, RemotePort, ingress_veth_name, veth_name,
+};
 use crate::plan::{DesiredOverlay, NetPlan, Observed, diff};
 use crate::rules::conntrack::only_adds_backends;
-use crate::rules::{OverlayRules, Protocol};
+use crate::rules::{OverlayRules, Protocol, VirtualService};
 
 /// An overlay network that this node has joined.
 pub(super) struct Joined {
@@ -76,6 +78,44 @@ impl Joined {
             // set.
             self.settle(config).await
         }
+    }
+
+    /// Replaces the peers. The previous plan stands in for the kernel's tables, because listing neighbours scans the
+    /// entries of every namespace on the machine.
+    pub async fn update_peers(&mut self, config: &OverlayConfig, peers: &BTreeSet<RemotePort>) -> Result<(), NetError> {
+        if self.desired.peers.as_ref() == Some(peers) {
+            return Ok(());
+        }
+
+        let before = self.plan(config);
+        if self.desired.peers.replace(peers.clone()).is_none() {
+            // An earlier daemon may have left entries behind.
+            return self.settle_tables(config).await;
+        }
+
+        let after = self.plan(config);
+        let installed = Observed { neighbors: before.neighbors, forwarding: before.forwarding, ..Observed::default() };
+        let tables = NetPlan { neighbors: after.neighbors, forwarding: after.forwarding, ..NetPlan::default() };
+        self.namespace.execute_all(&diff(&installed, &tables), &self.underlay).await.map_err(self.context())
+    }
+
+    /// Replaces the services. The rules come first, so that the first connection to a new virtual IP reaches a backend.
+    pub async fn update_services(
+        &mut self,
+        config: &OverlayConfig,
+        services: &[VirtualService],
+    ) -> Result<(), NetError> {
+        if self.desired.services.as_deref() == Some(services) {
+            return Ok(());
+        }
+
+        let before = self.desired.services.replace(services.to_vec());
+        self.apply_rules().await?;
+
+        if before.is_some_and(|before| virtual_ips(&before) == virtual_ips(services)) {
+            return Ok(());
+        }
+        self.settle_tables(config).await
     }
 
     async fn execute_plan(&self, plan: NetPlan, observed: &Observed) -> Result<(), NetError> {
@@ -203,6 +243,10 @@ impl Joined {
             other => other,
         }
     }
+}
+
+fn virtual_ips(services: &[VirtualService]) -> BTreeSet<IpAddr> {
+    services.iter().flat_map(|service| service.virtual_ips.iter().copied()).collect()
 }
 
 /// Returns whether two links are the ends of the same veth pair.

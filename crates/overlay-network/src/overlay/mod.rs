@@ -2,7 +2,8 @@
 //! containers' veth pairs.
 //!
 //! [`plan::overlay`](crate::plan::overlay) computes the plans. This module applies them and keeps the desired state in
-//! memory. Every call is declarative and idempotent, so repeating it repairs earlier failures and external changes.
+//! memory. Every call is declarative and idempotent. Except for [`OverlayDriver::update`], repeating it repairs earlier
+//! failures and external changes.
 //!
 //! Namespaces are pinned, so they outlive the daemon and the next daemon adopts them. Peers and services stay as the
 //! old daemon left them until they are set again.
@@ -177,6 +178,22 @@ impl OverlayDriver {
         // reaches a backend.
         joined.apply_rules().await?;
         joined.settle_tables(config).await?;
+        joined.flush_removed_backends().await
+    }
+
+    /// Replaces the network's peers and services, and applies only what differs from their previous values.
+    ///
+    /// This is much cheaper than [`set_peers`](Self::set_peers) and [`set_services`](Self::set_services), but assumes
+    /// that the kernel still has the previous state. After any failure, call [`ensure`](Self::ensure) first.
+    pub async fn update(
+        &mut self,
+        network: &str,
+        peers: &BTreeSet<RemotePort>,
+        services: &[VirtualService],
+    ) -> Result<(), NetError> {
+        let (joined, config, _) = self.joined(network)?;
+        joined.update_peers(config, peers).await?;
+        joined.update_services(config, services).await?;
         joined.flush_removed_backends().await
     }
 

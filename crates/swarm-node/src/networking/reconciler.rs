@@ -76,6 +76,9 @@ pub(super) struct NetworkReconciler {
     dirty: BTreeSet<NetworkId>,
     /// The networks that have a namespace on this node.
     present: BTreeSet<NetworkId>,
+    /// The networks whose kernel state has been read and repaired since the last audit, failure or change of
+    /// configuration. Gossip about them only needs its difference applied.
+    verified: BTreeSet<NetworkId>,
     /// The ingress rules that were last applied through [`Gateway`]. `None` if they may no longer be in place.
     ingress_rules: Option<Option<IngressRules>>,
     /// Replies to send once the data plane is up to date.
@@ -103,6 +106,7 @@ impl NetworkReconciler {
             local: BTreeMap::new(),
             dirty: BTreeSet::new(),
             present: BTreeSet::new(),
+            verified: BTreeSet::new(),
             ingress_rules: Some(None),
             waiting: Vec::new(),
             retry: false,
@@ -146,6 +150,7 @@ impl NetworkReconciler {
 
     /// Schedules a reconciliation of the whole data plane, including the ingress rules.
     fn audit(&mut self) {
+        self.verified.clear();
         self.dirty.extend(self.present.iter().copied());
         self.ingress_rules = self.ingress_rules.take().filter(Option::is_none);
         self.sweep = true;
@@ -227,6 +232,7 @@ impl NetworkReconciler {
             }
             None => self.start_gossip(&facts, seeds).await,
         }
+        self.verified.clear();
         let before = self.facts.replace(facts);
         let Some(facts) = &self.facts else { return };
         let old = before.iter().flat_map(|facts| &facts.networks).map(|network| network.id);
@@ -295,6 +301,7 @@ impl NetworkReconciler {
         self.records.clear();
         self.peers.clear();
         self.dirty.clear();
+        self.verified.clear();
         self.facts = None;
         self.apply_ingress_rules(None).await;
         self.gateway.release_ingress();
@@ -342,6 +349,7 @@ impl NetworkReconciler {
         for (attachment, interface) in &joining.attachments {
             joined = self.attach(&joining, attachment, interface).await;
             if joined.is_err() {
+                self.verified.remove(&attachment.network);
                 break;
             }
             attached.insert(attachment.network);
@@ -427,6 +435,7 @@ impl NetworkReconciler {
                 && let Err(error) = driver.detach(&id.to_string(), container).await
             {
                 warn!(%container, network = %attachment.name, "failed to detach the container from the network: {error}");
+                self.verified.remove(&id);
             }
             if let Some(facts) = &self.facts {
                 withdraw(&self.gossip, &mut self.records, facts.node, id, container);
@@ -468,6 +477,8 @@ impl NetworkReconciler {
     /// Reconciles one network's namespace, peers, services and DNS names, or removes the network.
     async fn reconcile_network(&mut self, id: NetworkId) -> Result<(), String> {
         let key = id.to_string();
+        // Only a pass that reaches the end puts the network back.
+        let is_verified = self.verified.remove(&id);
         let Some(network) = self.network(id).filter(|network| plan::is_overlay(network)) else {
             let used = self
                 .local
@@ -493,21 +504,25 @@ impl NetworkReconciler {
             self.apply_ingress_rules(None).await;
             return Ok(());
         }
-        self.ensure(id).await?;
+        if !is_verified {
+            self.ensure(id).await?;
+        }
         let Some(driver) = &mut self.driver else { return Ok(()) };
         let text = |error: overlay_network::NetError| error.to_string();
-        driver.set_peers(&key, &plan::peers(&view)).await.map_err(text)?;
-        driver.set_services(&key, &plan::services(&view)).await.map_err(text)?;
+        driver.update(&key, &plan::peers(&view), &plan::services(&view)).await.map_err(text)?;
         let name = network.spec.annotations.name.clone();
         if network.spec.ingress {
             let link = self.gateway.ingress_link().await?;
-            driver.connect_ingress(&key, &link).await.map_err(text)?;
+            if !is_verified {
+                driver.connect_ingress(&key, &link).await.map_err(text)?;
+            }
             let rules =
                 IngressRules { bridge: link.bridge, to: vec![link.address.address], ports: plan::published(&view) };
             self.apply_ingress_rules(Some(rules).filter(|rules| !rules.ports.is_empty())).await;
         } else {
             self.dns.update(|names| names.set_network(&key, plan::names(&view, &name)));
         }
+        self.verified.insert(id);
         Ok(())
     }
 
