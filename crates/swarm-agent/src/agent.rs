@@ -267,7 +267,7 @@ impl Agent {
                 trust_root,
                 issuer,
             } => {
-                self.set_period(heartbeat_period);
+                self.set_period(now, heartbeat_period);
                 self.managers.update(managers.clone());
                 if self.link != Link::Open || self.session != Some(session) {
                     self.on_session_opened(now, session);
@@ -275,7 +275,7 @@ impl Agent {
                 let facts = SessionFacts { node, managers, network_keys, data_path_port, trust_root, issuer };
                 self.outputs.push_back(Output::Session(Box::new(facts)));
             }
-            DispatcherMessage::HeartbeatAck { heartbeat_period } => self.set_period(heartbeat_period),
+            DispatcherMessage::HeartbeatAck { heartbeat_period } => self.set_period(now, heartbeat_period),
             DispatcherMessage::StatusesStored { tasks } => self.reporter.stored(&tasks),
             DispatcherMessage::Assignments(set) => {
                 if self.leaving != Leaving::No || self.link != Link::Open {
@@ -309,8 +309,13 @@ impl Agent {
 
     /// Sets the heartbeat period, clamped in case a faulty manager sends an extreme value. A period of zero would cause
     /// a busy loop, and with a period of years the managers would think that the node was down.
-    fn set_period(&mut self, period: Duration) {
+    fn set_period(&mut self, now: Timestamp, period: Duration) {
         self.heartbeat.period = period.clamp(Duration::from_millis(10), Duration::from_secs(24 * 3600));
+
+        // A heartbeat that was scheduled under a longer period could come after the session's new deadline.
+        if self.heartbeat.next > now.plus(self.heartbeat.period) {
+            self.heartbeat.next = now;
+        }
     }
 
     /// Schedules the next heartbeat at a random point in the second half of the period, so that agents don't all send

@@ -342,6 +342,13 @@ fn heartbeats_come_within_their_period_and_silence_ends_the_session() {
 }
 
 #[test]
+fn a_shorter_period_applies_to_the_heartbeat_that_is_already_scheduled() {
+    let mut node = Node::new();
+    node.feed(Input::Message(DispatcherMessage::HeartbeatAck { heartbeat_period: Duration::from_secs(1) }));
+    assert!(node.after(1).contains(&"send heartbeat".to_owned()));
+}
+
+#[test]
 fn an_out_of_sequence_increment_opens_a_new_session() {
     let mut node = Node::new();
     node.run(1);
