@@ -115,6 +115,8 @@ impl Executor<'_> {
         // each request.
         let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
         let began = Instant::now();
+        // Wait first: a summary starts processes on every node, and can't match before the nodes route traffic.
+        std::thread::sleep(GOSSIP);
         loop {
             let Summary(current) = Summary::of(self.cluster, has_leader);
             let Some(missing) = saved.lines().find(|fact| !current.contains(*fact)) else { break };
@@ -129,7 +131,6 @@ impl Executor<'_> {
         // Tell the managers which nodes are powered off. The snapshot may still list those nodes as ready, and a newly
         // elected leader would take 30 s to mark them as down.
         self.report_lost_nodes();
-        std::thread::sleep(GOSSIP.saturating_sub(began.elapsed()));
         Ok(self.await_between(last, next)?)
     }
 }
