@@ -79,7 +79,7 @@ impl Drop for Replayer<'_> {
 /// First, an earlier step must wait for a rolling update. That wait takes up most of the grading time, and a snapshot
 /// avoids it.
 ///
-/// Second, the checks of the starting state (`given`) must probe the running application, not just the API. Otherwise,
+/// Second, the conditions of [`snapshot_step`] must probe the running application, not just the API. Otherwise,
 /// the answer could run while a restored cluster's processes are still restarting.
 ///
 /// Third, the exercise must be from the book. `verify` tests those exercises by grading their example answers in the
@@ -87,14 +87,23 @@ impl Drop for Replayer<'_> {
 fn is_worth_saving(exercise: &Exercise) -> bool {
     let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
     let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
-    let probes = exercise.step().given.iter().any(|check| !matches!(check.kind, CheckKind::Api { .. }));
+    let probes = snapshot_step(exercise).given.iter().any(|check| !matches!(check.kind, CheckKind::Api { .. }));
     exercise.of_book && probes && exercise.before().iter().flat_map(|step| step.commands_to_run()).any(waits)
+}
+
+/// Returns the exercise's step with the conditions that a saved or restored cluster must meet: its own (`given`), and the
+/// checks whose requests succeed even before the answer (`always`).
+fn snapshot_step(exercise: &Exercise) -> Step {
+    let mut step = exercise.step().clone();
+    let requests = step.checks.iter().filter(|check| matches!(check.kind, CheckKind::Http { .. }));
+    step.given.extend(requests.filter(|check| check.always.is_some()).cloned());
+    step
 }
 
 /// Returns a key that is equal for exercises with the same starting state.
 fn start_key(exercise: &Exercise, fixtures: Option<&Files>) -> String {
-    let steps =
-        format!("{} {:?} {:?} {:?}", exercise.lab.id, exercise.lab.cluster, exercise.before(), exercise.step().given);
+    let given = snapshot_step(exercise).given;
+    let steps = format!("{} {:?} {:?} {:?}", exercise.lab.id, exercise.lab.cluster, exercise.before(), given);
     let files = fixtures.into_iter().flat_map(Files::iter).flat_map(|(path, content)| [path.as_bytes(), content]);
     digest::key(&files.chain([steps.as_bytes()]).collect::<Vec<_>>())
 }
@@ -200,7 +209,7 @@ impl<'a> Replayer<'a> {
         let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
         let lacks = |feature: &str| self.engine.lacks(feature);
         let (mut executor, before) = (Executor::for_grading(&*cluster, &lacks), exercise.before());
-        let prepared = executor.prepare(&before, Some(exercise.step()), &mut |_| {});
+        let prepared = executor.prepare(&before, Some(&snapshot_step(exercise)), &mut |_| {});
         let take = || Snapshot::take(&*cluster, &before, &self.scratch.path().join(key)).ok().flatten();
         let snapshot = prepared.is_ok().then(take).flatten();
         let _ = cluster.shutdown();
@@ -286,7 +295,8 @@ impl<'a> Replayer<'a> {
             let spec = ClusterSpec { snapshot: Some(snapshot.disks()), ..self.spec(exercise, fixtures).ok()? };
             let (cluster, began) = self.boot(&spec).ok()?;
             let executor = Executor::for_grading(&*cluster, &lacks);
-            if let Err(why) = executor.await_restored(snapshot, before.last().copied(), Some(exercise.step())) {
+            if let Err(why) = executor.await_restored(snapshot, before.last().copied(), Some(&snapshot_step(exercise)))
+            {
                 eprintln!(
                     "{}: cannot restore the saved starting state ({why}); running the earlier steps instead",
                     exercise.id
