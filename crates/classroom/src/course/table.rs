@@ -134,6 +134,7 @@ fn workbook(bytes: &[u8]) -> Result<Vec<Table>, String> {
     }
     let mut workbook = Xlsx::new(Cursor::new(bytes)).map_err(|error| error.to_string())?;
     let (mut tables, mut room) = (Vec::new(), 4 * limits::ROSTER_BYTES);
+    let mut earlier_rows = 0;
     for name in workbook.sheet_names() {
         // A chart has no cells. Reading cell by cell avoids a rectangle as large as the farthest cell.
         let Ok(mut reader) = workbook.worksheet_cells_reader(&name) else { continue };
@@ -144,7 +145,7 @@ fn workbook(bytes: &[u8]) -> Result<Vec<Table>, String> {
             if text.is_empty() || column >= limits::ROSTER_COLUMNS {
                 continue;
             }
-            if rows.len() > MAX_LINES {
+            if earlier_rows + rows.len() > MAX_LINES {
                 return Err(format!("it has more than {MAX_LINES} rows"));
             }
             let cells = rows.entry(row).or_default();
@@ -153,6 +154,7 @@ fn workbook(bytes: &[u8]) -> Result<Vec<Table>, String> {
             cells.resize(cells.len() + padding, String::new());
             cells[column] = text;
         }
+        earlier_rows += rows.len();
         let rows = rows.into_iter().map(|(row, cells)| Row { line: row as usize + 1, cells });
         tables.push(Table { rows: rows.collect(), ..Table::default() });
     }
