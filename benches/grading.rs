@@ -1,12 +1,15 @@
 //! `cargo bench --bench grading`: measures the time to grade 120 answer sheets for each chapter, or for selected
 //! chapters (`-- 6 11`). Requires root privileges, because grading enforces resource limits on untrusted commands.
+//! `--sheets=N` changes the number of sheets. To measure a prebuilt binary without an optimized build of the benchmark,
+//! run `SWARMLAB_BIN=/path/to/swarmlab cargo test --bench grading -- --bench 6`.
 //!
 //! Every student answers every exercise. One answer in three is a known wrong answer, and the rest are the solution and
 //! its alternatives. No two answers are identical, which is the worst case: the grader saves time on identical answers
 //! by running only one of them. The benchmark fails if any answer gets the wrong verdict.
 //!
 //! The memory figure is the drop in the machine's available memory, divided by the number of running clusters. It is
-//! sampled while at least five clusters are running, and the highest sample is reported.
+//! sampled while at least five clusters are running, and the highest sample is reported. CPU time is the whole
+//! machine's, because kernel threads tear the clusters down. Both figures need an otherwise idle machine.
 
 mod common;
 
@@ -22,21 +25,31 @@ use common::report::{Figure, Goal, is_bench_run, report};
 use common::{BenchResult, SWARMLAB};
 use lab::{Example, ExampleKind};
 
+/// The number of sheets for which the goal is stated.
 const STUDENTS: usize = 120;
 
 /// Stand-ins for the join token or ID that a student copies from a command's output.
 const TOKEN: &str = "SWMTKN-1-3k2j5h7g9f1d4s6a8q0w2e4r6t8y1u3i5o7p9l2k4j6h8g0f1d-7z5x3c1v9b8n6m4k2j0h8g6f4";
 const ID: &str = "x6m2rkqz1c7dnvg0t8wlbe4fy";
 
+/// The cost of grading one chapter.
+struct Measured {
+    took: Duration,
+    cpu_seconds_per_answer: f64,
+    mib_per_answer: f64,
+}
+
+/// Runs swarmlab with its progress visible. Exit code 1, a question for the teacher, shows up in the verdicts.
 fn swarmlab(folder: &Path, args: &[&str]) -> BenchResult<()> {
-    let done = Command::new(&*SWARMLAB)
+    let done = Command::new(fs::canonicalize(&*SWARMLAB)?)
         .args(args)
         .current_dir(folder)
         .env("SWARMLAB_STATE_DIR", folder.join("state"))
         .stdin(Stdio::null())
+        .stderr(Stdio::inherit())
         .output()?;
-    if !done.status.success() {
-        return Err(format!("swarmlab {}: {}", args.join(" "), String::from_utf8_lossy(&done.stderr)).into());
+    if !matches!(done.status.code(), Some(0 | 1)) {
+        return Err(format!("swarmlab {}: {}", args.join(" "), done.status).into());
     }
     Ok(())
 }
@@ -52,7 +65,8 @@ fn choose(answers: &[Example], student: usize, position: usize) -> &Example {
     candidates[student / 3 % candidates.len()]
 }
 
-/// Formats an answer as a code block of an answer sheet. An extra command at the end makes each student's block unique.
+/// Formats an answer as a code block of an answer sheet. A last command writes the student's number to a file, so
+/// that no two answers have the same effect.
 fn block(answer: &Example, student: usize) -> BenchResult<String> {
     let (mut block, mut copied) = (String::new(), Vec::<(&String, &str)>::new());
     for command in &answer.commands {
@@ -66,7 +80,7 @@ fn block(answer: &Example, student: usize) -> BenchResult<String> {
         }
     }
     let last = answer.commands.iter().rfind(|command| command.node != lab::LAB_NODE);
-    writeln!(block, "{}$ echo {student}", last.map_or("manager1", |command| &command.node))?;
+    writeln!(block, "{}$ echo {student} > /tmp/student", last.map_or("manager1", |command| &command.node))?;
     Ok(block)
 }
 
@@ -77,8 +91,27 @@ fn available_memory() -> u64 {
     line.unwrap_or(0)
 }
 
-/// Grades a chapter. Returns the time taken, and the memory in MiB that each answer needs while it is being graded.
-fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
+/// Returns the seconds that all CPUs have spent working since the machine booted.
+fn cpu_seconds() -> BenchResult<f64> {
+    let stat = fs::read_to_string("/proc/stat")?;
+    let ticks = stat.split_whitespace().skip(1).take(7).map(str::parse).collect::<Result<Vec<f64>, _>>()?;
+    let [user, nice, system, _idle, _iowait, irq, softirq] = ticks[..] else {
+        return Err("/proc/stat is truncated".into());
+    };
+    Ok((user + nice + system + irq + softirq) / 100.0)
+}
+
+/// Returns the number of sheets that the command line asks for.
+fn chosen_sheets() -> BenchResult<usize> {
+    let Some(text) = std::env::args().find_map(|arg| arg.strip_prefix("--sheets").map(str::to_owned)) else {
+        return Ok(STUDENTS);
+    };
+    let count = text.strip_prefix('=').and_then(|number| number.parse().ok()).filter(|count| *count > 0);
+    Ok(count.ok_or("give the number of sheets as in --sheets=12")?)
+}
+
+/// Grades `sheets` different sheets of a chapter.
+fn grade(chapter: &str, sheets: usize) -> BenchResult<Measured> {
     let exercises = exercises(chapter)?;
     let folder = tempfile::tempdir()?;
     let folder = folder.path();
@@ -86,7 +119,7 @@ fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
     swarmlab(folder, &["class", "handout", "bench"])?;
     let sheet = fs::read_to_string(folder.join("bench/handout/bench/sheet.md"))?;
     fs::create_dir(folder.join("sheets"))?;
-    for student in 0..STUDENTS {
+    for student in 0..sheets {
         let mut filled = sheet.replace("- Student:", &format!("- Student: s{student}"));
         for (position, (step, answers)) in exercises.iter().enumerate() {
             let (exercise, block) = (&step.id, block(choose(answers, student, position), student)?);
@@ -100,6 +133,7 @@ fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
         fs::write(folder.join(format!("sheets/s{student}.md")), filled)?;
     }
     let (before, finished) = (available_memory(), AtomicBool::new(false));
+    let cpu_before = cpu_seconds()?;
     let began = Instant::now();
     let (done, mib_per_answer) = thread::scope(|scope| {
         let watch = scope.spawn(|| {
@@ -121,9 +155,11 @@ fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
     });
     done?;
     let took = began.elapsed();
+    let cpu_seconds_per_answer = (cpu_seconds()? - cpu_before) / (sheets * exercises.len()) as f64;
+
     let grades: serde_json::Value = serde_json::from_slice(&fs::read(folder.join("out/grades.json"))?)?;
     let mut misjudged = String::new();
-    for grade in grades["grades"].as_array().into_iter().flatten() {
+    for grade in grades["grades"].as_array().filter(|all| all.len() == sheets).ok_or("not every sheet was graded")? {
         let student: usize = grade["student"]["id"].as_str().unwrap_or_default().trim_start_matches('s').parse()?;
         for (position, (step, answers)) in exercises.iter().enumerate() {
             let (answer, got) = (choose(answers, student, position), &grade["exercises"][position]);
@@ -132,9 +168,12 @@ fn grade(chapter: &str) -> BenchResult<(Duration, f64)> {
             }
         }
     }
-    eprintln!("chapter {chapter}: {:.0} s, {mib_per_answer:.0} MiB\n{misjudged}", took.as_secs_f64());
+    eprintln!(
+        "chapter {chapter}: {:.0} s; per answer {cpu_seconds_per_answer:.2} CPU s, {mib_per_answer:.0} MiB\n{misjudged}",
+        took.as_secs_f64()
+    );
     if misjudged.is_empty() {
-        Ok((took, mib_per_answer))
+        Ok(Measured { took, cpu_seconds_per_answer, mib_per_answer })
     } else {
         Err(format!("chapter {chapter}: wrong verdicts").into())
     }
@@ -144,13 +183,22 @@ fn main() -> BenchResult<()> {
     if !is_bench_run() {
         return Ok(());
     }
-    let (mut figures, mut memory) = (Vec::new(), 0.0_f64);
+    let sheets = chosen_sheets()?;
+    let goal = if sheets == STUDENTS { Goal::AtMost(10.0) } else { Goal::None };
+
+    let mut figures = Vec::new();
+    let mut memory = 0.0_f64;
     for chapter in chosen_chapters() {
-        let (took, mib_per_answer) = grade(&chapter)?;
+        let Measured { took, cpu_seconds_per_answer, mib_per_answer } = grade(&chapter, sheets)?;
         let minutes = vec![took.as_secs_f64() / 60.0];
-        figures.push(Figure::new(format!("chapter {chapter}").leak(), "min", minutes).goal(Goal::AtMost(10.0)));
+        figures.push(Figure::new(format!("chapter {chapter}").leak(), "min", minutes).goal(goal));
+        figures.push(Figure::new(
+            format!("chapter {chapter}, CPU per answer").leak(),
+            "s",
+            vec![cpu_seconds_per_answer],
+        ));
         memory = memory.max(mib_per_answer);
     }
     figures.push(Figure::new("memory per concurrent answer", "MiB", vec![memory]).goal(Goal::AtMost(200.0)));
-    report("120 sheets", "grading.json", &figures, &[])
+    report(&format!("{sheets} sheets"), "grading.json", &figures, &[])
 }
