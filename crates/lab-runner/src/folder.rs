@@ -40,12 +40,12 @@ pub fn read(folder: &Path) -> Result<Files, CliError> {
     let mut all = Vec::new();
     for name in [ASSIGNMENT, "secret.txt"] {
         if folder.join(name).exists() {
-            all.push((name.to_owned(), entry(&folder.join(name))));
+            all.push((name.to_owned(), folder.join(name)));
         }
     }
     let mut exercise_files = Vec::new();
     walk(&folder.join("exercises"), "", 0, &mut exercise_files);
-    all.extend(exercise_files.into_iter().map(|(path, entry)| (format!("exercises/{path}"), entry)));
+    all.extend(exercise_files.into_iter().map(|(path, file)| (format!("exercises/{path}"), file)));
     validated(folder, all)
 }
 
@@ -56,10 +56,10 @@ pub fn read_all(folder: &Path) -> Result<Files, CliError> {
     validated(folder, all)
 }
 
-fn validated(folder: &Path, all: Vec<(String, Entry)>) -> Result<Files, CliError> {
+fn validated(folder: &Path, all: Vec<(String, PathBuf)>) -> Result<Files, CliError> {
     let mut files = Files::new();
-    for (path, entry) in all {
-        let Entry::File(content) = entry else {
+    for (path, file) in all {
+        let Entry::File(content) = entry(&file) else {
             let path = folder.join(path);
             return Err(CliError::usage(format!(
                 "{} is a symbolic link or can't be read; replace it with a regular file",
@@ -87,7 +87,8 @@ fn entry(path: &Path) -> Entry {
     }
 }
 
-fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, Entry)>) {
+/// Lists files without reading them, so that the caller can stop at its size limit.
+fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, PathBuf)>) {
     let mut children: Vec<_> = fs::read_dir(folder).into_iter().flatten().flatten().collect();
     children.sort_by_key(fs::DirEntry::file_name);
     for child in children {
@@ -99,7 +100,7 @@ fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, Entry)
         if child.file_type().is_ok_and(|kind| kind.is_dir()) && depth < limits::DEPTH {
             walk(&child.path(), &format!("{path}/"), depth + 1, all);
         } else {
-            all.push((path, entry(&child.path())));
+            all.push((path, child.path()));
         }
     }
 }
@@ -110,12 +111,12 @@ pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, CliErr
     let mut all = Vec::new();
     walk(folder, "", 0, &mut all);
     let mut files = Files::new();
-    for (path, entry) in all {
+    for (path, file) in all {
         let packed = path.starts_with(&format!("{assignment}-")) && path.ends_with(".zip");
         if path.starts_with('.') || path == ASSIGNMENT || path.starts_with("exercises/") || packed {
             continue;
         }
-        let Entry::File(content) = entry else {
+        let Entry::File(content) = entry(&file) else {
             return Err(CliError::usage(format!(
                 "{path} is a symbolic link or can't be read; replace it with a regular file or remove it"
             )));
