@@ -248,3 +248,12 @@ fn a_missing_fence_does_not_swallow_the_next_answer() {
         sheet.answers.iter().map(|(id, all)| (id.as_str(), all[0].line.as_str(), all[0].source_line)).collect();
     assert_eq!(answers, [("mailer", "a", 2), ("open", "b", 9)]);
 }
+
+#[test]
+fn the_labs_weights_apply_unless_the_teacher_lists_others() {
+    let assignment = Assignment::read(&class::folder("weights = [1, 1, 2]", ""), &class::book()).unwrap();
+    let edition = assignment.edition_of("ada").unwrap();
+
+    let weights: Vec<u32> = edition.exercises[1].checks.iter().map(|check| check.weight).collect();
+    assert_eq!(weights, [1, 2, 1]);
+}
