@@ -13,6 +13,12 @@ use lab_runner::text::{columns, wrap, wrap_to_terminal};
 /// Selects the named or current step for a command to work on. If this machine can't run it, explains why and returns
 /// `None`. If no step is left, prints the chapter's result before it fails.
 pub fn select(active: &mut ActiveLab, named: Option<&str>) -> Result<Option<Step>, CliError> {
+    // An assignment's exercise stays the default even if this machine can't run it, because no other step was set.
+    let is_homework = matches!(active.content, lab_runner::content::Content::Assignment(_));
+    let prepared = active.progress().prepared_for.and_then(|id| active.lab.step(&id)).filter(|_| is_homework);
+    let unavailable = prepared.filter(|step| active.progress().is_optional(step)).map(|step| active.shown(step).id);
+    let named = named.or(unavailable.as_deref());
+
     if named.is_none() && active.current().is_none() {
         print_next(active);
     }
