@@ -63,7 +63,11 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let shown_step = active.shown(&step);
     say!("{}", heading(&shown_step));
     let mut live = Live::new(if args.plain { Format::Plain } else { Format::Pretty }).brief();
-    let policy = if args.wait { WaitPolicy::Timeouts } else { LEARNER_WAIT };
+    let policy = match homework {
+        _ if args.wait => WaitPolicy::Timeouts,
+        Some(_) => lab_runner::replay::wait_policy(&step),
+        None => LEARNER_WAIT,
+    };
     let judged = active.judge(&*cluster, &step, policy, &mut |event| live.event(&event));
     live.end();
     let status = judged.status();

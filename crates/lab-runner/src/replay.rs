@@ -37,10 +37,10 @@ const ATTEMPTS: u32 = 3;
 /// An exercise's starting state is saved as a snapshot if at least this many answers start from it.
 const SHARED_BY: usize = 3;
 
-/// Returns the wait policy for grading. The grader waits longer than `swarmlab check` does, because the student can't
-/// rerun the check. Checks that don't use the Docker API get extra time, because DNS and network connections lag behind
-/// the state that the API reports.
-fn wait_policy(step: &Step) -> WaitPolicy {
+/// Returns the wait policy for an assigned exercise, in the grader and in `swarmlab check` alike. It's more patient than the one
+/// for practice. Checks that don't use the Docker API get extra time, because DNS and network connections lag behind the state
+/// that the API reports.
+pub fn wait_policy(step: &Step) -> WaitPolicy {
     let only_api = step.checks.iter().all(|check| matches!(check.kind, CheckKind::Api { .. }));
     WaitPolicy::WhileConverging {
         grace: Duration::from_secs(if only_api { 4 } else { 12 }),
