@@ -92,6 +92,8 @@ fn trials(seed: u64) -> Vec<Trial> {
             let from = format!("{chapter}/{}", step.id);
             let mut answers = examples[&step.id].with_solution(step);
             answers.retain(|answer| matches!(answer.kind, ExampleKind::Wrong { .. }) == seed.is_multiple_of(2));
+            // The tests' user has no subordinate IDs, so a task can't give a file to another owner.
+            answers.retain(|answer| answer.commands.iter().all(|command| !command.line.contains(",uid=")));
 
             let answer = random(&from, seed).choice(answers).unwrap();
             trials.extend(is_chosen(&from).then_some(Trial { from, nodes: lab.cluster.nodes(), seed, answer }));
