@@ -276,6 +276,8 @@ impl Section {
     }
 
     fn add(&mut self, kind: Kind, value: &str, mut description: String) -> &mut Object {
+        // A name can be missing, and a sheet doesn't keep trailing spaces.
+        description.truncate(description.trim_end().len());
         description.extend(self.node.as_ref().map(|node| format!(" on {node}")));
         let count = self.counts.entry(description.clone()).or_default();
         *count += 1;
