@@ -1,6 +1,5 @@
 //! What an answer sheet records about the handout that it came from.
 
-use super::sheet::head_key;
 use crate::files::shown;
 
 /// The releases that didn't record their number, each with words that only it wrote into every sheet.
@@ -47,6 +46,12 @@ impl Stamp {
         let own = numbers(super::RELEASE);
         self.release.as_deref().filter(|release| numbers(release).is_none() || numbers(release) > own)
     }
+}
+
+/// Splits a header line into its lowercased key and its value.
+pub(super) fn head_key(line: &str) -> Option<(String, &str)> {
+    let (key, value) = line.split_once(':')?;
+    Some((key.trim_matches(|c: char| c.is_whitespace() || "-*|`_".contains(c)).to_lowercase(), value))
 }
 
 fn field<'t>(lines: impl Iterator<Item = &'t str>, name: &str) -> Option<&'t str> {

@@ -31,6 +31,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use lab::{Answer, Command, Diagnostic};
 
+use super::stamp::head_key;
 use super::{Assignment, Edition};
 use crate::text::cut;
 use block::Block;
@@ -237,12 +238,6 @@ impl Sheet {
         let lines = self.answers.values().flatten().map(|command| command.line.as_str());
         lines.collect::<Vec<_>>().join("\n")
     }
-}
-
-/// Splits a header line into its lowercased key and its value.
-pub(super) fn head_key(line: &str) -> Option<(String, &str)> {
-    let (key, value) = line.split_once(':')?;
-    Some((key.trim_matches(|c: char| c.is_whitespace() || "-*|`_".contains(c)).to_lowercase(), value))
 }
 
 /// Calls `visit` with the exercise's id and the content of each block.
