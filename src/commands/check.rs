@@ -2,17 +2,16 @@
 
 use std::process::ExitCode;
 
-use lab::{Evidence, ProgressEvent, Status, Step, StepKind, StepState, WaitPolicy};
+use lab::{Status, Step, StepKind, WaitPolicy};
 
 use super::step;
 use crate::commands::args::StepArgs;
-use lab_cluster::engine::Cluster;
+use lab_cluster::engine::DownNode;
 use lab_cluster::host_command::describe_down_node;
-use lab_learner::active_lab::credit::Credit;
 use lab_learner::active_lab::homework::Homework;
+use lab_learner::active_lab::outcome::Outcome;
 use lab_learner::active_lab::{ActiveLab, heading};
 use lab_runner::error::CliError;
-use lab_runner::executor::LEARNER_WAIT;
 use lab_runner::report::{self, Format, Live, Paint};
 
 /// Arguments of `swarmlab check`.
@@ -60,68 +59,67 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         }
         step = done;
     }
-    let shown_step = active.shown(&step);
-    say!("{}", heading(&shown_step));
+
+    say!("{}", heading(&active.shown(&step)));
     let mut live = Live::new(if args.plain { Format::Plain } else { Format::Pretty }).brief();
-    let policy = match homework {
-        _ if args.wait => WaitPolicy::Timeouts,
-        Some(_) => lab_runner::replay::wait_policy(&step),
-        None => LEARNER_WAIT,
-    };
+    let policy = if args.wait { WaitPolicy::Timeouts } else { active.wait_policy(&step)? };
     let judged = active.judge(&*cluster, &step, policy, &mut |event| live.event(&event));
     live.end();
-    let status = judged.status();
-    let down_nodes = if status == Status::Pass { Vec::new() } else { active.unexpected_down_nodes(&*cluster, &step) };
     if step.checks.is_empty() {
         say!("    This step is only a demonstration, so there is nothing to check.");
     }
-    match (status, &judged.in_progress) {
-        (Status::Pass | Status::Skip, _) => {
-            if !credit_step(&mut active, &*cluster, &step)? {
-                return Ok(ExitCode::from(1));
-            }
-            match &homework {
-                Some(homework) => print_next_exercise(&active, homework, &step),
-                None => step::print_next(&active),
-            }
-        }
-        (Status::Fail, Some(activity)) => {
-            say!(
-                "\nThe checks don't pass yet, but the swarm is still converging: {activity}. Run `swarmlab check` \
-                 again in a moment."
-            );
-        }
-        (Status::Fail, None) => {
-            if let Some(missing) = active.unmet_precondition(&*cluster, &step) {
-                say!("\nThis exercise isn't set up yet. It needs this starting state:\n  {}", missing.words);
-                say!(
-                    "This exercise depends on earlier steps. Run `swarmlab reset {}` to have them done for you.",
-                    shown_step.number
-                );
-                return Ok(report::exit_code(status));
-            }
-            if active.swarm_is_gone(&*cluster, &step) {
-                say!("\n{}", step::no_swarm_message(&shown_step));
-                return Ok(report::exit_code(status));
-            }
-            say!("\nNot yet. Run `swarmlab hint {}` for help.", shown_step.number);
-            active.report(ProgressEvent::CheckFailed(&step))?;
 
+    let status = judged.status();
+    let down_nodes = if status == Status::Pass { Vec::new() } else { active.unexpected_down_nodes(&*cluster, &step) };
+    let outcome = active.conclude(&*cluster, &step, &judged)?;
+    print_outcome(&active, &step, &outcome, &down_nodes);
+
+    match (outcome, &homework) {
+        (Outcome::PassesWithoutSetUp(_), _) => return Ok(ExitCode::from(1)),
+        (Outcome::Solved | Outcome::NotRun, Some(homework)) => print_next_exercise(&active, homework, &step),
+        (Outcome::Solved | Outcome::NotRun, None) => step::print_next(&active),
+        _ => down_nodes.iter().for_each(|down| say!("{}.", describe_down_node(down))),
+    }
+    Ok(report::exit_code(status))
+}
+
+fn print_outcome(active: &ActiveLab, step: &Step, outcome: &Outcome, down_nodes: &[DownNode]) {
+    let shown_step = active.shown(step);
+    let number = shown_step.number;
+    let set_up =
+        format!("This exercise depends on earlier steps. Run `swarmlab reset {number}` to have them done for you.");
+
+    match outcome {
+        Outcome::Solved => {}
+        Outcome::NotRun => {
+            say!("\nThe checks pass, but you haven't run this step's commands, so it isn't marked as done:");
+            active.lines(step).iter().for_each(|line| say!("  {line}"));
+        }
+        Outcome::PassesWithoutSetUp(missing) => say!(
+            "\nThis doesn't count as solved: the checks pass only because the exercise isn't set up yet.\n\
+             The lab must first be in this starting state:\n  {missing}\n{set_up}"
+        ),
+        Outcome::NotSetUp(missing) => {
+            say!("\nThis exercise isn't set up yet. It needs this starting state:\n  {missing}\n{set_up}")
+        }
+        Outcome::Converging(activity) => say!(
+            "\nThe checks don't pass yet, but the swarm is still converging: {activity}. Run `swarmlab check` again in a \
+             moment."
+        ),
+        Outcome::NoSwarm => say!("\n{}", step::no_swarm_message(&shown_step)),
+        Outcome::Failed => {
+            say!("\nNot yet. Run `swarmlab hint {number}` for help.");
             let progress = active.progress();
             let next = active.lab.steps.iter().skip(step.number).find(|next| !progress.is_optional(next));
             if let Some(next) = next.filter(|_| step.kind == StepKind::Demo) {
                 say!("If you've already moved on, run `swarmlab check {}` to check the next step.", next.number);
             }
         }
-        (Status::Error, _) if !down_nodes.is_empty() => say!("\nThe checks can't run right now."),
-        (Status::Error, _) => {
-            say!("\nThe checks couldn't run, which isn't your fault. Run `swarmlab doctor` to diagnose this machine.");
+        Outcome::CannotRun if down_nodes.is_empty() => {
+            say!("\nThe checks couldn't run, which isn't your fault. Run `swarmlab doctor` to diagnose this machine.")
         }
+        Outcome::CannotRun => say!("\nThe checks can't run right now."),
     }
-    for down in &down_nodes {
-        say!("{}.", describe_down_node(down));
-    }
-    Ok(report::exit_code(status))
 }
 
 /// Prints what to do after solving an exercise of an assignment.
@@ -148,30 +146,4 @@ fn print_done(active: &ActiveLab, done: &Step) {
         say!("    {}  {}", Paint::stdout().with("pass", "32"), check.words);
     }
     step::print_next(active);
-}
-
-/// Marks a step that passed as done, or explains why it doesn't count.
-fn credit_step(active: &mut ActiveLab, cluster: &dyn Cluster, step: &Step) -> Result<bool, CliError> {
-    let mut evidence = Evidence::default();
-    evidence.claimed = true;
-    let missing = match active.credit(cluster, step, evidence)? {
-        Credit::NotStarted(missing) => missing,
-        Credit::NotRun if active.state(&step.id) != StepState::Done => {
-            say!("\nThe checks pass, but you haven't run this step's commands, so it isn't marked as done:");
-            active.lines(step).iter().for_each(|line| say!("  {line}"));
-            active.report(ProgressEvent::MovedPast(step))?;
-            return Ok(true);
-        }
-        Credit::Given | Credit::NotRun => return Ok(true),
-    };
-    say!(
-        "\nThis doesn't count as solved: the checks pass only because the exercise isn't set up yet.\n\
-         The lab must first be in this starting state:"
-    );
-    say!("  {missing}");
-    say!(
-        "This exercise depends on earlier steps. Run `swarmlab reset {}` to have them done for you.",
-        active.shown(step).number
-    );
-    Ok(false)
 }

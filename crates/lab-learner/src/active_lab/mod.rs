@@ -4,6 +4,7 @@
 pub mod credit;
 mod glance;
 pub mod homework;
+pub mod outcome;
 mod prepared;
 pub mod restore;
 pub mod typed;
@@ -59,7 +60,10 @@ impl ActiveLab {
     pub fn open(labs: Option<&Path>) -> Result<Self, CliError> {
         let progress_file = ProgressFile::load()?;
         let open = progress_file.open()?.clone();
-        let content = Content::find(labs.or(open.labs.as_deref()))?;
+        let content = match labs.or(open.labs.as_deref()) {
+            Some(folder) => Content::find(Some(folder))?,
+            None => Content::Embedded,
+        };
         let (_, lab) = content.lab(&open.chapter)?;
         Ok(Self { lab: Arc::new(lab), content, progress_file, engine: open.engine })
     }

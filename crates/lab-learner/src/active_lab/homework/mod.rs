@@ -12,7 +12,7 @@ pub mod preview;
 mod recorder;
 pub mod transcript;
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use classroom::assignment::Exercise;
 use lab::suggestion;
@@ -36,7 +36,12 @@ impl Homework {
     /// Loads the assignment that `content` belongs to, if any.
     pub fn of(content: &Content) -> Result<Option<Self>, CliError> {
         let Content::Assignment(folder) = content else { return Ok(None) };
-        Ok(Some(Self { folder: folder.clone(), class: Class::read(folder, &Content::Embedded)? }))
+        Self::read(folder).map(Some)
+    }
+
+    /// Loads the handout in `folder`.
+    pub fn read(folder: &Path) -> Result<Self, CliError> {
+        Ok(Self { folder: folder.to_owned(), class: Class::read(folder, &Content::Embedded)? })
     }
 
     /// Returns the assignment's exercises.
