@@ -63,20 +63,20 @@ other_systems() {
   done
 }
 
-# Without xterm.js, a build warns and a release fails. The next build gets it.
-without_xterm_js() (
-  export CARGO_TARGET_DIR=$scratch/xterm-js
-  local log=$scratch/xterm-js.log
+# Without the page's libraries, a build warns and a release fails. The next build gets them.
+without_web_libraries() (
+  export CARGO_TARGET_DIR=$scratch/web-libraries
+  local log=$scratch/web-libraries.log
   cargo fetch --quiet --locked
 
-  unshare --net env -u SWARMLAB_XTERM_JS cargo check --offline --package xterm-js 2>"$log"
-  grep "^warning: .*can't get xterm.js" "$log"
+  unshare --net env -u SWARMLAB_WEB_LIBRARIES cargo check --offline --package web-libraries 2>"$log"
+  grep "^warning: .*can't get the page's libraries" "$log"
 
-  if unshare --net env -u SWARMLAB_XTERM_JS SWARMLAB_REQUIRE_XTERM_JS=1 cargo check --offline --package xterm-js 2>"$log"; then
+  if unshare --net env -u SWARMLAB_WEB_LIBRARIES SWARMLAB_REQUIRE_WEB_LIBRARIES=1 cargo check --offline --package web-libraries 2>"$log"; then
     return 1
   fi
-  grep "^error: .*can't get xterm.js" "$log"
+  grep "^error: .*can't get the page's libraries" "$log"
 
-  cargo check --quiet --package xterm-js
-  grep -q Terminal "$CARGO_TARGET_DIR"/debug/build/xterm-js-*/out/xterm.js
+  cargo check --quiet --package web-libraries
+  grep -q Terminal "$CARGO_TARGET_DIR"/debug/build/web-libraries-*/out/files.rs
 )

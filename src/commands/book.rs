@@ -52,7 +52,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
                 return Err(CliError::usage(format!("{}: {why}", machine.display())));
             }
             if online.is_some() {
-                lab_web::check_terminal().map_err(|missing| CliError::usage(missing.to_string()))?;
+                lab_web::check_libraries().map_err(|missing| CliError::usage(missing.to_string()))?;
             }
             let dest = dest.clone().or_else(|| content.folder().is_none().then(|| PathBuf::from("swarmlab-book")));
             let built = build(&content, dest.as_deref(), true)?;

@@ -17,7 +17,8 @@ use lab_web::{AllowedHosts, Files, Source};
 /// Arguments of `swarmlab serve`.
 #[derive(Debug, clap::Args)]
 pub struct Args {
-    /// Chapter to open, by id, number or name (`chapter-3`, `3`) [default: the book's first page]
+    /// Chapter to open, by id, number or name (`chapter-3`, `3`) [default: the book's first page, or in a handout's
+    /// folder, its assignment]
     chapter: Option<String>,
     /// Local port to listen on [default: 7789, or the next free port]
     #[arg(long, value_name = "PORT")]
@@ -46,27 +47,27 @@ pub fn run(args: Args) -> ExitCode {
 }
 
 fn execute(args: &Args) -> Result<(), CliError> {
-    let content = match Content::find(args.labs.path())? {
-        // Assignments can't be done in the browser, so in an assignment folder, serve the built-in book.
-        Content::Assignment(_) => Content::Embedded,
-        other => other,
+    let (content, handout) = match Content::find(args.labs.path())? {
+        Content::Assignment(folder) => (Content::Embedded, Some(folder)),
+        book => (book, None),
     };
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
     let runtime = runtime.map_err(CliError::io("cannot start the server"))?;
     if let Some(line) = &args.line {
-        let served = runtime.block_on(lab_web::serve_line(line, Source { content, named: None }));
+        let served = runtime.block_on(lab_web::serve_line(line, Source { content, named: None, handout }));
         return served.map_err(CliError::io("cannot serve the book over the serial device given with --line"));
     }
     if crate::IN_PAGE {
         return Err(super::not_in_page());
     }
-    lab_web::check_terminal()
+    lab_web::check_libraries()
         .map_err(|missing| CliError::usage(format!("{missing}. Until then, `swarmlab learn` has the same labs")))?;
     let page = match &args.chapter {
         Some(chapter) => format!("{}.html", content.lab(chapter)?.1.id),
+        None if handout.is_some() => "?homework".to_owned(),
         None => String::new(),
     };
-    let named = args.labs.path().map(ToOwned::to_owned);
+    let named = args.labs.path().filter(|_| handout.is_none()).map(ToOwned::to_owned);
     let files = {
         let folder = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
         let built = book::build(&content, Some(folder.path()), named.is_none())?;
@@ -80,7 +81,8 @@ fn execute(args: &Args) -> Result<(), CliError> {
         let port = listener.local_addr().map_err(bind_error)?.port();
         let shown =
             SocketAddr::new(if args.listen.is_unspecified() { Ipv4Addr::LOCALHOST.into() } else { args.listen }, port);
-        say!("The book and its labs are available at:\n\n  http://{shown}/{key}/{page}");
+        let served = if handout.is_some() { "Your assignment and the book" } else { "The book and its labs" };
+        say!("{served} are available at:\n\n  http://{shown}/{key}/{page}");
         for name in &args.allow_host {
             say!("  https://{name}/{key}/{page}  (through your proxy)");
         }
@@ -92,7 +94,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
         let _ = std::io::stdout().flush();
         let mut shutdown = ShutdownSignal::new().map_err(CliError::io("cannot install signal handlers"))?;
         tokio::select! {
-            () = lab_web::serve(listener, hosts, files, Source { content, named }, key) => {}
+            () = lab_web::serve(listener, hosts, files, Source { content, named, handout }, key) => {}
             () = shutdown.recv() => {}
         }
         Ok::<_, CliError>(())

@@ -30,6 +30,9 @@ pub struct Args {
     /// Pack the answers without asking for confirmation
     #[arg(long, short)]
     yes: bool,
+    /// Describe the result in this file, for `swarmlab serve`; the format is internal
+    #[arg(long, value_name = "FILE", hide = true)]
+    report: Option<PathBuf>,
 }
 
 /// Runs the command.
@@ -41,6 +44,7 @@ pub fn run(args: Args) -> ExitCode {
         attempts: args.attempt,
         replay: !args.no_replay,
         confirm: !args.yes,
+        report: args.report,
     };
     submit(&options).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
 }

@@ -100,7 +100,7 @@ impl Due {
 
 impl LateRule {
     /// States the rule for students, or returns `None` if being late has no consequence.
-    pub(crate) fn describe(&self) -> Option<String> {
+    pub fn describe(&self) -> Option<String> {
         let mut sentences = Vec::new();
         if self.costs > 0 && self.most > 0 {
             sentences.push(format!(

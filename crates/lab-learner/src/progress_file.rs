@@ -248,6 +248,11 @@ impl ProgressFile {
         Ok(folder()?.join("class"))
     }
 
+    /// Returns the directory of the handouts that were opened in a browser.
+    pub fn handouts_dir() -> Result<PathBuf, ProgressError> {
+        Ok(folder()?.join("handouts"))
+    }
+
     /// Returns the directory of the [access keys](crate::access_key).
     pub fn access_key_dir() -> Result<PathBuf, ProgressError> {
         folder()
@@ -316,6 +321,16 @@ impl ProgressFile {
     /// Returns the progress of a step.
     pub fn step(&self, chapter: &str, step: &str) -> StepProgress {
         self.chapters.get(chapter).and_then(|c| c.get(step)).cloned().unwrap_or_default()
+    }
+
+    /// Returns how many of a step's hints the learner has seen.
+    pub fn hints_taken(&self, chapter: &str, step: &str) -> usize {
+        self.step(chapter, step).hints.saturating_sub(1)
+    }
+
+    /// Returns whether anything is recorded about a chapter's steps.
+    pub fn has_started(&self, chapter: &str) -> bool {
+        self.chapters.contains_key(chapter)
     }
 
     /// Returns the engine of a chapter's lab, or the default engine if another chapter was opened since.

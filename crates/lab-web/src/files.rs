@@ -9,26 +9,8 @@ use hyper::body::Bytes;
 
 /// The pages that get no lab scripts: the sidebar and the print view.
 const PLAIN: [&str; 2] = ["toc.html", "print.html"];
-/// The script that connects a page to the lab.
-pub const TRANSPORT_SCRIPT: &str = "live/way.js";
-/// The extra files that pages load. Their sources are in `src/page`.
-pub const LIVE: [(&str, &str); 12] = [
-    ("live/live.css", include_str!("page/live.css")),
-    ("live/live.js", include_str!("page/live.js")),
-    ("live/old.js", include_str!("page/old.js")),
-    ("live/elements.js", lab_programs::ELEMENTS),
-    ("live/link.js", include_str!("page/link.js")),
-    (TRANSPORT_SCRIPT, include_str!("page/way.js")),
-    ("live/steps.js", include_str!("page/steps.js")),
-    ("live/dock.js", include_str!("page/dock.js")),
-    ("live/editor.js", include_str!("page/editor.js")),
-    ("live/xterm.js", xterm_js::SCRIPT),
-    ("live/xterm.css", xterm_js::STYLE),
-    ("live/xterm-LICENSE", xterm_js::LICENCE),
-];
-const HEAD: &str = "<link rel=\"stylesheet\" href=\"live/xterm.css\"><link rel=\"stylesheet\" href=\"live/live.css\">\
-                    <script src=\"live/xterm.js\"></script><script type=\"module\" src=\"live/live.js\"></script>\
-                    <script src=\"live/old.js\"></script></head>";
+/// The front end's scripts and style sheets, by their paths in `src/page`.
+static PAGE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/page.rs"));
 
 /// The book's files, by path.
 pub struct Files(BTreeMap<String, Bytes>);
@@ -38,9 +20,7 @@ impl Files {
     pub fn read(book: &Path) -> io::Result<Self> {
         let mut files = BTreeMap::new();
         collect(book, "", &mut files)?;
-        for (name, text) in LIVE {
-            files.insert(name.to_owned(), Bytes::from_static(text.as_bytes()));
-        }
+        files.extend(front_end().map(|(path, text)| (path, Bytes::from_static(text.as_bytes()))));
         Ok(Self(files))
     }
 
@@ -60,7 +40,7 @@ fn collect(folder: &Path, stem: &str, files: &mut BTreeMap<String, Bytes>) -> io
             collect(&entry.path(), &format!("{name}/"), files)?;
         } else {
             let bytes = fs::read(entry.path())?;
-            let bytes = if is_page(&name) { inject_scripts(bytes) } else { bytes };
+            let bytes = if is_page(&name) { inject_scripts(&name, bytes) } else { bytes };
             files.insert(name, bytes.into());
         }
     }
@@ -72,12 +52,32 @@ pub fn is_page(name: &str) -> bool {
     name.ends_with(".html") && !PLAIN.contains(&name)
 }
 
-/// Injects the lab scripts into a page.
-pub fn inject_scripts(page: Vec<u8>) -> Vec<u8> {
-    match String::from_utf8(page) {
-        Ok(text) => text.replacen("</head>", HEAD, 1).into_bytes(),
-        Err(other) => other.into_bytes(),
+/// Returns the files that turn a book into the workbench, with their paths in the book.
+pub fn front_end() -> impl Iterator<Item = (String, &'static str)> {
+    let libraries = web_libraries::FILES.iter().chain(&[("LICENSES", web_libraries::LICENCES)]);
+    let libraries = libraries.map(|(path, text)| (format!("live/lib/{path}"), *text));
+    libraries.chain(PAGE.iter().map(|(path, text)| (format!("live/{path}"), *text)))
+}
+
+/// Makes the page with this path in the book load the front end.
+pub fn inject_scripts(path: &str, page: Vec<u8>) -> Vec<u8> {
+    let Ok(text) = std::str::from_utf8(&page) else { return page };
+    let root = format!("./{}", "../".repeat(path.matches('/').count()));
+
+    let mut head = String::new();
+    if text.contains(r#"<section class="lab-step"#) {
+        head += r#"<meta name="swarmlab-steps">"#;
     }
+    for (sheet, _) in front_end().filter(|(path, _)| path.ends_with(".css")) {
+        head += &format!(r#"<link rel="stylesheet" href="{root}{sheet}">"#);
+    }
+
+    let imports = web_libraries::IMPORT_MAP.replace("\"./", &format!("\"{root}live/lib/"));
+    head += &format!(r#"<script type="importmap">{imports}</script>"#);
+    head += &format!(
+        r#"<script type="module" src="{root}live/main.js"></script><script src="{root}live/old.js"></script>"#
+    );
+    text.replacen("</head>", &format!("{head}</head>"), 1).into_bytes()
 }
 
 fn kind(path: &str) -> &'static str {
@@ -108,10 +108,10 @@ mod tests {
             fs::write(book.path().join(name), text).unwrap();
         }
         let files = Files::read(book.path()).unwrap();
-        assert!(String::from_utf8(files.get("").unwrap().1.to_vec()).unwrap().contains("live/live.js"));
+        assert!(String::from_utf8(files.get("").unwrap().1.to_vec()).unwrap().contains("live/main.js"));
         assert_eq!(files.get("toc.html").unwrap().1, "<head></head>");
         assert_eq!(files.get("images/a.svg").unwrap().0, "image/svg+xml");
-        assert!(files.get("live/xterm.js").is_some());
+        assert!(files.get("live/terminal/view.js").is_some());
         assert!(files.get("../index.html").is_none() && files.get("images").is_none());
     }
 }

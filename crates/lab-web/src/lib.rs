@@ -1,14 +1,18 @@
 //! The web interface of `swarmlab serve`: the book in a browser, with its labs embedded in the pages.
 //!
 //! ```text
-//! page (page/*.js) --messages--> state --> swarmlab subcommands, programs on nodes
-//!   ^                              |
-//!   +--- board, terminal output <--+<-- poller (runs while pages are connected)
+//! page --requests--> swarmlab subcommands, programs on nodes
+//!   ^                    |
+//!   +------ board <------+-- poller, watchers, picture (while pages are connected)
 //! ```
 //!
-//! `server` handles HTTP and WebSocket and knows nothing about labs. `state` carries out the pages' requests.
-//! [`Board`](lab_programs::Board), `scrollback` and `picture` compute what the pages show. Steps are evaluated by the
-//! same [watcher](lab_learner::watcher) as in `swarmlab learn`.
+//! `server` handles HTTP and WebSocket and knows nothing about labs. `requests` carries out what pages ask for, and the
+//! [`Board`](lab_programs::Board) holds what they show. Steps are evaluated by the same [watcher](lab_learner::watcher) as in
+//! `swarmlab learn`.
+//!
+//! The front end, in `page`, consists of ES modules that need no build step. `state.js` holds its one state, which includes
+//! a copy of the board, and each directory renders a part of the page from it: `workbench` the frame, `terminal`, `editor`
+//! and `picture` its panes, `text` the additions to the book's own markup, and `homework` a handout.
 //!
 //! The online book has the same pages, but runs the lab in an emulated machine. `page/machine.js` is the emulator's
 //! driver, and `book/online` builds the image. This program runs inside that machine and talks to the page over a
@@ -16,18 +20,23 @@
 //!
 //! This crate is internal to the `swarmlab` binary and has no stable API.
 
+mod course;
 mod files;
+mod homework;
 mod hosts;
 mod message;
 pub mod online;
 mod picture;
 mod poller;
+mod requests;
 mod run_command;
 mod scrollback;
 mod serial;
 mod server;
+mod stack_file;
 mod state;
 mod terminals;
+mod watchers;
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -40,7 +49,7 @@ pub use hosts::AllowedHosts;
 use server::Served;
 use state::AppState;
 pub use state::Source;
-pub use xterm_js::check as check_terminal;
+pub use web_libraries::check as check_libraries;
 
 /// The default port.
 pub const PORT: u16 = 7789;

@@ -1,117 +1,110 @@
 //! The WebSocket protocol between browser pages and the server.
 //!
-//! Text frames are JSON. A page sends a [`ClientMessage`], and the server sends the changed entries of the
-//! [`Board`](lab_programs::Board), which is the state that pages display. Binary frames carry terminal input and output
-//! after a header with the terminal's number and, for output, an offset. Integers are little-endian.
+//! Text frames are JSON. A page sends an [`Envelope`], and the server sends the changed entries of the
+//! [`Board`](lab_programs::Board), which is the state that pages display, or a `reply`. Binary frames carry terminal input
+//! and output after a header with the terminal's number and, for output, an offset. Integers are little-endian.
 
-use serde::Deserialize;
+use serde::{Deserialize, Serialize};
 
-use lab_learner::terminal::tab::Work;
 use lab_learner::text_file;
 
-/// A request from a page.
+/// A message, with the number that its reply repeats. Without a number, it gets a reply only if it fails.
+#[derive(Debug, Deserialize)]
+pub struct Envelope {
+    pub id: Option<u64>,
+    #[serde(flatten)]
+    pub message: ClientMessage,
+}
+
+/// A request from a page. One with a [`Target`] first starts that lab, if it needs one.
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
-#[serde(tag = "do", rename_all = "lowercase")]
+#[serde(tag = "do", rename_all = "kebab-case")]
 pub enum ClientMessage {
-    /// Reports the chapter and step that the reader is viewing.
-    Look {
-        /// The chapter, such as `chapter-3`, or `None` on pages without a lab.
-        chapter: Option<String>,
-        /// The step's id.
-        step: Option<String>,
-    },
-    /// Starts a chapter's lab.
-    Open(Open),
+    /// Reports what the reader is viewing.
+    Look(Look),
+    /// Starts a lab.
+    Open(Target),
     /// Stops the open lab.
     Close,
+
     /// Runs a command of a demo.
-    Run {
-        /// The lab to run the command in.
-        #[serde(flatten)]
-        open: Open,
-        /// The step.
-        step: String,
-        /// The command, by its position in the step.
-        command: usize,
-    },
+    Run(CommandAddress),
     /// Stops a running command.
-    Halt {
-        /// The chapter.
-        chapter: String,
-        /// The step.
-        step: String,
-        /// The command, by its position in the step.
-        command: usize,
-    },
-    /// Solves or resets a step in a visible terminal.
-    Work {
-        /// Whether to solve or reset.
-        work: Work,
-        /// The lab that the step belongs to. The default is the open one.
+    Halt(CommandAddress),
+    /// Checks an exercise.
+    Check(StepAddress),
+    /// Records that the learner has taken `count` of an exercise's hints.
+    Hint {
         #[serde(flatten)]
-        open: Option<Open>,
-        /// The step.
-        step: String,
+        address: StepAddress,
+        count: usize,
     },
-    /// Pulls the images that an optional step lacks, in a visible terminal.
-    Pull {
-        /// The chapter.
-        chapter: String,
-        /// The step.
-        step: String,
-    },
-    /// Dismisses a prompt or an error.
-    Heard {
-        /// The notice to dismiss: `"ask"` for a confirmation prompt, or `"trouble"` for an error.
-        name: Notice,
-    },
-    /// Opens a terminal on a node or on the host. An existing terminal with that name is replaced if its shell has
-    /// exited.
-    Terminal {
-        /// The node's name, or `lab` for the host.
-        name: String,
-        /// The height in rows.
-        rows: u16,
-        /// The width in columns.
-        columns: u16,
-    },
+    /// Returns the lab to the start of an exercise.
+    Reset(StepAddress),
+    /// Runs an exercise's solution in a terminal.
+    Solve(StepAddress),
+    /// Pulls the images that a step lacks, in a terminal.
+    Pull(StepAddress),
+
+    /// Opens a terminal on a node, or on the host if the name is `lab`. It replaces one whose shell has exited.
+    Terminal { name: String, rows: u16, columns: u16 },
     /// Resizes a terminal.
-    Size {
-        /// The terminal's number.
-        terminal: u32,
-        /// The height in rows.
-        rows: u16,
-        /// The width in columns.
-        columns: u16,
-    },
-    /// Reads or saves a file on a node. The reply appears on the board as `file`.
+    Size { terminal: u32, rows: u16, columns: u16 },
+    /// Acknowledges that a terminal's output has been shown up to a byte offset.
+    Seen { terminal: u32, at: u64 },
+
+    /// Reads or saves a file on a node of this chapter's lab.
     File {
-        /// Repeated in the reply, so that a page can tell its own replies from those to other pages.
-        id: String,
-        /// The node's name.
+        chapter: String,
         node: String,
-        /// The file, and the text to save.
         #[serde(flatten)]
         request: text_file::Request,
     },
-    /// Acknowledges a terminal's output up to an offset.
-    Seen {
-        /// The terminal's number.
-        terminal: u32,
-        /// The byte offset up to which the browser has shown the output.
-        at: u64,
+    /// Finds the first error in a stack file.
+    Lint { text: String },
+
+    /// Unpacks a handout's zip, and returns its key.
+    Import { name: String, base64: String },
+    /// Replays and packs a handout's answers. Each of `attempts` is `EXERCISE=N`.
+    Submit { handout: String, student: String, attempts: Vec<String> },
+    /// Returns the file that `Submit` packed, in Base64.
+    Download { handout: String },
+
+    /// Asks a teacher's server about its class, without sending anything about the student.
+    FindClass { address: String },
+    /// Joins a live class.
+    JoinClass {
+        #[serde(flatten)]
+        target: Target,
+        address: String,
+        name: String,
     },
+    /// Leaves the live class.
+    LeaveClass,
+    /// Raises or lowers the student's hand.
+    Hand { up: bool },
 }
 
-/// A request to start a lab, with the confirmations that the learner has given.
+/// What the reader is viewing.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
-pub struct Open {
+pub struct Look {
+    /// The chapter, such as `chapter-3`, or `None` on pages without a lab.
+    pub chapter: Option<String>,
+    /// The id of a step in that chapter.
+    pub step: Option<String>,
+    /// The key of the handout on the homework page.
+    pub handout: Option<String>,
+}
+
+/// A lab, with the confirmations that the learner has given for starting it.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
+pub struct Target {
     /// The chapter, such as `chapter-3`.
     pub chapter: String,
-    /// The step at which to start over.
-    #[serde(default)]
-    pub at: Option<String>,
-    /// Whether another chapter's lab may be stopped.
+    /// The homework that the lab is for, or `None` for the book's own lab.
+    #[serde(flatten)]
+    pub homework: Option<Assigned>,
+    /// Whether another lab may be stopped.
     #[serde(default)]
     pub instead: bool,
     /// Whether objects that the learner created outside the steps may be discarded.
@@ -119,24 +112,30 @@ pub struct Open {
     pub yes: bool,
 }
 
-/// A notice that the reader has to answer or dismiss.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
-#[serde(rename_all = "lowercase")]
-pub enum Notice {
-    /// A prompt that asks for confirmation before the learner's work is discarded.
-    Ask,
-    /// An error.
-    Trouble,
+/// An exercise of a handout.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Assigned {
+    /// The handout's key in the library.
+    pub handout: String,
+    /// The exercise's id.
+    pub exercise: String,
 }
 
-impl Notice {
-    /// Returns the notice's key in the state that is sent to pages.
-    pub fn name(self) -> &'static str {
-        match self {
-            Self::Ask => "ask",
-            Self::Trouble => "trouble",
-        }
-    }
+/// A step of a lab, by its id.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct StepAddress {
+    #[serde(flatten)]
+    pub target: Target,
+    pub step: String,
+}
+
+/// A command of a step, by its position from 0.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+pub struct CommandAddress {
+    #[serde(flatten)]
+    pub target: Target,
+    pub step: String,
+    pub command: usize,
 }
 
 /// The size of an input frame's header, in bytes.
@@ -168,8 +167,8 @@ mod tests {
     fn valid_messages_parse_and_invalid_ones_are_rejected() {
         let parse = |text: &str| serde_json::from_str::<ClientMessage>(text);
         let run = parse(r#"{ "do": "run", "chapter": "chapter-2", "step": "look", "command": 1 }"#).unwrap();
-        let open = Open { chapter: "chapter-2".into(), ..Open::default() };
-        assert_eq!(run, ClientMessage::Run { open, step: "look".into(), command: 1 });
+        let target = Target { chapter: "chapter-2".into(), ..Target::default() };
+        assert_eq!(run, ClientMessage::Run(CommandAddress { target, step: "look".into(), command: 1 }));
         assert_eq!(parse(r#"{ "do": "close" }"#).unwrap(), ClientMessage::Close);
         assert!(parse(r#"{ "do": "format the disk" }"#).is_err());
         assert!(parse(r#"{ "do": "size", "terminal": 1, "rows": -4, "columns": 80 }"#).is_err());

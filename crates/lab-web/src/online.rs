@@ -4,12 +4,10 @@
 use std::path::Path;
 use std::{fs, io};
 
-use crate::files::{self, LIVE, TRANSPORT_SCRIPT};
+use crate::files;
 
 /// The manifest that lists the emulated machine's files.
 const LIST: &str = "machine.json";
-const MACHINE: &str = include_str!("page/machine.js");
-const TURNS: &str = include_str!("page/turns.js");
 
 /// Returns whether `folder` contains an emulated machine's image, as built by `book/online/make`.
 pub fn is_machine(folder: &Path) -> bool {
@@ -20,15 +18,20 @@ pub fn is_machine(folder: &Path) -> bool {
 pub fn add_machine(book: &Path, machine: &Path) -> io::Result<()> {
     for entry in fs::read_dir(book)? {
         let path = entry?.path();
-        if path.file_name().is_some_and(|name| files::is_page(&name.to_string_lossy())) {
-            fs::write(&path, files::inject_scripts(fs::read(&path)?))?;
+        let name = path.file_name().unwrap_or_default().to_string_lossy();
+        if files::is_page(&name) {
+            fs::write(&path, files::inject_scripts(&name, fs::read(&path)?))?;
         }
     }
-    fs::create_dir_all(book.join("live"))?;
-    for (name, text) in LIVE {
-        fs::write(book.join(name), if name == TRANSPORT_SCRIPT { MACHINE } else { text })?;
+
+    for (name, text) in files::front_end() {
+        let path = book.join(name);
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        fs::write(path, text)?;
     }
-    fs::write(book.join("live/turns.js"), TURNS)?;
+
+    // The emulator takes the place of the WebSocket.
+    fs::rename(book.join("live/machine.js"), book.join("live/way.js"))?;
     copy(machine, &book.join("live"))
 }
 
@@ -64,7 +67,7 @@ mod tests {
 
         add_machine(book.path(), machine.path()).unwrap();
         let read = |name: &str| fs::read_to_string(book.path().join(name)).unwrap();
-        assert!(read("index.html").contains("live/live.js") && !read("toc.html").contains("live/live.js"));
+        assert!(read("index.html").contains("live/main.js") && !read("toc.html").contains("live/main.js"));
         assert!(read("live/way.js").contains("V86"));
         assert_eq!((read("live/machine.json"), read("live/licences/README")), ("{}".into(), "BSD".into()));
     }

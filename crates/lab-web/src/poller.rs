@@ -1,211 +1,140 @@
-//! Polls the lab while browser pages are connected. Each poll reads whether the lab is running, the learner's progress,
-//! the check results, and which swarm tasks run on which node.
+//! Polls while browser pages are connected, and publishes what a command in any terminal may have changed: which lab is
+//! running, the learner's progress, their homework and their class.
 
 use std::sync::Arc;
 use std::sync::mpsc::Receiver;
-use std::time::Instant;
 
-use lab::{Lab, Progress, Status};
+use serde::Serialize;
 use serde_json::{Value, json};
 
-use crate::message::Notice;
+use crate::course::Course;
+use crate::homework::{self, HandoutError};
+use crate::message::Assigned;
 use crate::picture;
-use crate::state::{AppState, Look};
+use crate::state::AppState;
+use crate::watchers::Watchers;
 use lab_learner::active_lab::ActiveLab;
-use lab_learner::ending::Ending;
-use lab_learner::optional::{HEADLINE, Notices};
-use lab_learner::progress_file::{ProgressFile, StepState};
+use lab_learner::progress_file::{ProgressFile, student};
 use lab_learner::terminal::tab::{PULL, Work};
-use lab_learner::watcher::Watcher;
-use lab_learner::watcher::event::{WatchEvent, is_unseen, not_set_up_message};
-use lab_learner::watcher::pace::{MAX_INTERVAL_WITH_EVENTS, Pace, cooldown};
+use lab_learner::watcher::pace::{MAX_INTERVAL_WITH_EVENTS, Pace};
 
 /// The state that is carried between polls.
 #[derive(Default)]
 struct LabPoller {
-    /// The chapter whose progress is shown.
-    chapter: Option<Arc<Lab>>,
-    /// The progress in that chapter, as it was last published.
-    published: Option<Progress>,
-    watcher: Option<Followed>,
-    /// The state of the lab at the last poll, or an empty string before the first poll.
-    state: &'static str,
-    /// The earliest time at which to rebuild the cluster diagram. Rebuilding is rate-limited because it accounts for
-    /// most of a poll's cost, and every click triggers several polls.
-    next_picture: Option<Instant>,
-    /// Whether the last poll skipped the diagram.
-    picture_pending: bool,
+    course: Course,
+    watchers: Option<Watchers>,
+    state: LabState,
 }
 
-/// A subscription to the open lab's watcher.
-struct Followed {
-    chapter: String,
-    subscription: Watcher,
-    /// The step index that was last sent to the watcher, and the number of actions on the lab at that time.
-    requested: (Option<usize>, usize),
+#[derive(Clone, Copy, Default, PartialEq, Serialize)]
+#[serde(rename_all = "lowercase")]
+enum LabState {
+    #[default]
+    Off,
+    Preparing,
+    On,
+}
+
+/// The board's entry for the open lab.
+#[derive(Serialize)]
+struct LabView<'a> {
+    state: LabState,
+    chapter: &'a str,
+    title: String,
+    nodes: Vec<String>,
+    #[serde(flatten)]
+    homework: Option<Assigned>,
 }
 
 /// Runs the polling loop until `woken` is closed. A message on `woken` triggers a poll immediately.
 pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
-    let (mut poller, mut before) = (LabPoller::default(), 0);
     // Load the open chapter now, before the browser asks for it. The online book resumes an emulated machine from a
     // snapshot that is taken after this point, so its readers don't have to wait for the chapter to load.
     drop(app.active());
+
+    let mut poller = LabPoller::default();
+    let mut revision = 0;
     while woken.recv().is_ok() {
         let mut pace = Pace::begin();
         while app.has_pages() {
             // Coalesce pending wake-ups into one poll.
             while woken.try_recv().is_ok() {}
             poller.poll(app, &mut pace);
+
             // Keep polling frequently if anything shown in the browser has changed, even if another thread changed it.
-            let now = app.board().now();
-            pace.wait(now != before || poller.picture_pending, MAX_INTERVAL_WITH_EVENTS, |time| {
-                woken.recv_timeout(time).is_ok()
-            });
-            before = now;
+            let before = std::mem::replace(&mut revision, app.board().now());
+            pace.wait(revision != before, MAX_INTERVAL_WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
         }
-        // Dropping the watcher stops its thread.
-        poller.watcher = None;
+        poller.watchers = None;
     }
 }
 
 impl LabPoller {
     fn poll(&mut self, app: &Arc<AppState>, pace: &mut Pace) {
-        let (position, actions, is_working) = app.position();
-        let progress_file = match ProgressFile::load() {
-            Ok(progress_file) => progress_file,
-            Err(error) => return app.show(Notice::Trouble.name(), error.to_string().into()),
-        };
-        self.progress(app, &position, &progress_file);
-        let open = progress_file.open().ok();
-        let active = open.and_then(|_| app.active_lab_of(progress_file.clone()).ok());
+        let (look, actions, is_preparing) = app.position();
+        let loaded = ProgressFile::load();
+        app.show("trouble", json!(loaded.as_ref().err().map(ToString::to_string)));
+        let Ok(progress_file) = loaded else { return };
+
+        let active = app.active_lab_of(progress_file.clone()).ok();
         let cluster = active.as_ref().and_then(|active| active.cluster().ok());
         if let Some(cluster) = &cluster {
             pace.listen_to(&**cluster);
         }
-        let is_preparing = is_working || open.is_some_and(|open| open.unfinished) || ProgressFile::is_busy();
-        let state = match (&cluster, is_preparing) {
-            (_, true) => "preparing",
-            (Some(_), false) => "on",
-            (None, false) => "off",
+
+        let state = match progress_file.open() {
+            _ if is_preparing || ProgressFile::is_busy() => LabState::Preparing,
+            // A lab whose preparation was interrupted has to be started again.
+            Ok(open) if cluster.is_some() && !open.unfinished => LabState::On,
+            _ => LabState::Off,
         };
-        let before = std::mem::replace(&mut self.state, state);
-        app.show(
-            "lab",
-            match &active {
-                Some(active) => json!({
-                    "state": state, "chapter": active.lab.id, "title": active.lab.title, "nodes": active.lab.cluster.nodes(),
-                }),
-                None => json!({ "state": state }),
-            },
-        );
-        if !before.is_empty() && before != state && state != "preparing" {
-            // The lab's state has changed, so remove the terminals whose shells exited along with their nodes. Keep the
-            // `solve`, `reset` and `pull` terminals, whose output is still worth reading.
-            app.terminals.remove_exited(&[Work::Solve.name(), Work::Reset.name(), PULL]);
+        self.publish_lab(app, active.as_ref(), state);
+        app.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::query(&**cluster)));
+
+        // Nothing is followed while swarmlab prepares the lab, so that the learner isn't credited with its changes.
+        let active = active.filter(|_| state == LabState::On);
+        self.watchers.take_if(|watchers| active.as_ref().is_none_or(|active| !watchers.follow(active)));
+        if let Some(active) = &active {
+            self.watchers.get_or_insert_with(|| Watchers::new(app, active)).update(app, active, &look, actions);
         }
-        app.show("terminals", app.terminals.list());
-        let began = Instant::now();
-        self.picture_pending = cluster.is_some() && self.next_picture.is_some_and(|next| began < next);
-        if !self.picture_pending {
-            app.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::query(&**cluster)));
-            self.next_picture = Some(Instant::now() + cooldown(began.elapsed()));
+
+        if let Some(chapter) = &look.chapter {
+            self.course.publish_chapter(app, chapter, &progress_file);
         }
-        let Some(active) = active.filter(|_| cluster.is_some()) else {
-            self.watcher = None;
-            app.show("checks", Value::Null);
-            return;
-        };
-        // Pause the watcher while swarmlab prepares the lab, so that the learner isn't credited with swarmlab's
-        // changes.
-        let is_viewed = position.chapter.as_ref() == Some(&active.lab.id) && !is_preparing;
-        let step =
-            position.step.filter(|_| is_viewed).and_then(|step| active.lab.step(&step)).map(|step| step.number - 1);
-        self.follow(app, active, (step, actions));
+        publish_homework(app, look.handout.as_deref(), &progress_file);
+        publish_class(app, &progress_file);
+        self.course.publish_book(app, &progress_file);
     }
 
-    fn follow(&mut self, app: &Arc<AppState>, active: ActiveLab, wanted: (Option<usize>, usize)) {
-        match &mut self.watcher {
-            Some(watcher) if watcher.chapter == active.lab.id => {
-                if watcher.requested != wanted {
-                    watcher.requested = wanted;
-                    watcher.subscription.watch_step_soon(wanted.0);
-                }
-            }
-            watcher => {
-                let (lab, subscriber_app) = (active.lab.clone(), Arc::clone(app));
-                let chapter = lab.id.clone();
-                let subscription =
-                    Watcher::subscribe(active, wanted.0, move |event| publish_event(&subscriber_app, &lab, event));
-                *watcher = Some(Followed { chapter, subscription, requested: wanted });
-            }
-        }
-    }
-
-    /// Publishes the learner's progress in the chapter that is open in the browser, whether or not its lab is running.
-    fn progress(&mut self, app: &AppState, position: &Look, progress_file: &ProgressFile) {
-        // A page without steps shows the progress in the most recent lab.
-        let recent = progress_file.last().map(|open| &open.chapter);
-        let Some(chapter) = position.chapter.as_ref().or(recent) else { return };
-        if self.chapter.as_ref().is_none_or(|lab| lab.id != *chapter) {
-            let open = app.active().ok().map(|active| active.lab).filter(|lab| lab.id == *chapter);
-            // The lab is `None` if the browser shows an unknown page, or a chapter that fails to parse because its
-            // author is editing it.
-            self.chapter = open.or_else(|| Some(app.source.content.lab(chapter).ok()?.1.into()));
-            self.published = None;
-        }
-        let Some(lab) = &self.chapter else { return };
-
-        let now = progress_file.progress(lab);
-        let before = self.published.replace(now.clone());
-        if before.as_ref() == Some(&now) {
-            return;
+    fn publish_lab(&mut self, app: &AppState, active: Option<&ActiveLab>, state: LabState) {
+        if std::mem::replace(&mut self.state, state) != state && state != LabState::Preparing {
+            // Remove the shells that exited along with their nodes. The output of a command is still worth reading.
+            app.terminals.remove_exited(&[Work::Solve.name(), PULL]);
         }
 
-        let before = before.unwrap_or_default();
-        for step in &lab.steps {
-            if before.step(step).state != StepState::Open && now.step(step).state == StepState::Open {
-                app.forget_runs(&lab.id, step);
-            }
-        }
-        app.show("progress", progress(app, lab, progress_file));
+        let view = active.map(|active| LabView {
+            state,
+            chapter: &active.lab.id,
+            title: app.library.title_of(active),
+            nodes: active.lab.cluster.nodes(),
+            homework: app.library.exercise_of(active),
+        });
+        app.show("lab", view.map_or_else(|| json!({ "state": state }), |view| json!(view)));
+        app.show_terminals();
     }
 }
 
-fn progress(app: &AppState, lab: &Lab, progress_file: &ProgressFile) -> Value {
-    let state = |step: &str| progress_file.step(&lab.id, step).state;
-    let steps: serde_json::Map<String, Value> =
-        lab.steps.iter().map(|step| (step.id.clone(), state(&step.id).name().into())).collect();
-    let done = lab.steps.iter().filter(|step| state(&step.id) == StepState::Done);
-    let earned: u32 = done.map(|step| step.points).sum();
+fn publish_homework(app: &AppState, key: Option<&str>, progress_file: &ProgressFile) {
+    app.show("handouts", app.library.list());
+    let Some(key) = key else { return };
 
-    json!({
-        "chapter": lab.id, "steps": steps, "earned": earned, "points": lab.points(),
-        "optional": Notices::of(lab, progress_file), "headline": HEADLINE, "canPull": app.can_pull(),
-        "ending": Ending::of(lab, &progress_file.progress(lab), &app.source.content),
-    })
+    let handout = app.library.open(key);
+    let view = handout.and_then(|handout| homework::view(key, &handout, progress_file).map_err(HandoutError::from));
+    app.show("handout", view.unwrap_or_else(|error| json!({ "key": key, "error": error.to_string() })));
 }
 
-/// Publishes a watcher event to the pages.
-fn publish_event(app: &AppState, lab: &Lab, event: WatchEvent) {
-    let step = |at: usize| lab.steps.get(at).map(|step| step.id.as_str()).unwrap_or_default();
-    match event {
-        // Only wake the poller, which reads the new progress and sends it to the browser.
-        WatchEvent::Progress(_) => app.wake(),
-        WatchEvent::Checks(at, reports, busy) => {
-            let is_open = app.board().get("progress")["steps"][step(at)] == StepState::Open.name();
-            let unseen = is_open && lab.steps.get(at).is_some_and(|step| is_unseen(step, StepState::Open));
-            let to_json = |report: &lab::report::CheckReport| {
-                let status = if unseen { Status::Fail } else { report.status };
-                json!({ "status": status, "why": report.hint })
-            };
-            let checks: Vec<Value> = reports.iter().map(to_json).collect();
-            app.show("checks", json!({ "chapter": lab.id, "step": step(at), "checks": checks, "busy": busy }));
-        }
-        WatchEvent::Done(_) | WatchEvent::Optional(_) | WatchEvent::Ending(_) => {}
-        WatchEvent::NotSetUp(at, missing) => {
-            app.show("note", json!({ "chapter": lab.id, "step": step(at), "text": not_set_up_message(&missing) }));
-        }
-        WatchEvent::Error(_) => app.show("checks", Value::Null),
-    }
+fn publish_class(app: &AppState, progress_file: &ProgressFile) {
+    let student = progress_file.student(student::now());
+    let view = student.map(|student| json!({ "title": student.title, "name": student.name, "handUp": student.up }));
+    app.show("class", view.unwrap_or(Value::Null));
 }

@@ -25,7 +25,8 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 
 use crate::files::Files;
 use crate::hosts::AllowedHosts;
-use crate::message::{self, ClientMessage};
+use crate::message::{self, ClientMessage, Envelope};
+use crate::requests;
 use crate::state::AppState;
 use crate::terminals::Sent;
 use lab_runner::listener;
@@ -35,8 +36,8 @@ use lab_runner::listener;
 const MAX_CONNECTIONS: usize = 100;
 /// The timeout for reading a request's headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum size of a message from the browser, in bytes. It is large enough for a long paste into a terminal.
-const MAX_MESSAGE_BYTES: usize = 1 << 20;
+/// The maximum size of a message from the browser, in bytes. It is large enough for a handout in Base64.
+const MAX_MESSAGE_BYTES: usize = 8 << 20;
 /// The interval within which updates are batched.
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 /// The interval between pings. Proxies close a connection that stays idle, often after a minute.
@@ -182,16 +183,17 @@ async fn message_loop(
     changes.mark_changed();
     let (mut revision, mut sent) = (0, Sent::new());
     let mut next = Instant::now();
+    let (reply_to, mut replies) = tokio::sync::mpsc::unbounded_channel();
     loop {
         tokio::select! {
             biased;
             received = socket.next() => match received.transpose()? {
                 Some(Message::Text(text)) => match serde_json::from_str(&text) {
-                    Ok(ClientMessage::Seen { terminal, at }) => {
+                    Ok(Envelope { message: ClientMessage::Seen { terminal, at }, .. }) => {
                         app.terminals.acknowledge(&mut sent, terminal, at);
                         send_updates(&mut socket, app, &mut revision, &mut sent).await?;
                     }
-                    Ok(request) => app.handle(request),
+                    Ok(request) => requests::handle(app, request, &reply_to),
                     // The page was loaded from an older version of swarmlab, so ask the reader to reload it.
                     Err(error) => {
                         let text = serde_json::json!({ "trouble": format!("the server didn't understand this page's request ({error}); reload the page") });
@@ -206,6 +208,11 @@ async fn message_loop(
                 Some(Message::Close(_)) | None => return Ok(()),
                 Some(_) => {}
             },
+            Some(reply) = replies.recv() => {
+                // The page sees a request's effects before its reply.
+                send_updates(&mut socket, app, &mut revision, &mut sent).await?;
+                socket.send(Message::text(reply.to_string())).await?;
+            }
             () = change(&mut changes, next) => {
                 changes.mark_unchanged();
                 send_updates(&mut socket, app, &mut revision, &mut sent).await?;

@@ -66,7 +66,7 @@ pub(crate) fn remedy(name: &str) -> String {
         "root" => "run the tests as root",
         "tun" | "netem-or-tap" => "run `sudo modprobe tun && sudo chmod 666 /dev/net/tun`",
         "ipv6" => "enable IPv6 in the kernel",
-        "xterm-js" => "build with network access, or set SWARMLAB_XTERM_JS as the build's warning describes",
+        "web-libraries" => "build with network access, or set SWARMLAB_WEB_LIBRARIES as the build's warning describes",
         "docker-28" => "put version 28.2 or 28.3 of Docker's CLI on the PATH",
         program => return format!("install `{program}`, and put it on the PATH"),
     };

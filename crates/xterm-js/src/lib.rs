@@ -1,20 +1,16 @@
 //! [xterm.js](https://xtermjs.org), the terminal in the book's pages.
 //!
-//! The build script downloads the npm package `@xterm/xterm` and verifies its checksum. It needs `curl` or `wget`, but
-//! not Node.js. To build offline, set `SWARMLAB_XTERM_JS` to the absolute path of the package's `.tgz` file. A mirror in
-//! `npm_config_registry` is honored. If the package is unavailable, the constants are empty and [`check`] fails. Set
-//! `SWARMLAB_REQUIRE_XTERM_JS` to fail the build instead.
-//!
-//! To upgrade, change this crate's version, which is the package's, and the checksum in `build.rs`.
+//! This crate keeps the names of release 0.2.0. `web-libraries` downloads the package. If it can't, the constants are empty
+//! and [`check`] fails.
 
 /// The script, which defines the global `Terminal`.
-pub const SCRIPT: &str = include_str!(concat!(env!("OUT_DIR"), "/xterm.js"));
+pub const SCRIPT: &str = web_libraries::XTERM[0];
 
 /// The style sheet.
-pub const STYLE: &str = include_str!(concat!(env!("OUT_DIR"), "/xterm.css"));
+pub const STYLE: &str = web_libraries::XTERM[1];
 
 /// The licence, which must be distributed with the script.
-pub const LICENCE: &str = include_str!(concat!(env!("OUT_DIR"), "/LICENSE"));
+pub const LICENCE: &str = web_libraries::XTERM[2];
 
 /// The error for a build that couldn't get xterm.js.
 #[derive(Debug, Clone, Copy)]

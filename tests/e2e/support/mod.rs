@@ -38,7 +38,7 @@ pub fn binary() -> PathBuf {
 
 /// Returns whether this build can run `swarmlab serve`, and reports a skip if it can't.
 pub fn has_xterm_js() -> bool {
-    lab_web::check_terminal().inspect_err(|_| test_skip::skip("xterm-js")).is_ok()
+    lab_web::check_libraries().inspect_err(|_| test_skip::skip("web-libraries")).is_ok()
 }
 
 /// A user that tests run commands as. Each user has a state folder and an executable copy of the swarmlab binary.

@@ -1,6 +1,7 @@
 //! Implements `swarmlab submit`: updates the answer sheet from the work done in the lab, runs the answers on a fresh
 //! cluster, shows the result, and packs the submission into a `.zip` file.
 
+mod report;
 mod summary;
 
 use std::collections::BTreeMap;
@@ -42,6 +43,8 @@ pub struct Options {
     pub replay: bool,
     /// Whether to ask before packing, if there is a terminal.
     pub confirm: bool,
+    /// A file in which to describe the result as JSON, for the homework page.
+    pub report: Option<PathBuf>,
 }
 
 /// Updates the sheet, prints a summary of each answer, and writes the `.zip` file to hand in.
@@ -60,11 +63,7 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     let text = read_sheet(&path)?;
     sheet::check_format(&path.to_string_lossy(), &text).map_err(|newer| CliError::usage(newer.to_string()))?;
     let (existing, _) = Sheet::read(sheet::FILE, &text, assignment, edition);
-    // A sheet may name partners beside the handout's student.
-    let with_partners =
-        existing.student.clone().filter(|line| assignment.student.as_ref().is_some_and(|own| line.contains(own)));
-    let student =
-        options.student.clone().or(with_partners).or_else(|| assignment.student.clone()).or(existing.student.clone());
+    let student = options.student.clone().or_else(|| student_in(&homework, &existing));
     let student = student
         .or_else(|| ask("Enter the student id that you use in this course: "))
         .ok_or_else(|| CliError::usage("no student id; pass --student ID, or write it after `Student:` in sheet.md"))?;
@@ -103,15 +102,14 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
         let solved = progress_file.step(&choice.exercise.lab.id, &choice.exercise.step).state == StepState::Done;
         summary::print(index + 1, choice, work, solved && assignment.show_checks);
     }
-    for problem in diagnostics.iter().take(limits::NOTES) {
-        say!("\n{problem}");
-    }
+    let mut warnings: Vec<String> = diagnostics.iter().take(limits::NOTES).map(ToString::to_string).collect();
     for node in notes.overflowing() {
-        say!(
-            "\nYour commands on {node} are no longer recorded, because the recording reached its size limit. Run \
+        warnings.push(format!(
+            "Your commands on {node} are no longer recorded, because the recording reached its size limit. Run \
              `swarmlab start EXERCISE --fresh` to start the exercise again."
-        );
+        ));
     }
+    warnings.iter().for_each(|warning| say!("\n{warning}"));
     if !assignment.show_checks {
         say!("\nThis assignment doesn't show whether an exercise is solved, so your answers weren't tested.");
     }
@@ -135,7 +133,25 @@ pub fn submit(options: &Options) -> Result<(), CliError> {
     if let Some(due) = &assignment.due {
         say!("It is due {}.", due.shown());
     }
-    Ok(())
+
+    let Some(path) = &options.report else { return Ok(()) };
+    let answers = choices.iter().zip(&work).map(|(choice, work)| report::Answer::of(choice, work)).collect();
+    let report = report::Report { file: &format!("{name}.zip"), answers, warnings: &warnings };
+    std::fs::write(path, serde_json::json!(report).to_string()).map_err(CliError::io("cannot write the report"))
+}
+
+/// Returns the id that [`submit`] uses by default, if the handout or its sheet has one.
+pub fn known_student(homework: &Homework) -> Option<String> {
+    let text = read_sheet(&homework.folder.join(sheet::FILE)).unwrap_or_default();
+    let (sheet, _) = Sheet::read(sheet::FILE, &text, &homework.class.assignment, &homework.class.any);
+    student_in(homework, &sheet)
+}
+
+fn student_in(homework: &Homework, sheet: &Sheet) -> Option<String> {
+    // A sheet may name partners beside the handout's student.
+    let recipient = homework.class.assignment.student.as_ref();
+    let written = sheet.student.as_ref().filter(|line| recipient.is_none_or(|own| line.contains(own)));
+    written.or(recipient).cloned()
 }
 
 /// Returns the candidate answers for each exercise. The first candidate is the one to submit.
@@ -197,8 +213,7 @@ fn answer_in(sheet: &Sheet, exercise: &str) -> Vec<Typed> {
 fn hints(homework: &Homework, progress_file: &ProgressFile, sheet: &Sheet) -> BTreeMap<String, u32> {
     let mut hints = sheet.hints.clone();
     for exercise in homework.exercises() {
-        // Subtract the first hint request, because it only shows the failing check and none of the author's hints.
-        let taken = progress_file.step(&exercise.lab.id, &exercise.step).hints.saturating_sub(1);
+        let taken = progress_file.hints_taken(&exercise.lab.id, &exercise.step);
         let taken = u32::try_from(taken).unwrap_or(u32::MAX);
         let before = hints.entry(exercise.id.clone()).or_insert(0);
         *before = (*before).max(taken);

@@ -5,6 +5,7 @@ use classroom::grade::{End, Ran, Replay};
 use classroom::sheet::annotation::Annotation;
 use classroom::sheet::facts;
 use lab::Status;
+use lab::report::CheckReport;
 
 use crate::active_lab::homework::candidates::{Origin, Work};
 use crate::active_lab::homework::preview::{self, Choice};
@@ -53,16 +54,12 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
         }
         _ => {}
     }
-    let lines = work.recorded(answer.origin);
-    let gaps = if answer.origin == Origin::Sheet { Vec::new() } else { transcript::gaps(lines) };
+    let gaps = gaps(answer.origin, work);
     for gap in &gaps {
         say!("  {} {gap}", paint.with("Warning:", "33"));
     }
-    let Some(Replayed { replay, doubt }) = &choice.replay else { return };
-    let difference = doubt.as_ref().and_then(Doubt::difference).and_then(|difference| {
-        let ran = replay.commands.get(difference.command)?;
-        Some(format!("`{}` {}.", ran.command.lines().next().unwrap_or_default(), difference.what))
-    });
+    let Some(Replayed { replay, .. }) = &choice.replay else { return };
+    let difference = difference(choice);
 
     if print_replay(choice, replay) {
         if !solved {
@@ -83,6 +80,25 @@ pub fn print(number: usize, choice: &Choice<'_>, work: &Work<'_>, solved: bool) 
     }
 }
 
+/// Describes the parts of the student's work that couldn't be recorded.
+pub fn gaps(origin: Origin, work: &Work<'_>) -> Vec<String> {
+    if origin == Origin::Sheet { Vec::new() } else { transcript::gaps(work.recorded(origin)) }
+}
+
+/// Describes the first command that behaved differently in the replay than in the lab.
+pub fn difference(choice: &Choice<'_>) -> Option<String> {
+    let Replayed { replay, doubt } = choice.replay.as_ref()?;
+    let difference = doubt.as_ref().and_then(Doubt::difference)?;
+    let ran = replay.commands.get(difference.command)?;
+    Some(format!("`{}` {}.", ran.command.lines().next().unwrap_or_default(), difference.what))
+}
+
+/// Returns what a failing check observed. A `riddle` doesn't say, because the student is meant to discover that value.
+pub fn finding<'c>(choice: &Choice<'_>, check: &'c CheckReport) -> Option<&'c str> {
+    let is_open = choice.exercise.checks.iter().any(|weighed| weighed.check.id == check.id && !weighed.check.riddle);
+    (is_open && check.status == Status::Fail).then_some(&check.seen)
+}
+
 /// Prints the result of running an answer on a fresh cluster, and returns whether all checks passed.
 fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     let paint = Paint::stdout();
@@ -97,10 +113,8 @@ fn print_replay(choice: &Choice<'_>, replay: &Replay) -> bool {
     say!("  Replay: {verdict} ({} of {} visible checks pass)", preview::passed(replay), replay.checks.len());
     for check in &failed {
         say!("    fails: {}", check.words);
-        // Don't show the observed value of a check that is marked `riddle`, because the student is meant to discover
-        // that value.
-        if choice.exercise.checks.iter().any(|weighed| weighed.check.id == check.id && !weighed.check.riddle) {
-            say!("      found: {}", check.seen);
+        if let Some(seen) = finding(choice, check) {
+            say!("      found: {seen}");
         }
     }
     failed.is_empty()

@@ -25,7 +25,7 @@ pub fn chapter(text: &str, lab: &Lab) -> String {
 
 fn demo(lab: &Lab, step: &Step, number: usize) -> String {
     let section = html! {
-        section.lab-step id={ "step-" (step.id) } { (head(lab, step, number)) (terminal(&step.commands)) (checks(step)) }
+        section.lab-step id={ "step-" (step.id) } data-chapter=(lab.id) { (head(lab, step, number)) (terminal(&step.commands)) (checks(step)) }
     };
     hide_from_markdown(section) + "\n"
 }
@@ -50,7 +50,7 @@ fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
         }
     };
     let section = html! {
-        section.lab-step.lab-exercise id={ "step-" (step.id) } {
+        section.lab-step.lab-exercise id={ "step-" (step.id) } data-chapter=(lab.id) {
             (PreEscaped(hide_from_markdown(head(lab, step, number))))
             // The blank lines make the exercise's instructions render as Markdown.
             "\n\n" (PreEscaped(&step.task)) "\n\n"
@@ -164,7 +164,7 @@ mod tests {
         let lab = lab::parse("c.md", CHAPTER, "labs/chapter-0/lab.toml", LAB).unwrap();
         let page = chapter(CHAPTER, &lab);
         assert!(!page.contains("```"), "{page}");
-        assert!(page.contains("<section class=\"lab-step\" id=\"step-look\">"));
+        assert!(page.contains("<section class=\"lab-step\" id=\"step-look\" data-chapter=\"chapter-0\">"));
         assert!(page.contains("<span class=\"lab-prompt\">manager1$ </span>docker node ls</pre>"));
         assert!(page.contains("data-copy=\"docker node ls\""));
         assert!(page.contains("<li>Both nodes are ready. <span class=\"lab-within\">within 10s</span></li>"));

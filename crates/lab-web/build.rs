@@ -1,0 +1,33 @@
+//! Lists the files in `src/page`, so that the library can embed them.
+
+use std::error::Error;
+use std::path::Path;
+use std::{env, fs, io};
+
+const PAGE: &str = "src/page";
+
+fn main() -> Result<(), Box<dyn Error>> {
+    println!("cargo::rerun-if-changed={PAGE}");
+    let mut names = Vec::new();
+    list("", &mut names)?;
+    names.sort();
+
+    let mut entries = String::new();
+    for name in names {
+        entries += &format!(r#"("{name}", include_str!(concat!(env!("CARGO_MANIFEST_DIR"), "/{PAGE}/{name}"))),"#);
+    }
+    Ok(fs::write(Path::new(&env::var("OUT_DIR")?).join("page.rs"), format!("&[{entries}]"))?)
+}
+
+fn list(prefix: &str, names: &mut Vec<String>) -> io::Result<()> {
+    for entry in fs::read_dir(Path::new(PAGE).join(prefix))? {
+        let entry = entry?;
+        let name = format!("{prefix}{}", entry.file_name().display());
+        if entry.file_type()?.is_dir() {
+            list(&format!("{name}/"), names)?;
+        } else if name.ends_with(".js") || name.ends_with(".css") {
+            names.push(name);
+        }
+    }
+    Ok(())
+}

@@ -1,0 +1,8 @@
+//! The handouts that the homework page can open, and what it shows of them. A handout is untrusted.
+
+mod library;
+mod text;
+mod view;
+
+pub use library::{HandoutError, Library};
+pub use view::{revision, view};

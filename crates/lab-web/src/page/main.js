@@ -1,0 +1,37 @@
+// Turns a page of the book into the workbench. The crate's documentation has a map of these modules.
+
+import { connect } from "./connection.js";
+import { mountEditor } from "./editor/view.js";
+import { mountHomework } from "./homework/view.js";
+import { keepOwnEntries, reportPosition } from "./lab.js";
+import { onUpdate, update } from "./state.js";
+import { discardScreens, mountTerminals, print } from "./terminal/shells.js";
+import { mountQuiz } from "./text/quiz.js";
+import { mountSidebar } from "./text/sidebar.js";
+import { mountSteps } from "./text/steps.js";
+import { mountWorkbench } from "./workbench/view.js";
+
+onUpdate(keepOwnEntries);
+onUpdate(reportPosition);
+window.addEventListener("focus", () => reportPosition(true));
+
+mountHomework();
+mountWorkbench();
+mountTerminals();
+mountEditor();
+mountSteps();
+mountQuiz();
+mountSidebar();
+update({});
+
+connect({
+  printed: print,
+  connected() {
+    // The server sends every terminal's output from the start, and a new server reuses the terminals' numbers.
+    discardScreens();
+    reportPosition(true);
+  },
+});
+
+// old.js warns the reader if this line isn't reached.
+Object.assign(window, { isAlive: true });

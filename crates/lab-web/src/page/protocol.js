@@ -1,0 +1,87 @@
+// The types of what the server publishes. The Rust modules named below define them.
+
+/**
+ * @typedef {object} Target A lab: a chapter of the book, or an exercise of a handout (message.rs).
+ * @property {string} chapter
+ * @property {string} [handout]
+ * @property {string} [exercise]
+ *
+ * @typedef {Partial<Target> & { state: "on" | "off" | "preparing", title?: string, nodes?: string[] }} Lab
+ * @typedef {"open" | "done" | "skipped" | "passed by"} StepState
+ * @typedef {{ explanation: string[], images: string[] }} Unavailable Why this machine can't run a step.
+ * @typedef {{ finished: number, required: number, earned: number, points: number }} Score
+ *
+ * @typedef {Score & {
+ *   chapter: string, steps: Record<string, StepState>, hints: Record<string, number>, last: string | null,
+ *   optional: Record<string, Unavailable>, headline: string, canPull: boolean,
+ *   ending: { summary: string[], next: { id: string, title: string } | null } | null,
+ * }} Progress One chapter (course.rs).
+ *
+ * @typedef {object} Course The whole book (course.rs).
+ * @property {Record<string, Score | null>} chapters Null for a chapter that hasn't been started.
+ * @property {{ chapter: string, title: string, step: string, number: number } | null} resume
+ *
+ * @typedef {object} Run A command that was run from the text (steps.rs).
+ * @property {boolean} runs
+ * @property {string} text
+ * @property {boolean} [cut] Whether earlier output was dropped.
+ * @property {number} [code]
+ * @property {boolean} [stopped]
+ * @property {boolean} [expected] Whether it exited as it does in the book.
+ * @property {{ step: string, number: number } | null} [before] A prerequisite that isn't done.
+ *
+ * @typedef {{ status: "pass" | "fail" | "skip" | "error", why: string | null }} Check
+ * @typedef {{ checks: Check[], busy: string | null }} Checks
+ * @typedef {{ is: "solved" | "unsolved" | "needs-set-up", text: string, checks: Check[] }} Verdict
+ * @typedef {{ number: number, name: string, ended: boolean }} TerminalInfo
+ *
+ * @typedef {string} Markup HTML that homework/text.rs has made safe.
+ *
+ * @typedef {object} Exercise An exercise of a handout (homework/view.rs).
+ * @property {string} id
+ * @property {string} chapter
+ * @property {string} step
+ * @property {Markup} title
+ * @property {string} points
+ * @property {Markup} task
+ * @property {Markup[]} checks
+ * @property {Markup[]} hints The ones that the student has taken.
+ * @property {number} hintsLeft
+ * @property {boolean} started
+ * @property {boolean} solved
+ * @property {Unavailable | null} unavailable
+ *
+ * @typedef {object} Handout
+ * @property {string} key
+ * @property {string} title
+ * @property {Markup} text
+ * @property {string | null} due
+ * @property {string | null} lateRule
+ * @property {string | null} student
+ * @property {number} hintCost In percent of an exercise's points.
+ * @property {string | null} current The exercise that was started last.
+ * @property {string} revision Changes whenever more work is recorded.
+ * @property {Exercise[]} exercises
+ *
+ * @typedef {object} Answer What `swarmlab submit` packed for one exercise (`lab_learner::submit::report`).
+ * @property {string} exercise
+ * @property {number | null} attempt
+ * @property {number} attempts
+ * @property {{ node: string, line: string, output: string }[]} commands
+ * @property {{ words: string, status: Check["status"], seen: string | null }[]} checks
+ * @property {string[]} warnings
+ *
+ * @typedef {{ file: string, answers: Answer[], warnings: string[] }} Report
+ * @typedef {{ handout: string, revision: string, report: Report | null }} HandIn The report is null during the replay.
+ *
+ * @typedef {{
+ *   lab?: Lab, activity?: string, progress?: Progress, course?: Course, terminals?: TerminalInfo[], trouble?: string,
+ *   picture?: import("./picture/view.js").Picture,
+ *   handouts?: { key: string, title: string }[], handout?: Handout | { key: string, error: string }, handIn?: HandIn,
+ *   class?: { title: string, name: string, handUp: boolean },
+ *   [run: `run:${string}`]: Run | undefined,
+ *   [checks: `checks:${string}`]: Checks | undefined,
+ * }} Board
+ */
+
+export {};

@@ -1,0 +1,162 @@
+// One xterm.js terminal: its output, its keys and its size.
+
+import { Terminal } from "@xterm/xterm";
+import { send, sendKeys } from "../connection.js";
+import { state } from "../state.js";
+
+/** Docker doesn't fit its tables to the terminal. A terminal this wide scrolls sideways instead of wrapping their rows. */
+export const WIDE_COLUMNS = 220;
+const SCROLLBAR_WIDTH = 14;
+const FONT = '"Source Code Pro", monospace';
+/** The terminal is dark in every theme. workbench.css has the same background. */
+const THEME = { background: "#10171f", foreground: "#e3ebf2", cursor: "#5fd3a5", green: "#5fd3a5", blue: "#84b9f5" };
+
+// xterm.js measures the font once, when it opens.
+const fontLoaded = document.fonts.load(`12px ${FONT}`).catch(() => {});
+
+export class Screen {
+  /** The element that scrolls sideways. */
+  element = document.createElement("div");
+  terminal = new Terminal({ cols: WIDE_COLUMNS, fontFamily: FONT, scrollback: 5000, minimumContrastRatio: 4.5, theme: THEME });
+  /** The number of bytes of output so far. */
+  offset = 0;
+
+  #number;
+  #observer = new ResizeObserver(() => requestAnimationFrame(() => this.fit()));
+  #replaysInProgress = 0;
+  #reportedSize = "";
+  #cellWidth = 0;
+
+  /**
+   * @param {number} number The server's number for this terminal.
+   * @param {() => void} onEnter
+   */
+  constructor(number, onEnter) {
+    this.#number = number;
+    this.element.className = "wb-screen";
+    this.#observer.observe(this.element);
+
+    const { terminal } = this;
+    terminal.onData((text) => this.#send(new TextEncoder().encode(text)));
+    terminal.onBinary((text) => this.#send(Uint8Array.from(text, (letter) => letter.charCodeAt(0))));
+    terminal.onKey(({ key }) => key === "\r" && onEnter());
+    terminal.attachCustomKeyEventHandler((event) => this.#takesKey(event));
+    terminal.onRender(() => this.#fitToLongestLine());
+    terminal.onCursorMove(() => this.#followCursor());
+    terminal.buffer.onBufferChange(() => this.fit());
+
+    this.element.addEventListener("wheel", leaveSidewaysScrolling, { capture: true, passive: true });
+    // Another tab may have resized the terminal.
+    this.element.addEventListener("focusin", () => {
+      this.#reportedSize = "";
+      this.fit();
+    });
+  }
+
+  /** @param {import("../connection.js").Output} output */
+  print({ offset, isReplay, bytes }) {
+    if (offset !== this.offset) {
+      this.terminal.reset();
+    }
+    this.offset = offset + bytes.length;
+
+    this.#replaysInProgress += Number(isReplay);
+    this.terminal.write(bytes, () => {
+      this.#replaysInProgress -= Number(isReplay);
+      send({ do: "seen", terminal: this.#number, at: offset + bytes.length });
+    });
+  }
+
+  /** Applies the reader's settings, and gives the terminal as many rows and columns as it has room for. */
+  async fit() {
+    await fontLoaded;
+    const { terminal, element } = this;
+    if (!element.clientHeight) {
+      return;
+    }
+
+    terminal.options.fontSize = element.clientWidth > 1100 ? 14 : 12;
+    terminal.options.screenReaderMode = state.layout.screenReader;
+    if (!terminal.element) {
+      terminal.open(element);
+      terminal.textarea?.setAttribute("aria-label", "Terminal. Press Shift+Tab to leave it.");
+    }
+
+    const area = element.querySelector(".xterm-screen")?.getBoundingClientRect();
+    if (!area?.width || !area.height) {
+      return;
+    }
+    this.#cellWidth = area.width / terminal.cols;
+
+    // A full-screen program, such as an editor, must see the real width.
+    const wraps = state.layout.wrapLines || terminal.buffer.active.type === "alternate";
+    const columns = Math.max(wraps ? 20 : WIDE_COLUMNS, Math.floor((element.clientWidth - SCROLLBAR_WIDTH) / this.#cellWidth));
+    const rows = Math.max(2, Math.floor((element.offsetHeight - SCROLLBAR_WIDTH) / (area.height / terminal.rows)));
+    if (this.#reportedSize !== `${rows}x${columns}`) {
+      this.#reportedSize = `${rows}x${columns}`;
+      terminal.resize(columns, rows);
+      send({ do: "size", terminal: this.#number, rows, columns });
+    }
+  }
+
+  dispose() {
+    this.#observer.disconnect();
+    this.element.remove();
+    this.terminal.dispose();
+  }
+
+  /**
+   * xterm.js also answers a program's queries this way. Only one tab may do that, and not again for old output.
+   * @param {Uint8Array} keys
+   */
+  #send(keys) {
+    if (!this.#replaysInProgress && document.hasFocus()) {
+      sendKeys(this.#number, keys);
+    }
+  }
+
+  /**
+   * @param {KeyboardEvent} event
+   * @returns {boolean} False for the keys with which the browser leaves the terminal, pastes, and copies a selection.
+   */
+  #takesKey({ key, shiftKey, ctrlKey, altKey }) {
+    const shortcut = ctrlKey && !altKey ? key.toLowerCase() : "";
+    if (shortcut === "c" && this.terminal.hasSelection()) {
+      // After the copy, Ctrl+C must interrupt again.
+      window.setTimeout(() => this.terminal.clearSelection());
+      return false;
+    }
+    return shortcut !== "v" && !(key === "Tab" && shiftKey);
+  }
+
+  /** Limits sideways scrolling to the text, so that a scrollbar means that there is more to see. */
+  #fitToLongestLine() {
+    const buffer = this.terminal.buffer.active;
+    let longest = buffer.cursorX + 1;
+    for (let row = 0; row < this.terminal.rows; row++) {
+      const line = buffer.getLine(buffer.viewportY + row);
+      let end = this.terminal.cols;
+      while (end > longest && !line?.getCell(end - 1)?.getChars().trim()) {
+        end--;
+      }
+      longest = end;
+    }
+    this.element.style.setProperty("--wb-line-width", `${Math.floor(longest * this.#cellWidth) + SCROLLBAR_WIDTH}px`);
+  }
+
+  #followCursor() {
+    const cursorEnd = (this.terminal.buffer.active.cursorX + 1) * this.#cellWidth + SCROLLBAR_WIDTH;
+    const overflow = cursorEnd - this.element.clientWidth;
+    if (overflow > 0) {
+      this.#fitToLongestLine();
+    }
+    this.element.scrollLeft = Math.max(0, overflow);
+  }
+}
+
+/** @param {WheelEvent} event One that xterm.js would swallow. */
+function leaveSidewaysScrolling(event) {
+  if (event.shiftKey || Math.abs(event.deltaX) > Math.abs(event.deltaY)) {
+    event.stopPropagation();
+  }
+}

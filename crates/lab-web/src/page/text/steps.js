@@ -1,0 +1,163 @@
+// Adds buttons and live results to the steps that the preprocessor has rendered.
+
+import { html, nothing, render } from "lit-html";
+import { send } from "../connection.js";
+import { CHAPTER, ROOT } from "../lab.js";
+import { ask, onUpdate, state, update } from "../state.js";
+import { isThere } from "../way.js";
+import { button, findAll, message, slot } from "../widgets.js";
+import { columnWidth, mountCommand, renderCommand, runOf } from "./command.js";
+import { checkButton, checkResult, dropStaleVerdict, resetButton, runInTerminal, unavailableView, verdictView } from "./exercise.js";
+
+/** @import { View } from "../widgets.js" */
+/** @typedef {ReturnType<typeof mountStep>} Step */
+
+const BADGES = { done: "✓ done", skipped: "solved for you", optional: "optional", open: "", "passed by": "" };
+
+export function mountSteps() {
+  const chapter = CHAPTER;
+  if (!chapter) {
+    return;
+  }
+
+  const steps = findAll("main .lab-step").map((section) => mountStep(section, chapter));
+  onUpdate(() => {
+    const width = columnWidth();
+    steps.forEach((step) => renderStep(step, width));
+  });
+
+  // The reader is at the step that crosses the middle of the window, or that they last used.
+  const observer = new IntersectionObserver((entries) => {
+    entries.filter((entry) => entry.isIntersecting).forEach((entry) => update({ reading: idOf(entry.target) }));
+  }, { rootMargin: "-45% 0px" });
+  for (const { section } of steps) {
+    observer.observe(section);
+    section.addEventListener("focusin", () => update({ reading: idOf(section) }));
+  }
+}
+
+/**
+ * @param {Element} section
+ * @returns {string}
+ */
+function idOf(section) {
+  return section.id.slice("step-".length);
+}
+
+/**
+ * @param {HTMLElement} section
+ * @param {string} chapter
+ */
+function mountStep(section, chapter) {
+  const address = { chapter, step: idOf(section) };
+  const isExercise = section.matches(".lab-exercise");
+  const commands = isExercise ? [] : findAll(".lab-cmd", section);
+  const instructions = section.querySelector(".lab-try");
+  instructions?.classList.add("wb-replaced");
+
+  return {
+    section,
+    address,
+    commands: commands.map((element, command) => mountCommand(element, { ...address, command })),
+    checks: findAll(".lab-checks li", section).map((item) => ({ item, slot: slot(item, "beforeend") })),
+    hints: [...section.querySelectorAll("details")].filter((details) => details.matches(".lab-hint")),
+    badgeSlot: slot(section.querySelector(".lab-id"), "beforebegin"),
+    noticeSlot: slot(section.querySelector(".lab-head"), "afterend"),
+    actionsSlot: isExercise ? slot(instructions, "afterend") : null,
+    endingSlot: slot(section, "afterend"),
+  };
+}
+
+/**
+ * @param {Step} step
+ * @param {number} width
+ */
+function renderStep(step, width) {
+  const { section, address } = step;
+  const { progress } = state;
+  const isOptional = progress !== null && Object.hasOwn(progress.optional, address.step);
+  const standing = isOptional ? "optional" : (progress?.steps[address.step] ?? "open");
+  const isFinished = standing === "done" || standing === "skipped";
+
+  section.dataset.state = standing;
+  if (standing === "done" || step.commands.some((command) => runOf(command)?.runs === false)) {
+    section.classList.add("lab-revealed");
+  }
+  render(html`<span class="wb-badge" role="status">${BADGES[standing]}</span>`, step.badgeSlot);
+  render(isOptional ? unavailableView(address, progress.headline, progress.optional[address.step], isThere && progress.canPull) : nothing, step.noticeSlot);
+  render(endingView(address.step), step.endingSlot);
+
+  step.commands.forEach((command) => renderCommand(command, width));
+  step.checks.forEach(({ item, slot }, index) => {
+    const { mark, view } = checkResult(address, index, isFinished);
+    item.dataset.mark = mark;
+    render(view, slot);
+  });
+
+  if (step.actionsSlot) {
+    dropStaleVerdict(address, isFinished);
+    step.hints.forEach((hint, index) => hint.classList.toggle("wb-replaced", index >= hintsTaken(step)));
+    render(actionsView(step, isFinished), step.actionsSlot);
+  }
+}
+
+/**
+ * @param {Step} step
+ * @param {boolean} isFinished
+ * @returns {View}
+ */
+function actionsView(step, isFinished) {
+  const { address, hints } = step;
+  const left = hints.length - hintsTaken(step);
+  return html`<div class="wb-actions">
+      ${checkButton(address)}
+      ${hints.length ? button("Hint", () => takeHint(step), { busy: left <= 0, title: `${left} of ${hints.length} left` }) : nothing}
+      ${resetButton(address)}
+      <span class="wb-aside">${button("Solve for me", () => solve(step), { busy: isFinished })}</span>
+    </div>
+    ${verdictView(address, isFinished)}`;
+}
+
+/**
+ * @param {Step} step
+ * @returns {number}
+ */
+function hintsTaken({ address: { step } }) {
+  return Math.max(state.hints[step] ?? 0, state.progress?.hints[step] ?? 0);
+}
+
+/** @param {Step} step */
+async function takeHint(step) {
+  const taken = hintsTaken(step);
+  send({ do: "hint", ...step.address, count: taken + 1 });
+  await update({ hints: { ...state.hints, [step.address.step]: taken + 1 } });
+
+  const hint = step.hints[taken];
+  hint.open = true;
+  hint.querySelector("summary")?.focus({ preventScroll: true });
+  hint.scrollIntoView({ block: "nearest" });
+}
+
+/** @param {Step} step */
+async function solve({ address }) {
+  if (await ask("swarmlab will run the solution while you watch. You earn no points, unless you reset the exercise and solve it yourself.", "Run the solution")) {
+    runInTerminal("solve", address);
+  }
+}
+
+/**
+ * @param {string} id
+ * @returns {View} The chapter's result, if this step ended it.
+ */
+function endingView(id) {
+  const ending = state.progress?.ending;
+  if (!ending || state.progress?.last !== id) {
+    return nothing;
+  }
+
+  const { summary, next } = ending;
+  return html`<div class="wb-ending" role="status">
+    <p>${message(summary.join(" "))}</p>
+    ${next ? html`<p>The next chapter is <a href=${new URL(`${next.id}.html`, ROOT)}>${next.title}</a>.</p>` : nothing}
+  </div>`;
+}

@@ -1,0 +1,54 @@
+// The bar above the panes: which lab runs, the score, and the buttons that start and stop it.
+
+import { html, nothing } from "lit-html";
+import { handButton } from "../class.js";
+import { NOT_CONNECTED } from "../connection.js";
+import { CHAPTER, isOpen, openHandout, pageTarget, startLab, stopLab } from "../lab.js";
+import { state } from "../state.js";
+import { button, findAll, iconButton } from "../widgets.js";
+import { hideWorkbench } from "./layout.js";
+
+/** @import { View } from "../widgets.js" */
+
+/** @returns {{ kind: "on" | "off" | "preparing" | "lost", text: string }} */
+export function labStatus() {
+  const { lab, activity } = state.board;
+  if (state.connection === "lost") {
+    return { kind: "lost", text: NOT_CONNECTED };
+  }
+  if (state.loading || lab?.state === "preparing") {
+    return { kind: "preparing", text: state.loading ?? activity ?? "Preparing the lab…" };
+  }
+  return lab?.state === "on" ? { kind: "on", text: `Running: ${lab.title}` } : { kind: "off", text: "No lab is running" };
+}
+
+/** @returns {View} */
+export function barView() {
+  const { kind, text } = labStatus();
+  const runsOtherLab = kind === "on" && Boolean(CHAPTER || openHandout()) && !isOpen(pageTarget());
+  const power = kind === "on"
+    ? button("Stop lab", stopLab)
+    : button("Start lab", () => startLab(pageTarget()), { primary: true, busy: kind !== "off" });
+
+  return html`<div class="wb-bar">
+    <span class="wb-status" data-kind=${kind} role="status">${text}</span>
+    ${runsOtherLab ? button("Switch to this page's lab", () => startLab(pageTarget()), { primary: true }) : scoreView()}
+    ${handButton()} ${power} ${iconButton("hide", "Hide the workbench", hide)}
+  </div>`;
+}
+
+/** @returns {View} */
+function scoreView() {
+  if (!state.progress) {
+    return nothing;
+  }
+
+  const { finished, required, earned, points } = state.progress;
+  return html`<progress aria-label="Steps finished" max=${required} value=${finished}></progress>
+    <span class="wb-score">${finished} of ${required} steps, ${earned} of ${points} points</span>`;
+}
+
+async function hide() {
+  await hideWorkbench();
+  findAll(".wb-launcher button")[0]?.focus();
+}

@@ -1,0 +1,104 @@
+//! The Check and Hint buttons. They do what `swarmlab check` and `swarmlab hint` do, in words that suit the page.
+
+use std::sync::Arc;
+
+use lab::ProgressEvent;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::error::{RequestError, Result};
+use super::labs;
+use crate::message::StepAddress;
+use crate::state::AppState;
+use crate::watchers::check_view;
+use lab_cluster::host_http::with_local_ports;
+use lab_learner::active_lab::outcome::Outcome;
+use lab_learner::progress_file::ProgressFile;
+use lab_runner::steps::find_step;
+
+/// The reply to a check.
+#[derive(Serialize)]
+pub struct Verdict {
+    is: Standing,
+    text: String,
+    checks: Vec<Value>,
+}
+
+#[derive(Serialize, PartialEq)]
+#[serde(rename_all = "kebab-case")]
+enum Standing {
+    Solved,
+    Unsolved,
+    NeedsSetUp,
+}
+
+/// Checks an exercise, and credits it if it's solved.
+pub fn check(app: &Arc<AppState>, address: &StepAddress) -> Result<Verdict> {
+    let mut active = labs::ensure_running(app, &address.target)?;
+    let step = find_step(&active.lab, &address.step)?.clone();
+    if active.homework(&step)?.is_some_and(|homework| !homework.class.assignment.show_checks) {
+        return Err(RequestError::TurnedOff("checking"));
+    }
+    if active.progress().is_optional(&step) {
+        let text = "This machine can't run this exercise.".to_owned();
+        return Ok(Verdict { is: Standing::Unsolved, text, checks: Vec::new() });
+    }
+
+    let cluster = active.cluster()?;
+    active.report(ProgressEvent::Selected(&step))?;
+    let mut judged = active.judge(&*cluster, &step, active.wait_policy(&step)?, &mut |_| {});
+    let (is, mut text) = describe(active.conclude(&*cluster, &step, &judged)?);
+    app.record_action();
+
+    if is == Standing::Unsolved {
+        for down in active.unexpected_down_nodes(&*cluster, &step) {
+            text += &format!(" {} is down, and Reset switches it on.", down.name);
+        }
+    } else {
+        judged.checks.clear();
+    }
+    for check in &mut judged.checks {
+        check.hint = check.hint.as_ref().map(|hint| with_local_ports(&*cluster, hint));
+    }
+    Ok(Verdict { is, text, checks: judged.checks.iter().map(check_view).collect() })
+}
+
+fn describe(outcome: Outcome) -> (Standing, String) {
+    match outcome {
+        Outcome::Solved => (Standing::Solved, "Solved. All these checks pass.".into()),
+        Outcome::NotRun => (Standing::Unsolved, "The checks pass, but you haven't run this step's commands.".into()),
+        Outcome::Failed => (Standing::Unsolved, "Not yet. The list below shows what's missing.".into()),
+        Outcome::Converging(activity) => {
+            (Standing::Unsolved, format!("Not yet, but the swarm is still converging: {activity}."))
+        }
+        Outcome::CannotRun => (Standing::Unsolved, "The checks can't run right now.".into()),
+        Outcome::NotSetUp(missing) | Outcome::PassesWithoutSetUp(missing) => (
+            Standing::NeedsSetUp,
+            format!("This exercise builds on earlier steps. It needs this starting state: {missing}"),
+        ),
+        Outcome::NoSwarm => {
+            (Standing::NeedsSetUp, "The swarm no longer exists, because its managers have left.".into())
+        }
+    }
+}
+
+/// Records that the learner has taken `count` hints. Repeating the request costs nothing more.
+pub fn hint(app: &AppState, address: &StepAddress, count: usize) -> Result {
+    if let Some(assigned) = &address.target.homework
+        && !app.library.open(&assigned.handout)?.class.assignment.hints
+    {
+        return Err(RequestError::TurnedOff("hints"));
+    }
+
+    let lab = labs::definition(app, &address.target)?;
+    let step = find_step(&lab, &address.step)?;
+    ProgressFile::edit(|progress_file| {
+        for _ in progress_file.hints_taken(&lab.id, &step.id)..count.min(step.hints.len()) {
+            // The page has already stated the cost.
+            progress_file.apply(&lab, ProgressEvent::HintRequested { step, costs: false });
+        }
+    })?;
+
+    app.wake();
+    Ok(())
+}

@@ -1,0 +1,118 @@
+//! Starts, stops and resets labs.
+//!
+//! A handout's exercise and the book's chapter are different labs, even if the exercise is from that chapter. Otherwise,
+//! a command that is run from the book would become part of the student's answer.
+
+use std::process::Command;
+use std::sync::Arc;
+
+use lab::Lab;
+
+use super::error::{RequestError, Result};
+use super::subcommand::{self, swarmlab};
+use crate::message::{StepAddress, Target};
+use crate::state::{AppState, lock};
+use lab_learner::active_lab::ActiveLab;
+use lab_learner::active_lab::homework::Notes;
+use lab_learner::consent::AGREED;
+use lab_learner::progress_file::ProgressFile;
+use lab_runner::error::CliError;
+use lab_runner::steps::find_step;
+
+/// Returns the open lab, if its cluster is running.
+pub fn running(app: &AppState) -> Option<ActiveLab> {
+    app.active().ok().filter(|active| active.cluster().is_ok())
+}
+
+/// Returns the definition of a lab, which needn't be running.
+pub fn definition(app: &AppState, target: &Target) -> Result<Arc<Lab>> {
+    Ok(match &target.homework {
+        Some(assigned) => Arc::clone(&app.library.open(&assigned.handout)?.named(&assigned.exercise)?.lab),
+        None => app.source.content.lab(&target.chapter)?.1.into(),
+    })
+}
+
+/// Starts a lab unless it's running.
+pub fn ensure_running(app: &Arc<AppState>, target: &Target) -> Result<ActiveLab> {
+    let _lifecycle = lock(&app.lifecycle);
+    if let Some(active) = ready(app, target) {
+        return Ok(active);
+    }
+
+    start(app, target, &[])?;
+    Ok(app.active()?)
+}
+
+/// Stops the open lab.
+pub fn stop(app: &Arc<AppState>) -> Result {
+    let _lifecycle = lock(&app.lifecycle);
+    change(app, "Stopping the lab…", &mut swarmlab("stop"))
+}
+
+/// Returns a lab to the start of a step.
+pub fn reset(app: &Arc<AppState>, StepAddress { target, step }: &StepAddress) -> Result {
+    let _lifecycle = lock(&app.lifecycle);
+    let step = find_step(&*definition(app, target)?, step)?.id.clone();
+    if ready(app, target).is_none() {
+        start(app, target, &[])?;
+    }
+
+    let name = target.homework.as_ref().map_or(&step, |assigned| &assigned.exercise);
+    change(app, "Resetting the exercise…", swarmlab("reset").args(target.yes.then_some("--yes")).args(["--", name]))
+}
+
+/// Runs `swarmlab start` with these options, after stopping any other lab. The caller holds [`AppState::lifecycle`].
+pub fn start(app: &Arc<AppState>, target: &Target, options: &[String]) -> Result {
+    let mut command = start_command(app, target, options)?;
+    let other = running(app).filter(|active| !is_target(app, active, target));
+    if let Some(other) = other.as_ref().filter(|_| !target.instead) {
+        return Err(RequestError::OtherLab(app.library.title_of(other)));
+    }
+
+    let _preparing = app.prepare("Starting the lab…");
+    if other.is_some() {
+        subcommand::run(&mut swarmlab("stop"), |_| {})?;
+    }
+    change(app, "Starting the lab…", command.envs(target.yes.then_some((AGREED, "1"))))
+}
+
+fn start_command(app: &AppState, target: &Target, options: &[String]) -> Result<Command> {
+    let mut command = swarmlab("start");
+    command.args(options);
+
+    let Some(assigned) = &target.homework else {
+        if let Some(folder) = app.source.content.folder() {
+            command.arg("--labs").arg(folder.canonicalize().map_err(CliError::io("cannot find the labs"))?);
+        }
+        command.args(["--", &definition(app, target)?.id]);
+        return Ok(command);
+    };
+
+    let homework = app.library.open(&assigned.handout)?;
+    let exercise = homework.named(&assigned.exercise)?;
+    let current = Notes::read(&homework.folder)?.now.and_then(|id| homework.named(&id).ok());
+    if let Some(left) = current.filter(|current| current.id != exercise.id && !target.instead) {
+        return Err(RequestError::OtherExercise(left.title.clone()));
+    }
+
+    // The student agreed to give up an exercise's cluster when they left it, so don't ask about its objects.
+    let replaces_exercise = ProgressFile::load()?.origin(&exercise.lab.id) == Some(&homework.folder);
+    command.args(replaces_exercise.then_some("--yes"));
+    command.arg("--labs").arg(&homework.folder).args(["--", &exercise.id]);
+    Ok(command)
+}
+
+fn change(app: &Arc<AppState>, activity: &str, command: &mut Command) -> Result {
+    let _preparing = app.prepare(activity);
+    subcommand::run(command, |line| app.show("activity", line.into()))
+}
+
+/// Returns the target's lab if it's running, and wasn't interrupted while it was being prepared.
+fn ready(app: &AppState, target: &Target) -> Option<ActiveLab> {
+    let active = running(app).filter(|active| is_target(app, active, target))?;
+    active.progress_file.open().is_ok_and(|open| !open.unfinished).then_some(active)
+}
+
+fn is_target(app: &AppState, active: &ActiveLab, target: &Target) -> bool {
+    active.lab.id == target.chapter && app.library.exercise_of(active) == target.homework
+}

@@ -1,0 +1,89 @@
+//! Carries out the pages' requests. A result that all pages show goes to the board, and any other to the page that asked.
+
+mod class;
+mod commands;
+mod error;
+mod exercises;
+mod hand_in;
+mod labs;
+mod shells;
+mod subcommand;
+
+use std::sync::Arc;
+
+use serde_json::{Value, json};
+use tokio::sync::mpsc::UnboundedSender;
+
+use crate::message::{ClientMessage, Envelope};
+use crate::stack_file;
+use crate::state::AppState;
+use error::{RequestError, Result};
+use lab_learner::text_file;
+
+/// Handles a request without blocking, and sends its reply to `replies`.
+pub fn handle(app: &Arc<AppState>, Envelope { id, message }: Envelope, replies: &UnboundedSender<Value>) {
+    // These are quick, and their order matters.
+    let is_immediate =
+        matches!(message, ClientMessage::Look(_) | ClientMessage::Terminal { .. } | ClientMessage::Size { .. });
+
+    let app = Arc::clone(app);
+    let replies = replies.clone();
+    let work = move || reply(&replies, id, carry_out(&app, message));
+    if is_immediate {
+        work();
+    } else {
+        std::thread::spawn(work);
+    }
+}
+
+fn reply(replies: &UnboundedSender<Value>, id: Option<u64>, result: Result<Value>) {
+    let mut reply = match result {
+        Ok(_) if id.is_none() => return,
+        Ok(value) => json!({ "value": value }),
+        Err(error) => error.reply(),
+    };
+    reply["id"] = id.into();
+
+    // The page may have been closed.
+    let _ = replies.send(json!({ "reply": reply }));
+}
+
+fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
+    match message {
+        ClientMessage::Check(address) => return Ok(json!(exercises::check(app, &address)?)),
+        ClientMessage::File { chapter, node, request } => return Ok(json!(file(app, &chapter, &node, &request)?)),
+        ClientMessage::Lint { text } => return Ok(json!(stack_file::first_problem(&text))),
+        ClientMessage::Import { name, base64 } => return Ok(hand_in::import(app, &name, &base64)?.into()),
+        ClientMessage::Download { handout } => return Ok(hand_in::download(app, &handout)?.into()),
+        ClientMessage::FindClass { address } => return class::find(&address),
+
+        ClientMessage::Look(look) => app.look_at(look),
+        ClientMessage::Open(target) => drop(labs::ensure_running(app, &target)?),
+        ClientMessage::Close => labs::stop(app)?,
+        ClientMessage::Run(address) => commands::run(app, &address)?,
+        ClientMessage::Halt(address) => commands::halt(app, &address),
+        ClientMessage::Hint { address, count } => exercises::hint(app, &address, count)?,
+        ClientMessage::Reset(address) => labs::reset(app, &address)?,
+        ClientMessage::Solve(address) => shells::solve(app, &address)?,
+        ClientMessage::Pull(address) => shells::pull(app, &address)?,
+        ClientMessage::Terminal { name, rows, columns } => shells::open(app, &name, (rows, columns)),
+        ClientMessage::Size { terminal, rows, columns } => app.terminals.resize(terminal, (rows, columns)),
+        ClientMessage::Submit { handout, student, attempts } => hand_in::submit(app, &handout, &student, &attempts)?,
+        ClientMessage::JoinClass { target, address, name } => class::join(app, &target, &address, &name)?,
+        ClientMessage::LeaveClass => class::leave(app)?,
+        ClientMessage::Hand { up } => class::set_hand(app, up)?,
+        // Acknowledgements are handled per connection.
+        ClientMessage::Seen { .. } => {}
+    }
+    Ok(Value::Null)
+}
+
+fn file(app: &AppState, chapter: &str, node: &str, request: &text_file::Request) -> Result<text_file::Reply> {
+    let active = labs::running(app).filter(|active| active.lab.id == chapter).ok_or(RequestError::NotRunning)?;
+    let reply = text_file::request(&*active.cluster()?, node, request);
+
+    if request.text.is_some() {
+        app.record_action();
+    }
+    Ok(reply)
+}

@@ -1,0 +1,135 @@
+//! Chooses the steps whose checks are followed, and publishes their results.
+//!
+//! A learner scrolls away from an exercise to look things up, so the exercises that they may be working on are followed
+//! besides the step on screen. Following every exercise would credit those that a later demo happens to solve.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use lab::report::CheckReport;
+use lab::{Lab, Step, StepKind, StepState};
+use serde_json::{Value, json};
+
+use crate::message::Look;
+use crate::state::AppState;
+use lab_learner::active_lab::ActiveLab;
+use lab_learner::watcher::Watcher;
+use lab_learner::watcher::event::{WatchEvent, is_unseen};
+
+/// The maximum number of exercises that are followed because they were on screen.
+const MAX_SEEN: usize = 3;
+
+/// The watchers of the running lab. Steps are identified by their indexes.
+pub struct Watchers {
+    lab: Arc<Lab>,
+    /// Changes its step as the reader scrolls.
+    on_screen: Watcher,
+    exercises: BTreeMap<usize, Watcher>,
+    /// The unsolved exercises that were on screen since the learner last finished a step, oldest first.
+    seen: Vec<usize>,
+    finished: usize,
+    /// The step of `on_screen`, and the number of actions on the lab, at the last update.
+    requested: (Option<usize>, usize),
+}
+
+impl Watchers {
+    pub fn new(app: &Arc<AppState>, active: &ActiveLab) -> Self {
+        app.forget("checks:");
+        Self {
+            lab: Arc::clone(&active.lab),
+            on_screen: subscribe(app, active, None),
+            exercises: BTreeMap::new(),
+            seen: Vec::new(),
+            finished: 0,
+            requested: (None, 0),
+        }
+    }
+
+    /// Returns whether these are the watchers of this lab.
+    pub fn follow(&self, active: &ActiveLab) -> bool {
+        Arc::ptr_eq(&self.lab, &active.lab)
+    }
+
+    /// Follows the steps that matter now. A new number of `actions` makes the watchers poll.
+    pub fn update(&mut self, app: &Arc<AppState>, active: &ActiveLab, look: &Look, actions: usize) {
+        let (on_screen, exercises) = match app.library.exercise_of(active) {
+            Some(assigned) => {
+                (None, checkable_exercise(app, &assigned.handout, &assigned.exercise).into_iter().collect())
+            }
+            None => self.steps_of_book(active, look),
+        };
+        let requested = (on_screen.filter(|index| !exercises.contains(index)), actions);
+
+        self.exercises.retain(|index, _| exercises.contains(index));
+        for index in exercises {
+            let watcher = self.exercises.entry(index).or_insert_with(|| subscribe(app, active, Some(index)));
+            if actions != self.requested.1 {
+                watcher.watch_step_soon(Some(index));
+            }
+        }
+
+        if std::mem::replace(&mut self.requested, requested) != requested {
+            self.on_screen.watch_step_soon(requested.0);
+        }
+    }
+
+    /// Returns the step on screen, and the exercises that the learner may be working on.
+    fn steps_of_book(&mut self, active: &ActiveLab, look: &Look) -> (Option<usize>, BTreeSet<usize>) {
+        let lab = &active.lab;
+        let finished = lab.steps.iter().filter(|step| active.state(&step.id) != StepState::Open).count();
+        if std::mem::replace(&mut self.finished, finished) != finished {
+            self.seen.clear();
+        }
+
+        let on_screen =
+            look.step.as_ref().filter(|_| look.chapter.as_ref() == Some(&lab.id)).and_then(|id| lab.step(id));
+        if let Some(step) = on_screen.filter(|step| can_be_solved(active, step)) {
+            self.seen.retain(|index| *index != step.number - 1);
+            self.seen.push(step.number - 1);
+        }
+
+        let next = active.progress().upcoming(lab).filter(|step| step.kind == StepKind::Exercise);
+        let seen = self.seen.iter().rev().take(MAX_SEEN).copied();
+        (on_screen.map(|step| step.number - 1), seen.chain(next.map(|step| step.number - 1)).collect())
+    }
+}
+
+/// Returns whether a step is an unsolved exercise whose starting state has been reached.
+fn can_be_solved(active: &ActiveLab, step: &Step) -> bool {
+    let progress = active.progress_file.step(&active.lab.id, &step.id);
+    let mut prerequisites = active.lab.prerequisites(&step.id).into_iter();
+    let is_set_up =
+        progress.begun || prerequisites.all(|before| !before.is_observable() || active.is_completed(before));
+    step.kind == StepKind::Exercise && progress.state == StepState::Open && is_set_up
+}
+
+/// Returns the step of a handout's exercise, if the teacher lets students check it.
+fn checkable_exercise(app: &AppState, handout: &str, exercise: &str) -> Option<usize> {
+    let homework = app.library.open(handout).ok()?;
+    let step = homework.named(exercise).ok()?.step();
+    (homework.class.assignment.show_checks && !step.checks.is_empty()).then_some(step.number - 1)
+}
+
+fn subscribe(app: &Arc<AppState>, active: &ActiveLab, step: Option<usize>) -> Watcher {
+    let app = Arc::clone(app);
+    let lab = Arc::clone(&active.lab);
+    Watcher::subscribe(active.clone(), step, move |event| publish(&app, &lab, event))
+}
+
+fn publish(app: &AppState, lab: &Lab, event: WatchEvent) {
+    match event {
+        // The poller reads the new progress and publishes it.
+        WatchEvent::Progress(_) | WatchEvent::Done(_) => app.wake(),
+        // A read-only demo's checks pass before it has run, which would say nothing.
+        WatchEvent::Checks(index, reports, busy) if !is_unseen(&lab.steps[index], StepState::Open) => {
+            let checks: Vec<Value> = reports.iter().map(check_view).collect();
+            app.show(&format!("checks:{}/{}", lab.id, lab.steps[index].id), json!({ "checks": checks, "busy": busy }));
+        }
+        _ => {}
+    }
+}
+
+/// Returns what a page shows of a check's result.
+pub fn check_view(report: &CheckReport) -> Value {
+    json!({ "status": report.status, "why": report.hint })
+}
