@@ -18,8 +18,11 @@ use pulldown_cmark::{CodeBlockKind, Event, HeadingLevel, Options, Parser, Tag, T
 
 use crate::diagnostic::{Diagnostic, Lines};
 use crate::limits;
-use crate::model::Recording;
+use crate::model::{Recording, Step};
 use crate::table::{Sink, cut};
+
+/// The attribute of a demo whose result the reader is asked to predict.
+const PREDICT: &str = "predict";
 
 /// A fenced block with a step id.
 pub(crate) struct Block {
@@ -51,6 +54,17 @@ pub(crate) fn has_steps(text: &str) -> bool {
     Parser::new(text).any(|event| {
         matches!(&event, Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(info))) if attributes(info).is_some())
     })
+}
+
+impl Step {
+    /// Returns whether the step's block has the `predict` attribute, as in `console {step=healed predict}`. Front ends
+    /// hide such a step's title, id, output and checks until the reader runs or reveals it.
+    ///
+    /// `chapter` must be the text that the step was parsed from.
+    pub fn is_prediction(&self, chapter: &str) -> bool {
+        let fence = chapter.get(self.block.clone()).and_then(|block| block.lines().next());
+        fence.and_then(attributes).is_some_and(|list| list.split([' ', ',']).any(|word| word.trim() == PREDICT))
+    }
 }
 
 /// Parses the step blocks of a chapter or an answer sheet, in order. Returns `None` if the text is too large.
@@ -132,6 +146,7 @@ fn block(
     for attribute in attributes.split([' ', ',']).map(str::trim).filter(|a| !a.is_empty()) {
         match attribute.split_once('=') {
             Some(("step", value)) => id = Some(value.trim_matches('"').to_owned()),
+            None if attribute == PREDICT && language == "console" => {}
             _ => {
                 let key = attribute.split('=').next().unwrap_or_default();
                 let found = format!("unknown attribute `{}` in a step block", cut(attribute));
@@ -139,9 +154,11 @@ fn block(
                     sink.file,
                     line,
                     found,
-                    "only the `step=ID` attribute (other settings belong in lab.toml)",
+                    "only the `step=ID` attribute, and `predict` in a `console` block (other settings belong in lab.toml)",
                 );
-                sink.found.push(diagnostic.did_you_mean(key, ["step"]));
+                sink.found.push(
+                    diagnostic.did_you_mean(key, ["step", PREDICT].into_iter().filter(|known| *known != attribute)),
+                );
             }
         }
     }

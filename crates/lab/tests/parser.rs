@@ -67,6 +67,7 @@ fn every_error_is_reported_with_file_line_and_expectation() {
             "```consol {step=look}",
             &["c.md:7: a step block has the unsupported language `consol`", "did you mean `console`?"],
         ),
+        ("{step=scale}", "{step=scale predict}", &["c.md:21: unknown attribute `predict`"]),
         ("{step=look}", "{step=look,node=x}", &["c.md:7: unknown attribute `node=x`"]),
         ("{step=look}", "{step=Look}", &["c.md:7: invalid step id `Look`", "expected: an id of at most 40"]),
         ("manager1$ docker node ls", "$ docker node ls", &["c.md:8: a prompt in step `look` has no node name"]),
