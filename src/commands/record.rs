@@ -37,7 +37,7 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         return Ok(report::exit_code(report.status));
     }
     let path = folder.join(format!("book/src/{}.md", lab.id));
-    if recordings::update(&path, &source, &lab, &report)? {
+    if recordings::update(folder, &source, &lab, &report)? {
         say!("{}: updated the recordings; review the diff before you commit it", path.display());
     } else {
         say!("{}: all recordings are up to date", path.display());

@@ -48,6 +48,7 @@ mod platforms;
 mod playground;
 mod prepared;
 mod private_machine;
+mod reading;
 mod reference_pages;
 mod registry;
 mod release_0_1_0;

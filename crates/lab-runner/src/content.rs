@@ -216,7 +216,8 @@ impl Content {
         })
     }
 
-    fn text(&self, name: &str) -> Result<String, ContentError> {
+    /// Reads a file by its path from the root of the tree.
+    pub(crate) fn text(&self, name: &str) -> Result<String, ContentError> {
         match self {
             Self::Embedded | Self::Assignment(_) => {
                 let file = embedded::index().iter().find(|(path, ..)| *path == name);

@@ -23,6 +23,7 @@ pub mod recordings;
 pub mod released;
 pub mod replay;
 pub mod report;
+pub mod samples;
 mod say;
 pub mod steps;
 pub mod tasks;

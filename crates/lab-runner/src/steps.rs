@@ -1,4 +1,4 @@
-//! Finds a step by the id or number that a user typed.
+//! Finds a step by the id or number that a user typed, and labels it for readers.
 
 use lab::{Lab, Step, suggestion};
 
@@ -16,3 +16,17 @@ pub fn find_step<'l>(lab: &'l Lab, id: &str) -> Result<&'l Step, CliError> {
     let known: Vec<&str> = lab.steps.iter().map(|s| s.id.as_str()).collect();
     lab.step(id).ok_or_else(|| CliError::usage(format!("no step `{id}` in {}{}", lab.id, suggestion(id, &known))))
 }
+
+/// Returns a step's position, as in `Step 5 of 17`. An exercise is counted among the exercises: `Exercise 2 of 3`.
+pub fn position(lab: &Lab, step: &Step) -> String {
+    if step.kind == lab::StepKind::Demo {
+        return format!("Step {} of {}", step.number, lab.steps.len());
+    }
+
+    let exercises = lab.steps.iter().filter(|other| other.kind == step.kind);
+    let number = exercises.clone().filter(|other| other.number <= step.number).count();
+    format!("Exercise {number} of {}", exercises.count())
+}
+
+/// What stands in for the title of a step while the reader predicts its result.
+pub const PREDICTION_TITLE: &str = "What do you expect?";

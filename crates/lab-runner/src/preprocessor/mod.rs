@@ -2,8 +2,10 @@
 //!
 //! mdBook runs it as `swarmlab preprocessor` or `mdbook-swarmlab`, and `swarmlab book build` calls it in-process.
 
+mod embed;
 pub mod quiz;
 mod render;
+mod yaml;
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -15,7 +17,8 @@ use mdbook_preprocessor::book::{Book, Chapter};
 use mdbook_preprocessor::errors::{Error, Result};
 use mdbook_preprocessor::{Preprocessor, PreprocessorContext};
 
-use crate::content::ContentError;
+use crate::content::{Content, ContentError};
+use crate::samples::Samples;
 
 /// The preprocessor that renders steps as HTML.
 pub struct Swarmlab;
@@ -27,6 +30,7 @@ impl Preprocessor for Swarmlab {
 
     fn run(&self, context: &PreprocessorContext, mut book: Book) -> Result<Book> {
         let mut errors: Vec<String> = Vec::new();
+        let content = Content::Folder(context.root.clone());
         book.for_each_chapter_mut(|chapter| {
             if lab::has_steps(&chapter.content) {
                 chapter.content = lab::unix_text(&chapter.content);
@@ -34,6 +38,11 @@ impl Preprocessor for Swarmlab {
                     Ok(lab) => chapter.content = quiz::render(&render::chapter(&chapter.content, &lab)),
                     Err(error) => errors.push(error.to_string()),
                 }
+            }
+
+            match embed::steps(&chapter.content, &content) {
+                Ok(text) => chapter.content = text,
+                Err(error) => errors.push(format!("{}: {error}", chapter.name)),
             }
         });
         if errors.is_empty() { Ok(book) } else { Err(Error::msg(errors.join("\n"))) }
@@ -65,7 +74,10 @@ fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab
         lab: lab_path.clone(),
         source,
     })?;
+
+    let samples = Samples::read(&Content::Folder(root.to_owned()), &stem).map_err(LabError::Content)?;
     crate::content::parse(&Source { id: stem, chapter_path, chapter: chapter.content.clone(), lab_path, lab })
+        .map(|lab| samples.shown(&lab))
         .map_err(|found| LabError::Content(ContentError::Malformed(found)))
 }
 

@@ -6,6 +6,8 @@
 use std::fmt::Write as _;
 use std::ops::Range;
 
+use super::render::{hide_from_markdown, inline};
+
 const OPEN: &str = "<details><summary>Answer</summary>";
 const CLOSE: &str = "</details>";
 
@@ -62,9 +64,10 @@ pub fn render(chapter: &str) -> String {
             let (class, verdict) =
                 if *letter == question.key { ("lab-right", "✓ Correct.") } else { ("lab-wrong", "✗ Not quite.") };
             let reason = reason.as_deref().unwrap_or_default();
+            let choice = hide_from_markdown(inline(&format!("**{letter})** {text}")));
             let _ = write!(
                 html,
-                "<details class=\"lab-choice {class}\" name=\"quiz-{number}\"><summary>\n\n**{letter})** {text}\n\n</summary>\n\n**{verdict}** {reason}\n\n</details>\n"
+                "<details class=\"lab-choice {class}\" name=\"quiz-{number}\"><summary>{choice}</summary>\n\n**{verdict}** {reason}\n\n</details>\n"
             );
         }
         if question.choices.iter().all(|(.., reason)| reason.is_some()) {
@@ -110,7 +113,7 @@ mod tests {
     #[test]
     fn each_choice_opens_its_own_explanation() {
         let html = render(QUESTION);
-        assert!(html.contains("lab-choice lab-wrong\" name=\"quiz-0\"><summary>\n\n**a)** `One`,\ncontinued.\n\n</summary>\n\n**✗ Not quite.** It's odd."), "{html}");
+        assert!(html.contains("lab-choice lab-wrong\" name=\"quiz-0\"><summary><strong>a)</strong> <code>One</code>, continued.</summary>\n\n**✗ Not quite.** It's odd."), "{html}");
         assert!(html.contains("**✓ Correct.** It's even.\n\n</details>") && !html.contains("Answer"), "{html}");
         assert_eq!(problems(QUESTION), [""; 0]);
     }

@@ -7,30 +7,45 @@ use lab::{Command, Lab, Step, StepKind};
 use maud::{Markup, PreEscaped, html};
 use pulldown_cmark::{Event, Parser, Tag, TagEnd};
 
+use super::yaml;
+use crate::steps::{PREDICTION_TITLE, position};
+
 /// Returns the chapter's text with each step's block replaced by HTML.
 pub fn chapter(text: &str, lab: &Lab) -> String {
     let mut out = String::with_capacity(text.len() * 2);
     let mut offset = 0;
-    for (number, step) in lab.steps.iter().enumerate() {
+    for step in &lab.steps {
         out.push_str(text.get(offset..step.block.start).unwrap_or_default());
-        out.push_str(&match step.kind {
-            StepKind::Demo => demo(lab, step, number + 1),
-            StepKind::Exercise => exercise(lab, step, number + 1),
-        });
+        out.push_str(&section(text, lab, step, &position(lab, step)));
         offset = step.block.end;
     }
     out.push_str(text.get(offset..).unwrap_or_default());
     out
 }
 
-fn demo(lab: &Lab, step: &Step, number: usize) -> String {
+/// Renders one step of the chapter `text`, with `label` in front of its title.
+pub(super) fn section(text: &str, lab: &Lab, step: &Step, label: &str) -> String {
+    let is_prediction = step.is_prediction(text);
+    let head = head(lab, step, label, is_prediction);
+    match step.kind {
+        StepKind::Demo => demo(lab, step, head, is_prediction),
+        StepKind::Exercise => exercise(lab, step, head),
+    }
+}
+
+fn demo(lab: &Lab, step: &Step, head: Markup, is_prediction: bool) -> String {
     let section = html! {
-        section.lab-step id={ "step-" (step.id) } data-chapter=(lab.id) { (head(lab, step, number)) (terminal(&step.commands)) (checks(step)) }
+        section.lab-step.lab-predict[is_prediction] id={ "step-" (step.id) } data-chapter=(lab.id) {
+            (head)
+            (terminal(&step.commands))
+            @if is_prediction { button.lab-reveal type="button" { "Reveal the result" } }
+            (checks(step))
+        }
     };
     hide_from_markdown(section) + "\n"
 }
 
-fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
+fn exercise(lab: &Lab, step: &Step, head: Markup) -> String {
     let foot = html! {
         div.lab-foot {
             // `swarmlab serve` replaces this paragraph with buttons. The paragraph is above the list of checks, so that
@@ -51,7 +66,7 @@ fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
     };
     let section = html! {
         section.lab-step.lab-exercise id={ "step-" (step.id) } data-chapter=(lab.id) {
-            (PreEscaped(hide_from_markdown(head(lab, step, number))))
+            (PreEscaped(hide_from_markdown(head)))
             // The blank lines make the exercise's instructions render as Markdown.
             "\n\n" (PreEscaped(&step.task)) "\n\n"
             (PreEscaped(hide_from_markdown(foot)))
@@ -60,16 +75,16 @@ fn exercise(lab: &Lab, step: &Step, number: usize) -> String {
     section.into_string() + "\n"
 }
 
-fn head(lab: &Lab, step: &Step, number: usize) -> Markup {
-    let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
+fn head(lab: &Lab, step: &Step, label: &str, is_prediction: bool) -> Markup {
     html! {
         div.lab-head {
-            span.lab-kind { (kind) " " (number) " of " (lab.steps.len()) } " "
+            span.lab-kind { (label) } " "
+            @if is_prediction { span.lab-question { (PREDICTION_TITLE) } " " }
             span.lab-title { (inline(&step.title)) } " "
             @if step.points > 0 {
                 span.lab-points { (step.points) @if step.points == 1 { " point" } @else { " points" } } " "
             }
-            a.lab-id href={ "#step-" (step.id) } title={ (lab.id) ", step " (step.id) } { (step.id) }
+            a.lab-id href={ "#step-" (step.id) } title={ (lab.id) ", step " (step.number) } { (step.id) }
         }
     }
 }
@@ -81,7 +96,11 @@ fn terminal(commands: &[Command]) -> Markup {
                 div.lab-cmd {
                     pre.lab-line {
                         span.lab-prompt.lab-worker[command.node.starts_with("worker")] { (command.node) "$ " }
-                        (command.line.replace('\n', "\n> "))
+                        @if let Some((first, body, end)) = yaml::here_document(&command.line) {
+                            (first) "\n" span.lab-yaml { (body) } "\n" (end)
+                        } @else {
+                            (command.line.replace('\n', "\n> "))
+                        }
                     }
                     button.lab-copy type="button" data-copy=(command.line) title="Copy the command"
                         aria-label={ "Copy the command for " (command.node) } { "copy" }
@@ -90,14 +109,16 @@ fn terminal(commands: &[Command]) -> Markup {
                     div.lab-note { "saved as " code { "$" (save) } " for later commands" }
                 }
                 @if let Some(recording) = command.recording.as_ref().filter(|recording| !recording.text.is_empty()) {
-                    pre.lab-out tabindex="0" aria-label="Output" { (elided(&recording.text)) }
+                    pre.lab-out.lab-yaml[yaml::is_printed_by(&command.line)] tabindex="0" role="group" aria-label="Output" {
+                        (elided(&recording.text))
+                    }
                 }
             }
         }
     }
 }
 
-/// Renders recorded output, showing wildcards as ellipses.
+/// Renders recorded output. Wildcards that no sample has replaced become ellipses.
 fn elided(output: &str) -> Markup {
     html! {
         @for (index, line) in output.lines().enumerate() {
@@ -135,7 +156,7 @@ fn checks(step: &Step) -> Markup {
 }
 
 /// Renders inline Markdown (code, emphasis, links) without a surrounding paragraph.
-fn inline(text: &str) -> Markup {
+pub(super) fn inline(text: &str) -> Markup {
     let one_line = text.split_whitespace().collect::<Vec<_>>().join(" ");
     let events =
         Parser::new(&one_line).filter(|e| !matches!(e, Event::Start(Tag::Paragraph) | Event::End(TagEnd::Paragraph)));
@@ -146,7 +167,7 @@ fn inline(text: &str) -> Markup {
 
 /// Returns the HTML as a string, with every character that Markdown or mdBook would interpret escaped as `&#...;`. An
 /// example is the braces in `{{#include}}`.
-fn hide_from_markdown(markup: Markup) -> String {
+pub(super) fn hide_from_markdown(markup: Markup) -> String {
     let special = ['\n', '{', '*', '_', '`', '\\'];
     special.into_iter().fold(markup.into_string(), |html, c| html.replace(c, &format!("&#{};", u32::from(c))))
 }

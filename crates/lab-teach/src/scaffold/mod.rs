@@ -130,7 +130,7 @@ pub fn new_lab(dir: &Path, name: &str) -> Result<(), CliError> {
     let scratch = tempfile::tempdir().map_err(&io)?;
     let built_in = Content::Embedded.tree(scratch.path())?;
     let mut shared = vec![("book.toml".to_owned(), fill(include_str!("book.toml"), name, ""))];
-    for path in ["book/theme/swarmlab.css", "book/theme/swarmlab.js"] {
+    for path in ["book/theme/swarmlab.css", "book/theme/reading.js", "book/theme/swarmlab.js"] {
         shared.push((path.to_owned(), fs::read_to_string(built_in.join(path)).map_err(&io)?));
     }
     texts.extend(shared.into_iter().filter(|(path, _)| !dir.join(path).exists()));

@@ -1,0 +1,93 @@
+// Reading aids that need no lab: revealing a step, highlighting YAML, scrolling by keyboard, printing, and searching in
+// any alphabet. This isn't a module, because a page that is opened from a file can't load one.
+(function () {
+  "use strict";
+
+  /**
+   * @typedef {{ title: string, body: string }} Section
+   * @typedef {{ ref: string, doc: Section }} Hit
+   * @typedef {object} SearchIndex
+   * @property {{ docs: Record<string, Section> }} documentStore
+   * @property {(this: SearchIndex, query: string, options: unknown) => Hit[]} search
+   * @typedef {object} Libraries The libraries that mdBook has loaded.
+   * @property {{ highlightBlock(element: Element): void }} [hljs]
+   * @property {{ Index: { prototype: SearchIndex } }} [elasticlunr]
+   */
+  const { hljs, elasticlunr } = /** @type {Libraries} */ (window);
+
+  /** @param {MouseEvent} event */
+  function reveal(event) {
+    const step = event.target instanceof Element && event.target.closest(".lab-reveal")?.closest("section");
+    if (!step) return;
+    step.classList.add("lab-revealed");
+
+    // The button is gone, so the focus moves to the result.
+    const result = step.querySelector(".lab-out") ?? step.querySelector(".lab-id");
+    if (result instanceof HTMLElement) result.focus({ preventScroll: true });
+  }
+
+  /**
+   * mdBook turns the page on a left or right arrow. In the text, those keys belong to whatever has the focus.
+   * @param {KeyboardEvent} event
+   */
+  function keepArrowKeys(event) {
+    const isArrow = event.key === "ArrowLeft" || event.key === "ArrowRight";
+    if (isArrow && event.target instanceof Element && event.target.matches("main *")) event.stopPropagation();
+  }
+
+  /** @param {ResizeObserverEntry[]} entries */
+  function makeOverflowFocusable(entries) {
+    for (const { target } of entries) {
+      if (target.scrollWidth > target.clientWidth) target.setAttribute("tabindex", "0");
+      else target.removeAttribute("tabindex");
+    }
+  }
+
+  /** Copies collapsed text into the page while it's printed. Opening a quiz's choice instead would answer the question. */
+  function printCollapsedText() {
+    for (const details of document.querySelectorAll("main details:not([open])")) {
+      const copy = document.createElement("div");
+      for (const part of details.querySelectorAll(":scope > :not(summary)")) copy.append(part.cloneNode(true));
+
+      details.after(copy);
+      window.addEventListener("afterprint", () => copy.remove(), { once: true });
+    }
+  }
+
+  /**
+   * mdBook's index drops words without ASCII letters, so a query in another alphabet is looked up in the stored text.
+   * @param {SearchIndex} prototype
+   */
+  function searchAnyAlphabet(prototype) {
+    const searchIndex = prototype.search;
+    prototype.search = function (query, options) {
+      if (!/(?!\p{ASCII})\p{Letter}/u.test(query)) return searchIndex.call(this, query, options);
+
+      const words = query.normalize().toLowerCase().split(/\s+/);
+      const sections = Object.entries(this.documentStore.docs).map(([ref, doc]) => ({ ref, doc }));
+      return sections.filter(({ doc }) => {
+        const text = `${doc.title} ${doc.body}`.toLowerCase();
+        return words.every((word) => text.includes(word));
+      });
+    };
+  }
+
+  document.addEventListener("click", reveal);
+  document.body.addEventListener("keydown", keepArrowKeys);
+  if (!CSS.supports("selector(::details-content)")) window.addEventListener("beforeprint", printCollapsedText);
+  if (elasticlunr) searchAnyAlphabet(elasticlunr.Index.prototype);
+
+  for (const yaml of document.querySelectorAll(".lab-yaml")) {
+    yaml.classList.add("language-yaml");
+    hljs?.highlightBlock(yaml);
+    yaml.classList.remove("hljs");
+  }
+
+  // mdBook gives the boxes of a checklist no label.
+  for (const box of document.querySelectorAll("main li > input[type=checkbox]")) {
+    box.setAttribute("aria-label", box.parentElement?.textContent ?? "");
+  }
+
+  const sizes = new ResizeObserver(makeOverflowFocusable);
+  for (const area of document.querySelectorAll("main :is(.table-wrapper, figure, pre > code)")) sizes.observe(area);
+})();

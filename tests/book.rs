@@ -1,0 +1,90 @@
+//! Tests what readers see of a lab: its samples of real output, and the markup of its steps.
+#![allow(clippy::unwrap_used)]
+
+use std::fs;
+
+use lab::{Lab, NewOutput};
+use lab_runner::content::Content;
+use lab_runner::error::CliError;
+use lab_runner::samples::Samples;
+
+const CHAPTER: &str = include_str!("../crates/lab/tests/fixtures/sample/chapter.md");
+const LAB: &str = include_str!("../crates/lab/tests/fixtures/sample/lab.toml");
+
+fn parse(chapter: &str) -> Lab {
+    lab::parse("c.md", chapter, "labs/shop/lab.toml", LAB).unwrap()
+}
+
+fn nodes(lab: &Lab) -> &str {
+    &lab.steps[0].commands[0].recording.as_ref().unwrap().text
+}
+
+/// Updates the samples with a run that has other ids, and this engine version.
+fn record(before: &Samples, lab: &Lab, version: &str) -> Samples {
+    let output = nodes(lab).replace("[..]", version).replace("x2mdqjz", "a1b2c3d");
+    before.updated(lab, &[NewOutput { step: "look".into(), command: 0, ran: String::new(), output }])
+}
+
+/// Builds a book of the sample chapter and another page, and returns the HTML of both.
+fn build(page: &str, samples: &str) -> Result<[String; 2], CliError> {
+    let root = tempfile::tempdir().unwrap();
+    for (name, text) in [
+        ("book.toml", "book.src = 'book/src'"),
+        ("book/src/SUMMARY.md", "[Page](page.md)\n[Shop](shop.md)\n"),
+        ("book/src/page.md", page),
+        ("book/src/shop.md", &CHAPTER.replace("{step=refused}", "{step=refused predict}")),
+        ("labs/shop/lab.toml", LAB),
+        ("labs/shop/samples.toml", samples),
+    ] {
+        let path = root.path().join(name);
+        fs::create_dir_all(path.parent().unwrap()).unwrap();
+        fs::write(path, text).unwrap();
+    }
+
+    let built = lab_runner::book::build(&Content::Folder(root.path().into()), Some(&root.path().join("out")), false)?;
+    Ok(["shop.html", "page.html"].map(|name| fs::read_to_string(built.join(name)).unwrap()))
+}
+
+#[test]
+fn a_sample_has_real_values_and_the_chapters_ids() {
+    let lab = parse(CHAPTER);
+    let samples = record(&Samples::default(), &lab, "28.2.2");
+    assert_eq!(nodes(&samples.shown(&lab)), nodes(&lab).replace("[..]", "28.2.2"));
+
+    assert_eq!(record(&samples, &lab, "29.0.0"), samples, "it still matches");
+    assert_eq!(samples.updated(&lab, &[]), samples, "its step was skipped");
+}
+
+#[test]
+fn a_stale_sample_is_not_shown_and_the_next_run_replaces_it() {
+    let samples = record(&Samples::default(), &parse(CHAPTER), "28.2.2");
+    let changed = parse(&CHAPTER.replace("Active", "Drain "));
+
+    assert_eq!(nodes(&samples.shown(&changed)), nodes(&changed));
+    assert!(nodes(&record(&samples, &changed, "29.0.0").shown(&changed)).ends_with("29.0.0"));
+}
+
+#[test]
+fn steps_are_rendered_in_their_chapter_and_where_they_are_embedded() {
+    let samples = record(&Samples::default(), &parse(CHAPTER), "28.2.2");
+    let [chapter, page] = build("{{#step shop look}}\n\n`{{#step shop scale}}`\n", &samples.to_toml()).unwrap();
+
+    for part in ["Step 2 of 3", "Exercise 1 of 1", "28.2.2", r#"lab-predict" id="step-refused""#] {
+        assert!(chapter.contains(part), "no {part} in {chapter}");
+    }
+    for part in [r#"class="lab-step" id="step-look" data-chapter="shop""#, "28.2.2", "{{#step shop scale}}"] {
+        assert!(page.contains(part), "no {part} in {page}");
+    }
+}
+
+#[test]
+fn an_unknown_step_or_damaged_samples_fail_the_build() {
+    for (page, samples, expected) in [
+        ("{{#step shop lok}}", "", "Page: no step `lok` in shop"),
+        ("{{#step shop}}", "", "write `{{#step CHAPTER STEP}}`"),
+        ("", "look =", "labs/shop/samples.toml"),
+    ] {
+        let error = build(page, samples).unwrap_err().to_string();
+        assert!(error.contains(expected), "{error}");
+    }
+}

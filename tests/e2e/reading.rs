@@ -1,0 +1,46 @@
+//! Reads the built book from its files in a browser, without a lab.
+#![allow(clippy::unwrap_used)]
+
+use crate::support::{Account, Browser, users};
+
+fn open(page: &str) -> (Account, Browser) {
+    let account = Account::new(users().pop().unwrap());
+    account.expect("book build", 0, &[]);
+
+    let mut browser = Browser::open(&format!("file://{}/swarmlab-book/{page}", account.home.display()));
+    browser.until("document.querySelector('.lab-js')");
+    (account, browser)
+}
+
+#[test]
+fn the_keyboard_reveals_a_prediction_and_stays_in_the_chapter() {
+    needs!(Program("chromium"));
+    let (_account, mut browser) = open("chapter-10.html");
+    let parts = "document.querySelectorAll('#step-untouched :is(.lab-title, .lab-id, .lab-out, .lab-checks)')";
+    assert_eq!(browser.value(&format!("[...{parts}].some((part) => part.checkVisibility())")), false);
+
+    browser.value("document.querySelector('#step-untouched .lab-reveal').focus()");
+    browser.types("\n");
+    browser.until(&format!("[...{parts}].every((part) => part.checkVisibility())"));
+    browser.until("document.activeElement.matches('.lab-out')");
+
+    // mdBook cancels the key with which it turns the page.
+    let arrow = "new KeyboardEvent('keydown', { key: 'ArrowRight', bubbles: true, cancelable: true })";
+    assert_eq!(browser.value(&format!("document.activeElement.dispatchEvent({arrow})")), true);
+    assert_eq!(browser.value(&format!("document.body.dispatchEvent({arrow})")), false);
+}
+
+#[test]
+fn yaml_is_highlighted_in_commands_and_output() {
+    needs!(Program("chromium"));
+    let (_account, mut browser) = open("chapter-10.html");
+    browser.until_text(".lab-out .hljs-attr", "services");
+    browser.until_text(".lab-line .hljs-attr", "services");
+}
+
+#[test]
+fn search_finds_a_korean_term() {
+    needs!(Program("chromium"));
+    let (_account, mut browser) = open("index.html?search=쿼럼");
+    browser.until("document.querySelector('#mdbook-searchresults a[href*=glossary]')");
+}
