@@ -122,7 +122,7 @@ fn the_first_lab_leads_into_chapter_1_in_a_small_terminal() {
     window.sees("one: 1|  two: 2|");
 
     window.types(&format!("\x07{}", "n".repeat(12)));
-    window.sees("Exercise 14 of");
+    window.sees("Exercise 1 of 4");
     for number in 1..=3 {
         window.types("\x07h");
         window.sees(&format!("Hint {number} of 3"));

@@ -126,7 +126,7 @@ fn a_learner_works_through_a_chapter_in_one_window() {
         window.types("\x07\r\r");
         window.until_shown("✓ Done.");
         window.types("\x07n");
-        window.until_shown("Exercise 3 of 3");
+        window.until_shown("Exercise 1 of 1");
         // Typing a command moves the focus to the shell.
         window.types("docker node update --label-add disk=slow manager1\r");
         window.until_shown("✓ Well done!");
@@ -168,5 +168,26 @@ fn learn_prints_plain_text_without_a_terminal() {
             assert!(done.out.contains(part), "as {}: no {part:?} in {done:?}", learner.user.name());
         }
         learner.ends();
+    }
+}
+
+#[test]
+fn plain_text_hides_a_prediction_until_it_is_revealed() {
+    needs!(Namespaces);
+    let learner = Learner::all().next().unwrap();
+    let chapter = CHAPTER.replace("{step=look}", "{step=look predict}");
+    fs::write(learner.home.join("book/src/chapter-7.md"), chapter).unwrap();
+
+    let read = |typed: &str| {
+        let output = assert_cmd::Command::from_std(learner.command(&["learn", "7"])).write_stdin(typed).output();
+        CommandResult::of(output.unwrap()).out
+    };
+    let hidden = read("check\nquit\n");
+    let revealed = read("reveal\nquit\n");
+    learner.ends();
+
+    assert!(hidden.contains("manager1$ docker node ls"), "{hidden}");
+    for answer in ["The machines", "(look)", "\n  worker1\n", "Two machines are there."] {
+        assert!(!hidden.contains(answer) && revealed.contains(answer), "{answer:?}:\n{hidden}\n{revealed}");
     }
 }

@@ -34,6 +34,8 @@ pub enum Action {
     Zoom,
     /// Shows or hides the answers of the quiz.
     Answers,
+    /// Shows the result of a step that asks for a prediction.
+    Reveal,
     /// Solves the step for the learner.
     Solve,
     /// Undoes the step.
@@ -65,7 +67,7 @@ pub const HELP: [(&str, &[HelpEntry]); 3] = [
             ("R", "reset the step to try it again"),
             ("P", "pull the image for an optional step"),
             ("Up Down PgUp PgDn", "scroll"),
-            ("a", "show or hide the quiz answers"),
+            ("a  v", "toggle quiz answers, reveal a result"),
         ],
     ),
     (
@@ -124,6 +126,7 @@ pub fn action(key: &KeyEvent) -> Option<Action> {
         KeyCode::Char('b') => Action::Scrollback,
         KeyCode::Char('z') => Action::Zoom,
         KeyCode::Char('a') => Action::Answers,
+        KeyCode::Char('v') => Action::Reveal,
         KeyCode::Char('S') => Action::Solve,
         KeyCode::Char('R') => Action::Reset,
         KeyCode::Char('?') | KeyCode::F(1) => Action::Help,

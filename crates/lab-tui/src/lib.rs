@@ -17,6 +17,7 @@ mod areas;
 mod details;
 mod draw;
 mod emulator;
+mod hidden;
 mod key_bytes;
 mod keys;
 mod layout;

@@ -7,6 +7,7 @@ use lab::report::CheckReport;
 use lab::{Lab, Step, StepKind};
 use ratatui::crossterm::event::{KeyCode, KeyEvent};
 
+use crate::hidden::Hidden;
 use crate::keys::{self, Action};
 use crate::prose::StepLines;
 use lab_learner::ending::Ending;
@@ -136,6 +137,8 @@ pub struct Model {
     pub zoomed: bool,
     /// Whether the quiz answers are shown.
     pub answers: bool,
+    /// The steps whose result is still to be predicted.
+    pub hidden: Hidden,
     /// The first visible line of the text.
     pub top: usize,
     /// The dimensions of the laid-out text.
@@ -168,6 +171,7 @@ impl Model {
             dialog: None,
             zoomed: false,
             answers: false,
+            hidden: Hidden::default(),
             top: 0,
             page: Page::default(),
         };
@@ -339,6 +343,7 @@ impl Model {
             }
             Action::Zoom => self.zoomed = !self.zoomed,
             Action::Answers => self.answers = !self.answers,
+            Action::Reveal => self.hidden.reveal(self.at),
             Action::Solve => self.dialog = Some(Dialog::Ask(Work::Solve)),
             Action::Reset => self.dialog = Some(Dialog::Ask(Work::Reset)),
             Action::Help => self.dialog = Some(Dialog::Help),
@@ -510,6 +515,7 @@ impl Model {
         if step == self.at {
             self.hint = Some(Hint { shown });
             self.has_new_hint = true;
+            self.hidden.reveal(step);
         }
     }
 
@@ -518,6 +524,7 @@ impl Model {
         match event {
             WatchEvent::Progress(progress) => {
                 let before = self.state(self.at);
+                self.hidden.reveal_finished(&progress);
                 self.progress = progress;
                 if before != StepState::Open && self.state(self.at) == StepState::Open {
                     // The step was reset, so the message about it no longer applies.
@@ -532,6 +539,7 @@ impl Model {
             WatchEvent::Done(step) if step == self.at => {
                 let next = match self.lab.steps.get(step + 1) {
                     Some(next) if self.optional.get(next).is_some() => " Ctrl-G n goes to an optional step.".to_owned(),
+                    Some(next) if self.hidden.contains(next) => " Ctrl-G n goes to the next step.".to_owned(),
                     Some(next) => format!(" Ctrl-G n goes to {}.", next.title),
                     None => String::new(),
                 };

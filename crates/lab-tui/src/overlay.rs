@@ -84,7 +84,7 @@ fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Sy
         } else {
             String::new()
         };
-        let text = cut(&format!("{sign} {:>2}  {}{points}", step.number, step.title), width, symbols.cut);
+        let text = cut(&format!("{sign} {:>2}  {}{points}", step.number, model.hidden.title(step)), width, symbols.cut);
         if index == selected {
             selected_line = lines.len();
         }
@@ -97,7 +97,7 @@ fn steps(model: &Model, selected: usize, width: usize, room: usize, symbols: &Sy
 }
 
 fn ask(model: &Model, work: Work, width: usize) -> Vec<Line<'static>> {
-    let title = &model.step().title;
+    let title = model.hidden.title(model.step());
     let text = match work {
         Work::Solve => {
             format!(

@@ -12,6 +12,7 @@ use crate::wrap::{Pieces, wrap};
 use lab_learner::optional::HEADLINE;
 use lab_learner::progress_file::StepState;
 use lab_learner::watcher::event::{is_satisfied, is_unseen};
+use lab_runner::steps::position;
 
 /// The message for a completed step whose checks no longer pass.
 const MOVED_ON: &str = "You completed this step, but the lab has changed since then.";
@@ -19,8 +20,7 @@ const MOVED_ON: &str = "You completed this step, but the lab has changed since t
 /// Formats the panel's heading, such as `Step 5 of 36: Its tasks`.
 pub fn heading(model: &Model) -> String {
     let step = model.step();
-    let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
-    format!("{kind} {} of {}: {}", step.number, model.lab.steps.len(), step.title)
+    format!("{}: {}", position(&model.lab, step), model.hidden.title(step))
 }
 
 /// Returns the summary that replaces the panel in a small window: the messages, or else the step's heading.
@@ -30,7 +30,9 @@ pub fn summary(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'stat
     if lines.is_empty() {
         lines = paragraph(&heading(model), theme::STRONG, width);
     }
-    if let Some(busy) = &model.busy {
+    if let Some(busy) = &model.busy
+        && !model.hidden.contains(model.step())
+    {
         lines.extend(paragraph(busy, theme::FAINT, width));
     }
     lines
@@ -53,6 +55,15 @@ pub fn lines(model: &Model, width: usize, symbols: &Symbols) -> Vec<Line<'static
     }
 
     let step = model.step();
+    if model.hidden.contains(step) {
+        lines.extend(paragraph(
+            "Run the step to find out, or press Ctrl-G v to reveal the result.",
+            theme::FAINT,
+            width,
+        ));
+        return lines;
+    }
+
     let indent = || vec![("  ".to_owned(), theme::PLAIN)];
     for (index, check) in step.checks.iter().enumerate() {
         let status = model.checks.get(index).map_or(Status::Fail, |report| report.status);

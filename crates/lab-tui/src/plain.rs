@@ -7,6 +7,7 @@ use std::sync::mpsc::{Receiver, Sender, channel};
 use lab::report::CheckReport;
 use lab::{Status, Step, StepKind};
 
+use crate::hidden::Hidden;
 use crate::page::{self, Block, Item};
 use crate::prose::{self, LayoutOptions};
 use crate::theme::ASCII;
@@ -19,11 +20,13 @@ use lab_learner::terminal::tab::Work;
 use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::{WatchEvent, is_satisfied, not_set_up_message};
 use lab_runner::error::CliError;
+use lab_runner::samples::Samples;
 use lab_runner::steps::find_step;
 
 /// The text width, in columns.
 const WIDTH: usize = 80;
-const COMMANDS: &str = "next, back, step NUMBER, check, hint, solve, reset, pull, shell NODE, answers, quit";
+const COMMANDS: &str = "next, back, step NUMBER, check, hint, solve, reset, pull, shell NODE, reveal, answers, quit";
+const PREDICT: &str = "Run the step to find out, or type `reveal` to see the result.";
 
 enum Event {
     Watch(WatchEvent),
@@ -34,6 +37,7 @@ enum Event {
 struct Reader {
     active: ActiveLab,
     chapter: Vec<Item>,
+    hidden: Hidden,
     at: usize,
     checks: Vec<CheckReport>,
     busy: Option<String>,
@@ -50,9 +54,22 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
     let sender = events.clone();
     let watcher =
         Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))));
+
+    let progress: Vec<_> =
+        active.lab.steps.iter().map(|step| active.progress_file.step(&active.lab.id, &step.id)).collect();
+    let hidden = Hidden::new(chapter, &active.lab, &progress);
     let chapter = page::chapter(chapter, &active.lab);
-    let mut reader =
-        Reader { active, chapter, at, checks: Vec::new(), busy: None, check_requested: false, ending: None, watcher };
+    let mut reader = Reader {
+        active,
+        chapter,
+        hidden,
+        at,
+        checks: Vec::new(),
+        busy: None,
+        check_requested: false,
+        ending: None,
+        watcher,
+    };
     print_line(&format!("{}. Type one of: {COMMANDS}.", reader.active.lab.title));
     reader.print_step();
     reader.listen(&events, &receiver)
@@ -111,6 +128,7 @@ impl Reader {
             "back" | "b" => self.go_to(self.at.saturating_sub(1)),
             "step" => self.go_to(find_step(&self.active.lab, rest)?.number - 1),
             "check" if self.active.optional().get(self.step()).is_some() => self.print_notice(),
+            "check" if self.hidden.contains(self.step()) => print_line(PREDICT),
             "check" if self.checks.is_empty() && !self.step().checks.is_empty() => self.check_requested = true,
             "check" => self.print_checks(),
             "hint" => self.run("hint", &id),
@@ -123,6 +141,7 @@ impl Reader {
                 self.active.cluster()?.shell(node)?;
                 print_line("Back in the workbook. The shell has exited.");
             }
+            "reveal" => self.reveal()?,
             "answers" => self.answers(),
             "quit" | "q" | "exit" => return Ok(false),
             _ => print_line(&format!("Type one of: {COMMANDS}.")),
@@ -144,6 +163,20 @@ impl Reader {
             self.ending = self.active.ending();
             self.print_ending();
         }
+        Ok(())
+    }
+
+    /// Prints the current step's title, its output in the book, and what is checked.
+    fn reveal(&mut self) -> Result<(), CliError> {
+        self.hidden.reveal(self.at);
+        let shown = Samples::read(&self.active.content, &self.active.lab.id)?.shown(&self.active.lab);
+        let step = &shown.steps[self.at];
+
+        print_line(&heading(step));
+        for recording in step.commands.iter().filter_map(|command| command.recording.as_ref()) {
+            recording.text.lines().for_each(|line| print_line(&format!("  {line}")));
+        }
+        step.checks.iter().for_each(|check| print_line(&format!("checked: {}", check.words)));
         Ok(())
     }
 
@@ -191,6 +224,7 @@ impl Reader {
             at: None,
             state: &state,
             optional: &self.active.optional(),
+            hidden: &self.hidden,
         };
         let sheet = prose::lay_out(&self.chapter, &self.active.lab, &options);
         let lines = sheet.steps.get(self.at).copied().unwrap_or_default();
@@ -199,7 +233,11 @@ impl Reader {
             print_line(line.to_string().trim_end());
         }
         let step = self.step();
-        print_line(&heading(step));
+        if self.hidden.contains(step) {
+            print_line(&format!("Step {}: {} {PREDICT}", step.number, self.hidden.title(step)));
+        } else {
+            print_line(&heading(step));
+        }
         match step.kind {
             StepKind::Demo => {
                 for command in &step.commands {
@@ -259,7 +297,7 @@ impl Reader {
         match watch_event {
             WatchEvent::Checks(at, checks, busy) if at == self.at => {
                 for (before, now) in self.checks.iter().zip(&checks) {
-                    if !is_satisfied(before) && is_satisfied(now) {
+                    if !is_satisfied(before) && is_satisfied(now) && !self.hidden.contains(self.step()) {
                         print_line(&format!("Passes now: {}", now.words));
                     }
                 }
@@ -268,6 +306,7 @@ impl Reader {
                     self.print_checks();
                 }
             }
+            WatchEvent::Progress(progress) => self.hidden.reveal_finished(&progress),
             WatchEvent::Ending(ending) if ending != self.ending => {
                 self.ending = ending;
                 self.print_ending();

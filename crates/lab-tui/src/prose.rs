@@ -4,12 +4,14 @@ use lab::{Command, Lab, Step, StepKind};
 use ratatui::style::Style;
 use ratatui::text::{Line, Span};
 
+use crate::hidden::Hidden;
 use crate::page::{self, Block, Item, Run, TextStyle};
 use crate::theme::{self, Symbols};
 use crate::wrap::{Pieces, columns, cut, wrap, wrap_verbatim};
 use lab_learner::optional::Notices;
 use lab_learner::progress_file::StepState;
 use lab_runner::report::count;
+use lab_runner::steps::position;
 
 /// The maximum text width, because longer lines are hard to read.
 pub const MAX_WIDTH: usize = 92;
@@ -31,6 +33,8 @@ pub struct LayoutOptions<'s> {
     pub state: &'s dyn Fn(&Step) -> StepState,
     /// The steps to mark as optional.
     pub optional: &'s Notices,
+    /// The steps to show without their title and output.
+    pub hidden: &'s Hidden,
 }
 
 /// The laid-out text.
@@ -64,7 +68,9 @@ pub fn lay_out(items: &[Item], lab: &Lab, options: &LayoutOptions<'_>) -> Sheet 
         }
         if let Block::Step(at) = item.block {
             let head = sheet.lines.len();
-            sheet.lines.extend(lab.steps.get(at).into_iter().flat_map(|step| self::step(step, at, width, options)));
+            sheet
+                .lines
+                .extend(lab.steps.get(at).into_iter().flat_map(|step| self::step(lab, step, at, width, options)));
             let end = sheet.lines.len();
             if let Some(lines) = sheet.steps.get_mut(at) {
                 *lines = StepLines { from: from.min(head), head, end };
@@ -163,19 +169,21 @@ fn table(rows: &[Vec<Vec<Run>>], width: usize, symbols: &Symbols) -> Vec<Line<'s
     lines
 }
 
-fn step(step: &Step, at: usize, width: usize, options: &LayoutOptions<'_>) -> Vec<Line<'static>> {
+fn step(lab: &Lab, step: &Step, at: usize, width: usize, options: &LayoutOptions<'_>) -> Vec<Line<'static>> {
     let is_current = options.at == Some(at);
     let bar = match is_current {
         true => Span::styled(format!("{} ", options.symbols.here), theme::STRONG),
         false => Span::styled(format!("{} ", options.symbols.bar), theme::FAINT),
     };
     let width = width.saturating_sub(2);
-    let mut lines = wrap(&head(step, options), width, &Vec::new(), &vec![("  ".to_owned(), theme::PLAIN)]);
+    let mut lines = wrap(&head(lab, step, options), width, &Vec::new(), &vec![("  ".to_owned(), theme::PLAIN)]);
     match step.kind {
         StepKind::Demo => {
             for command in &step.commands {
                 lines.extend(self::command(command, width));
-                lines.extend(output(command, width, options.symbols));
+                if !options.hidden.contains(step) {
+                    lines.extend(output(command, width, options.symbols));
+                }
             }
         }
         StepKind::Exercise => lines.extend(piece(&step.task, width, options.symbols)),
@@ -186,10 +194,10 @@ fn step(step: &Step, at: usize, width: usize, options: &LayoutOptions<'_>) -> Ve
     lines
 }
 
-/// Formats a step's heading, such as `Exercise 14: Eight at once (2 points) ✓ done`.
-pub fn head(step: &Step, options: &LayoutOptions<'_>) -> Pieces {
-    let kind = if step.kind == StepKind::Exercise { "Exercise" } else { "Step" };
-    let mut head = vec![(format!("{kind} {}: {}", step.number, step.title), theme::STRONG)];
+/// Formats a step's heading, such as `Exercise 2 of 7: Eight at once (2 points) ✓ done`.
+pub fn head(lab: &Lab, step: &Step, options: &LayoutOptions<'_>) -> Pieces {
+    let label = if step.kind == StepKind::Exercise { position(lab, step) } else { format!("Step {}", step.number) };
+    let mut head = vec![(format!("{label}: {}", options.hidden.title(step)), theme::STRONG)];
     if step.points > 0 {
         head.push((format!(" ({})", count(step.points as usize, "point")), theme::PLAIN));
     }
@@ -253,6 +261,7 @@ mod tests {
             at: Some(0),
             state: &state,
             optional: &Notices::default(),
+            hidden: &Hidden::default(),
         };
         let sheet = lay_out(&page::chapter(CHAPTER, &lab), &lab, &options);
         (lab, sheet)
@@ -261,9 +270,9 @@ mod tests {
     #[test]
     fn step_positions_match_the_layout() {
         let (lab, sheet) = sheet(60);
-        for (step, lines) in lab.steps.iter().zip(&sheet.steps) {
+        for ((step, lines), label) in lab.steps.iter().zip(&sheet.steps).zip(["Step 1", "Step 2", "Exercise 1 of 1"]) {
             let head = sheet.lines[lines.head].to_string();
-            assert!(head.contains(&format!("{}: {}", step.number, step.title)), "{head}");
+            assert!(head.contains(&format!("{label}: {}", step.title)), "{head}");
             assert!(lines.from <= lines.head && lines.head < lines.end, "{lines:?}");
         }
     }

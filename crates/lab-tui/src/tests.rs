@@ -16,6 +16,7 @@ use ratatui::layout::Rect;
 use crate::areas::Areas;
 use crate::draw::{View, draw};
 use crate::emulator::Emulator;
+use crate::hidden::Hidden;
 use crate::model::{Dialog, Effect, Focus, Model, Page};
 use crate::prose::{self, LayoutOptions};
 use crate::theme::{ASCII, Symbols, UNICODE};
@@ -78,6 +79,7 @@ fn render(model: &mut Model, (width, height): (u16, u16), symbols: &Symbols) -> 
         at: Some(model.at),
         state: &state,
         optional: &model.optional,
+        hidden: &model.hidden,
     };
     let sheet = prose::lay_out(&page::chapter(CHAPTER, &model.lab), &model.lab, &options);
     model.page = Page { lines: sheet.lines.len(), seen: areas.text.height.into(), steps: sheet.steps.clone() };
@@ -187,6 +189,34 @@ fn a_wide_window_shows_text_and_shell_side_by_side() {
     }
     let row = shown.lines().nth(1).unwrap();
     assert!(row.contains("manager1$ docker ps") && row.contains('│'), "{shown}");
+}
+
+#[test]
+fn a_prediction_is_hidden_until_it_is_run_or_revealed() {
+    let marked = CHAPTER.replace("{step=look}", "{step=look predict}");
+    let reveal: fn(&mut Model) = |model| drop(press(model, "^G v"));
+    let run: fn(&mut Model) = |model| {
+        let mut progress = model.progress.clone();
+        progress[0].state = StepState::Done;
+        model.on_watch_event(WatchEvent::Progress(progress));
+    };
+
+    for action in [reveal, run] {
+        let mut model = model();
+        model.hidden = Hidden::new(&marked, &model.lab, &model.progress);
+        let title = model.step().title.clone();
+        let answers = [title.as_str(), "HOSTNAME", "Both nodes are ready."];
+
+        for dialog in [Some(Dialog::Details(0)), Some(Dialog::Steps(0)), Some(Dialog::Ask(Work::Solve)), None] {
+            model.dialog = dialog;
+            let shown = render(&mut model, (200, 60), &UNICODE);
+            assert!(!answers.iter().any(|answer| shown.contains(answer)), "{shown}");
+        }
+
+        action(&mut model);
+        let shown = render(&mut model, (200, 60), &UNICODE);
+        assert!(answers.iter().all(|answer| shown.contains(answer)), "{shown}");
+    }
 }
 
 #[test]

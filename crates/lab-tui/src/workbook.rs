@@ -12,6 +12,7 @@ use ratatui::layout::Rect;
 
 use crate::areas::{self, Areas};
 use crate::draw::{View, draw};
+use crate::hidden::Hidden;
 use crate::layout;
 use crate::model::{Effect, Focus, Model, Page};
 use crate::page::{self, Block, Item};
@@ -28,6 +29,7 @@ use lab_learner::terminal::{OpenError, Opened};
 use lab_learner::watcher::Watcher;
 use lab_learner::watcher::event::WatchEvent;
 use lab_runner::error::CliError;
+use lab_runner::samples::Samples;
 
 mod typing;
 
@@ -80,6 +82,7 @@ struct LayoutKey {
     width: u16,
     at: usize,
     answers: bool,
+    hidden: Hidden,
     progress: Vec<StepProgress>,
     optional: Notices,
 }
@@ -92,7 +95,11 @@ pub fn run(active: ActiveLab, chapter: &str, at: usize) -> Result<(), CliError> 
         Watcher::subscribe(active.clone(), Some(at), move |watch_event| drop(sender.send(Event::Watch(watch_event))));
     let progress = active.lab.steps.iter().map(|step| active.progress_file.step(&active.lab.id, &step.id)).collect();
     let colours = std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty());
-    let model = Model::new(Arc::clone(&active.lab), progress, at);
+
+    let shown = Samples::read(&active.content, &active.lab.id)?.shown(&active.lab);
+    let mut model = Model::new(Arc::new(shown), progress, at);
+    model.hidden = Hidden::new(chapter, &model.lab, &model.progress);
+
     let mut chapter = page::chapter(chapter, &active.lab);
     // The title bar already shows the chapter's title.
     chapter.retain(|item| !matches!(item.block, Block::Heading(1, _)));
@@ -321,6 +328,7 @@ impl Workbook {
             width: area.width.saturating_sub(2),
             at: self.model.at,
             answers: self.model.answers,
+            hidden: self.model.hidden.clone(),
             progress: self.model.progress.clone(),
             optional: self.model.optional.clone(),
         };
@@ -334,8 +342,9 @@ impl Workbook {
                 at: Some(key.at),
                 state: &state,
                 optional: &key.optional,
+                hidden: &key.hidden,
             };
-            self.sheet = prose::lay_out(&self.chapter, &self.active.lab, &options);
+            self.sheet = prose::lay_out(&self.chapter, &self.model.lab, &options);
         }
         self.model.page =
             Page { lines: self.sheet.lines.len(), seen: area.height.into(), steps: self.sheet.steps.clone() };
