@@ -2,14 +2,12 @@
 //! The commands are read from that page.
 #![allow(clippy::unwrap_used)]
 
-use std::io::{Read as _, Write as _};
-use std::net::TcpStream;
-use std::time::Duration;
-
 use crate::serve::Book;
-use crate::support::{Account, Browser, Terminal, eventually, has_xterm_js, users};
+use crate::support::{Account, Browser, Terminal, has_xterm_js, users};
 
 const PAGE: &str = include_str!("../../book/src/first-lab.md");
+/// The pages to which it sends a reader who has no lab yet, or no browser.
+const LINKED: [&str; 2] = [include_str!("../../book/src/install.md"), include_str!("../../book/src/terminal.md")];
 /// The rows of the terminal that the browser shows.
 const ROWS: &str = ".live-terminal:not([hidden]) .xterm-rows";
 
@@ -21,6 +19,8 @@ trait Shells {
     fn enter(&mut self, line: &str);
     /// Waits until the shell shows `text`.
     fn sees(&mut self, text: &str);
+    /// Runs a demo of chapter 1.
+    fn run_demo(&mut self, id: &str);
 }
 
 impl Shells for Browser {
@@ -37,6 +37,13 @@ impl Shells for Browser {
     fn sees(&mut self, text: &str) {
         self.until_text(ROWS, text);
     }
+
+    fn run_demo(&mut self, id: &str) {
+        let commands = self.value(&format!("document.querySelectorAll('#step-{id} .lab-cmd').length"));
+        for command in 0..commands.as_u64().unwrap() {
+            self.run(id, command);
+        }
+    }
 }
 
 impl Shells for Terminal {
@@ -51,6 +58,10 @@ impl Shells for Terminal {
 
     fn sees(&mut self, text: &str) {
         self.until_shown(text);
+    }
+
+    fn run_demo(&mut self, id: &str) {
+        succeeds(self, "lab", &format!("swarmlab solve {id}"), id);
     }
 }
 
@@ -138,7 +149,7 @@ fn solving_a_step_keeps_a_swarm_that_was_created_with_another_command() {
     account.expect("start chapter-1", 0, &[]);
     account.expect_on_manager("docker volume create mine; docker swarm 'init' >/dev/null", "mine");
 
-    account.expect("solve 5", 0, &[quoted("The swarm has five nodes.")]);
+    account.expect("solve 5", 0, &["The swarm has five nodes."]);
     account.expect_on_manager("docker volume ls -q", "mine");
 }
 
@@ -154,59 +165,39 @@ fn open_window(account: &Account, line: &str) -> Terminal {
     Terminal::open(account.command(&args), (24, 80))
 }
 
-/// Returns text that must appear on the page.
+/// Returns text that must appear on the page, or on one that it links to.
 #[track_caller]
 fn quoted(text: &str) -> &str {
-    assert!(PAGE.contains(text), "the page no longer says {text:?}");
+    assert!(PAGE.contains(text) || LINKED.iter().any(|page| page.contains(text)), "the page no longer says {text:?}");
     text
 }
 
-/// Runs every command that the page shows with a machine's prompt, and does what the text between them asks for.
+/// Runs the page's steps and commands up to its last section, and does what the text between them asks for.
 fn follow_page(shells: &mut impl Shells, account: &Account) {
-    let prompted = PAGE.lines().filter_map(|line| line.split_once("$ "));
-    let commands: Vec<(&str, &str)> = prompted.filter(|(machine, _)| ["manager1", "lab"].contains(machine)).collect();
-    assert_eq!(commands.last(), Some(&("lab", "swarmlab fault kill worker2")));
-
-    for (number, (machine, line)) in commands.into_iter().enumerate() {
-        shells.choose(machine);
-        shells.enter(line);
-        shells.enter(&format!("echo command {number}: $?"));
-        shells.sees(&format!("command {number}: 0"));
-
-        match line {
-            "swarmlab status" => reload_until(account, quoted("node: worker1")),
-            "swarmlab hint 14" => {
+    let (tour, _) = PAGE.split_once("## Start over").unwrap();
+    for (number, line) in tour.lines().enumerate() {
+        match line.trim_end_matches('}').split_once(' ') {
+            Some(("{{#step", "chapter-1 scale-web")) => {
+                succeeds(shells, "manager1", "swarmlab hint scale-web", "hint");
                 shells.sees("Hint 1 of");
-                shells.enter(&format!("{}; echo scaled: $?", quoted("docker service scale web=8")));
-                shells.sees("scaled: 0");
+                succeeds(shells, "manager1", "docker service scale web=8", "scale");
+                succeeds(shells, "manager1", quoted("swarmlab check scale-web"), "check");
             }
-            "swarmlab check 14" => reload_until(account, "slot: 8"),
-            "swarmlab fault kill worker2" => {
-                shells.sees(quoted("worker2: power cut"));
-                reload_until(account, "node: worker3");
+            Some(("{{#step", step)) => shells.run_demo(step.strip_prefix("chapter-1 ").unwrap()),
+            Some((prompt @ ("manager1$" | "lab$"), command)) => {
+                succeeds(shells, prompt.trim_end_matches('$'), command, &format!("line {number}"));
             }
             _ => {}
         }
     }
+
+    let tasks = quoted("docker service ps web -f desired-state=running");
+    account.expect_on_manager(&format!("{tasks} | grep -v worker2 | grep -c 'Running *Running'"), "8");
 }
 
-/// Reloads the web page at the address that `swarmlab status` shows, until it contains `text`.
-fn reload_until(account: &Account, text: &str) {
-    eventually(&format!("the web page shows {text:?}"), || {
-        let status = account.expect("status", 0, &[]);
-        let address = status.split_whitespace().find_map(|word| word.strip_prefix("http://")).ok_or(status.clone())?;
-        let page = fetch(address).map_err(|error| error.to_string())?;
-        if page.contains(text) { Ok(()) } else { Err(page) }
-    });
-}
-
-fn fetch(address: &str) -> std::io::Result<String> {
-    let mut stream = TcpStream::connect(address)?;
-    // A request that is sent to the dead node hangs, and the reader reloads.
-    stream.set_read_timeout(Some(Duration::from_secs(1)))?;
-    write!(stream, "GET / HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n")?;
-
-    let mut page = String::new();
-    stream.read_to_string(&mut page)?;
-    Ok(page)
+/// Runs a command, and waits for its exit code to appear after `label`.
+fn succeeds(shells: &mut impl Shells, machine: &str, command: &str, label: &str) {
+    shells.choose(machine);
+    shells.enter(&format!("{command}; echo {label}: $?"));
+    shells.sees(&format!("{label}: 0"));
 }

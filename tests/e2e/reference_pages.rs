@@ -23,6 +23,9 @@ macro_rules! pages {
 /// Each of these has a test below.
 const PAGES: &[(&str, &str)] = pages![
     "introduction",
+    "install",
+    "workbench",
+    "terminal",
     "from-docker-run",
     "troubleshooting",
     "own-software",
@@ -80,18 +83,27 @@ fn every_reference_page_is_covered() {
 
 #[test]
 fn the_pages_without_a_test_have_no_commands() {
-    for name in ["glossary", "timetable", "editions"] {
+    for name in ["workbench", "terminal", "glossary", "timetable", "editions"] {
         assert_eq!(Page::new(text(name)).rest(), [] as [&str; 0]);
     }
 }
 
 #[test]
-fn introduction() {
+fn install() {
     needs!(Namespaces);
-    let mut page = Page::new(text("introduction"))
+    let mut page = Page::new(text("install"))
+        .except("sudo apt", "it needs a release's package")
+        .except("sh install.sh", "it needs a release's archive")
         .except("docker load", "it needs Docker and a release's image")
         .except("docker run --rm -it", "it needs Docker and a release's image");
 
+    Reader::new().follow(page.rest());
+}
+
+#[test]
+fn introduction() {
+    needs!(Namespaces);
+    let mut page = Page::new(text("introduction"));
     let mut reader = Reader::new();
     reader.run("swarmlab start 3");
     reader.run(&format!("swarmlab shell manager1 -- {CREATE_SHOP}"));
