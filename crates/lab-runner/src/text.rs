@@ -21,6 +21,7 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
     let mut words: Vec<&str> = Vec::new();
     let end_paragraph = |words: &mut Vec<&str>, lines: &mut Vec<String>| {
         if !words.is_empty() {
+            let layout = layout.clone().subsequent_indent(if words[0] == "-" { "  " } else { "" });
             lines.extend(textwrap::wrap(&std::mem::take(words).join(" "), &layout).into_iter().map(String::from));
         }
     };
@@ -29,7 +30,8 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
         let fence = line.trim_start().starts_with("```");
         code ^= fence;
         let verbatim = code || fence || line.trim().is_empty() || line.starts_with('|');
-        if verbatim || line.starts_with(['-', '>', ' ']) {
+        let continues_item = words.first() == Some(&"-") && !line.trim_start().starts_with("- ");
+        if verbatim || (line.starts_with(['-', '>', ' ']) && !continues_item) {
             end_paragraph(&mut words, &mut lines);
         }
         if verbatim {
@@ -45,6 +47,11 @@ pub fn wrap(text: &str, columns: usize) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_list_item_is_wrapped_as_a_whole_and_indented() {
+        assert_eq!(wrap("- one two three\n  four\n- five", 14), ["- one two", "  three four", "- five"]);
+    }
 
     #[test]
     fn lines_are_broken_between_words_and_code_is_left_alone() {
