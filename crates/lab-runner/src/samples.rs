@@ -11,12 +11,20 @@ use lab::{Lab, NewOutput, RecordingMode};
 
 use crate::content::{Content, ContentError};
 
+const FORMAT_VERSION: u32 = 1;
 const HEADER: &str =
     "# Written by `swarmlab record`. The book shows this output in place of recordings with wildcards.\n";
 
 /// A lab's samples, by step id and 1-based command number, as in `nodes/1`.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Samples(BTreeMap<String, String>);
+
+#[derive(serde::Deserialize)]
+struct File {
+    format_version: u32,
+    #[serde(default)]
+    output: BTreeMap<String, String>,
+}
 
 impl Samples {
     /// Returns where the samples of the lab `id` are, relative to the content's root.
@@ -32,16 +40,18 @@ impl Samples {
             text => text?,
         };
 
-        toml::from_str(&text).map(Self).map_err(|error| {
-            let why = format!("{}; delete the file, and run `swarmlab record {id}`", error.message());
-            ContentError::Io { path: path.into(), why: io::Error::new(io::ErrorKind::InvalidData, why) }
-        })
+        let why = match toml::from_str(&text) {
+            Ok(File { format_version: FORMAT_VERSION, output }) => return Ok(Self(output)),
+            Ok(File { format_version, .. }) => format!("unknown format version {format_version}; upgrade swarmlab"),
+            Err(error) => format!("{}; delete the file, and run `swarmlab record {id}`", error.message()),
+        };
+        Err(ContentError::Io { path: path.into(), why: io::Error::new(io::ErrorKind::InvalidData, why) })
     }
 
     /// Returns the text of the file.
     pub fn to_toml(&self) -> String {
         let entries = self.0.iter().map(|(key, text)| format!("\n\"{key}\" = {}\n", toml::Value::from(text.as_str())));
-        HEADER.to_owned() + &entries.collect::<String>()
+        format!("{HEADER}format_version = {FORMAT_VERSION}\n\n[output]{}", entries.collect::<String>())
     }
 
     /// Returns a copy of `lab` that has the samples as its recordings. It's for display, and must not be run.
