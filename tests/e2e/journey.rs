@@ -41,7 +41,7 @@ impl Shells for Browser {
     fn run_demo(&mut self, id: &str) {
         let commands = self.value(&format!("document.querySelectorAll('#step-{id} .lab-cmd').length"));
         for command in 0..commands.as_u64().unwrap() {
-            self.run(id, command);
+            self.run(&format!("step-{id}"), command);
         }
     }
 }
