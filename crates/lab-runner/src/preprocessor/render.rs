@@ -109,13 +109,20 @@ fn terminal(commands: &[Command]) -> Markup {
                     div.lab-note { "saved as " code { "$" (save) } " for later commands" }
                 }
                 @if let Some(recording) = command.recording.as_ref().filter(|recording| !recording.text.is_empty()) {
-                    pre.lab-out.lab-yaml[yaml::is_printed_by(&command.line)] tabindex="0" role="group" aria-label="Output" {
+                    @let is_yaml = yaml::is_printed_by(&command.line);
+                    @let wraps = !is_yaml && !has_columns(&recording.text);
+                    pre.lab-out.lab-yaml[is_yaml].lab-wrap[wraps] tabindex="0" role="group" aria-label="Output" {
                         (elided(&recording.text))
                     }
                 }
             }
         }
     }
+}
+
+/// Returns whether output is aligned in columns, which wrapping would destroy.
+fn has_columns(output: &str) -> bool {
+    output.contains('\t') || output.lines().any(|line| line.trim().contains("  "))
 }
 
 /// Renders recorded output. Wildcards that no sample has replaced become ellipses.
