@@ -72,6 +72,8 @@ fn steps_are_rendered_in_their_chapter_and_where_they_are_embedded() {
     for part in ["Step 2 of 3", "Exercise 1 of 1", "28.2.2", r#"lab-predict" id="step-refused""#] {
         assert!(chapter.contains(part), "no {part} in {chapter}");
     }
+    assert!(chapter.contains("lab-wrap") && !page.contains("lab-wrap"), "a message wraps, but a table doesn't");
+
     for part in [r#"class="lab-step" id="step-look" data-chapter="shop""#, "28.2.2", "{{#step shop scale}}"] {
         assert!(page.contains(part), "no {part} in {page}");
     }
@@ -80,11 +82,39 @@ fn steps_are_rendered_in_their_chapter_and_where_they_are_embedded() {
 #[test]
 fn an_unknown_step_or_damaged_samples_fail_the_build() {
     for (page, samples, expected) in [
-        ("{{#step shop lok}}", "", "Page: no step `lok` in shop"),
-        ("{{#step shop}}", "", "write `{{#step CHAPTER STEP}}`"),
+        ("{{#step shop lok}}", "format_version = 1", "Page: no step `lok` in shop"),
+        ("{{#step shop}}", "format_version = 1", "write `{{#step CHAPTER STEP}}`"),
+        ("", "format_version = 2", "upgrade swarmlab"),
         ("", "look =", "labs/shop/samples.toml"),
     ] {
         let error = build(page, samples).unwrap_err().to_string();
         assert!(error.contains(expected), "{error}");
+    }
+}
+
+#[test]
+fn the_book_shows_no_wildcards_in_steps_that_run_offline() {
+    let content = Content::Folder(env!("CARGO_MANIFEST_DIR").into());
+    let needs_image = |step: &lab::Step| step.requires.iter().any(|feature| lab::required_image(feature).is_some());
+
+    for (_, lab) in content.all().unwrap() {
+        let lab = Samples::read(&content, &lab.id).unwrap().shown(&lab);
+        for step in &lab.steps {
+            let is_optional = lab.prerequisites(&step.id).into_iter().chain([step]).any(needs_image);
+            let mut recordings = step.commands.iter().filter_map(|command| command.recording.as_ref());
+            let has_wildcard = recordings.any(|recording| recording.text.contains("[..]"));
+            assert!(is_optional || !has_wildcard, "{} has no sample; run `swarmlab record {}`", step.id, lab.id);
+        }
+    }
+}
+
+#[test]
+fn a_sample_that_names_a_riddles_fault_is_hidden() {
+    for (source, lab) in Content::Folder(env!("CARGO_MANIFEST_DIR").into()).all().unwrap() {
+        for step in &lab.steps {
+            let mut lines = source.chapter[step.block.clone()].lines();
+            let elides_fault = lines.any(|line| line.starts_with("healed: ") && line.contains("[..]"));
+            assert!(!elides_fault || step.is_prediction(&source.chapter), "{}/{}", lab.id, step.id);
+        }
     }
 }
