@@ -25,6 +25,15 @@ fn the_sample_assignment_parses() {
 }
 
 #[test]
+fn weights_from_release_0_1_0_are_extended_to_checks_that_were_added_since() {
+    let folder = class::folder("chapter-3/restart-never\"", "chapter-3/coupons\"\nweights = [3]");
+    let edition = Assignment::read(&folder, &class::book()).unwrap().edition_of("ada").unwrap();
+
+    let checks = &edition.exercises[0].checks;
+    assert!(checks.len() > 1 && checks.iter().all(|check| check.weight == 3), "{checks:?}");
+}
+
+#[test]
 fn every_error_is_reported_with_file_and_line() {
     let cases: &[(&str, &str, &str)] = &[
         ("id = \"week-3\"", "id = \"Week 3\"", "assignment.toml:2: `id = \"Week 3\"`"),

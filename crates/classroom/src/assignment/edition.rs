@@ -88,8 +88,12 @@ impl Assignment {
         let mut weights = plan.weights.clone()?;
         let listed = weights.len().saturating_sub(hidden);
 
-        let earlier = self.chapters.chapters.get(&plan.lab).and_then(|chapter| chapter.earlier_checks.get(&plan.step));
-        if listed < visible && earlier == Some(&listed) {
+        let is_earlier_list = match self.chapters.chapters.get(&plan.lab) {
+            Some(chapter) => chapter.earlier_checks.get(&plan.step) == Some(&listed),
+            // `Assignment::read` gets the book from its caller, without that record.
+            None => include_str!("released_checks.txt").contains(&format!("\n{}/{} {listed}\n", plan.lab, plan.step)),
+        };
+        if listed < visible && is_earlier_list {
             let smallest = weights[..listed].iter().copied().filter(|weight| *weight > 0).min().unwrap_or(0);
             weights.splice(listed..listed, core::iter::repeat_n(smallest, visible - listed));
         }
