@@ -220,6 +220,11 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
         (format, Some(grade)) => {
             let text = match format {
                 Format::Gradescope => systems::gradescope_with(grade, results.remarks_of(&grade.student.id)),
+                // Exercism requires exit code 0, so only the status can say that there is no result yet.
+                Format::Exercism if results.is_withheld(&grade.student.id) => {
+                    let message = "A teacher has to review this submission before it gets a result.";
+                    Some(serde_json::json!({ "version": 3, "status": "error", "message": message }).to_string())
+                }
                 Format::Exercism => Some(systems::exercism(grade)),
                 _ => systems::classroom50(grade, &repository()),
             };

@@ -103,7 +103,11 @@ impl Student {
 
     /// Grades the packed submission as the teacher, and returns the exit code and the results.
     fn grade(&self, more: &[&str]) -> (Option<i32>, Value) {
-        let mut command = self.user.command(&["grade", "--trusted", "--format", "json", "--assignment"]);
+        self.grade_as("json", more)
+    }
+
+    fn grade_as(&self, format: &str, more: &[&str]) -> (Option<i32>, Value) {
+        let mut command = self.user.command(&["grade", "--trusted", "--format", format, "--assignment"]);
         command.arg(&self.teacher).arg(self.folder.join("hw-ada.zip")).args(more);
 
         let done = CommandResult::of(command.output().unwrap());
@@ -267,5 +271,6 @@ fn copied_ids_name_the_same_objects_in_the_replay_and_a_claim_earns_nothing() {
     let question = results["questions"][0].as_str().unwrap();
     assert_eq!((code, results["grades"][0]["points"].as_f64()), (Some(1), Some(0.0)));
     assert!(question.contains("claims that 1 of 1") && question.contains("nobody; false`, failed"), "{question}");
+    assert_eq!(student.grade_as("exercism", &[]).1["status"], "error");
     assert_eq!(student.grade(&["--accept-replays"]).0, Some(0));
 }

@@ -95,6 +95,11 @@ pub fn never_ends(line: &str) -> bool {
     })
 }
 
+/// Returns whether a line is one pipeline that [never ends](never_ends), so that stopping it early cuts nothing else short.
+pub(crate) fn only_follows(line: &str) -> bool {
+    never_ends(line) && shell::calls(line).iter().rev().skip(1).all(|call| call.piped)
+}
+
 /// Returns whether a line may change its shell's directory, variables, functions or aliases.
 pub fn changes_shell(line: &str) -> bool {
     const BUILTINS: &[&str] = &[
@@ -200,6 +205,11 @@ mod tests {
             never_ends,
             &["ping a", "docker exec c ping a", "docker logs -f a | grep b"],
             &["ping -c 1 a", "docker rm -f a", "docker service create a ping b"],
+        );
+        assert_classifies(
+            only_follows,
+            &["ping a", "docker events | grep b"],
+            &["docker service scale a=9 && docker service logs -f a"],
         );
         assert_classifies(
             changes_shell,

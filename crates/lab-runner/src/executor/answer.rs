@@ -94,7 +94,7 @@ impl Budget {
     }
 
     fn timeout_for(&self, command: &Command, is_last: bool) -> Duration {
-        let is_endless = classify::never_ends(&command.line);
+        let is_endless = classify::only_follows(&command.line);
         let own = if is_endless { self.each.min(ENDLESS_COMMAND_TIMEOUT) } else { self.each };
         // Leave half of the time to the later commands, in case this one hangs.
         let share = if is_last { self.commands } else { self.commands / 2 };
