@@ -24,6 +24,8 @@ pub enum ClientMessage {
     Look(Look),
     /// Starts a lab.
     Open(Target),
+    /// Discards the progress in a chapter, and starts its lab on new nodes.
+    StartOver(Target),
     /// Stops the open lab.
     Close,
 

@@ -131,5 +131,7 @@ fn publish(app: &AppState, lab: &Lab, event: WatchEvent) {
 
 /// Returns what a page shows of a check's result.
 pub fn check_view(report: &CheckReport) -> Value {
-    json!({ "status": report.status, "why": report.hint })
+    // A hint starts with the check's own words, which the page already shows.
+    let details = report.hint.as_deref().and_then(|hint| hint.split_once("\n  "));
+    json!({ "status": report.status, "why": details.map(|(_, details)| details) })
 }

@@ -72,8 +72,9 @@ function close() {
   update({ joining: null });
 }
 
-/** @param {string} address */
-async function find(address) {
+/** @param {string} entered The address, or the whole command that the teacher shows. */
+async function find(entered) {
+  const address = entered.replace(/^.*--class[ =]+/, "");
   update({ joining: { busy: true } });
   const { value, error } = await request({ do: "find-class", address });
 

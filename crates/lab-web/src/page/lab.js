@@ -68,6 +68,13 @@ export async function startLab(target) {
   return (await perform({ do: "open", ...target })) !== undefined;
 }
 
+export async function startOver() {
+  const warning = "This discards your progress and points in this chapter, and everything on its nodes, including your files.";
+  if ((await ask(warning, "Start the chapter over")) && (await perform({ do: "start-over", chapter: CHAPTER })) !== undefined) {
+    update({ hints: {}, verdicts: {} });
+  }
+}
+
 export async function stopLab() {
   if (isThere) {
     perform({ do: "close" });

@@ -9,7 +9,7 @@ import { recall } from "./storage.js";
 export const DEFAULT_LAYOUT = {
   openBesideLabs: true,
   openElsewhere: false,
-  width: 62,
+  width: 64,
   clusterHeight: 36,
   editorHeight: 56,
   upperPane: /** @type {"cluster" | "editor"} */ ("cluster"),

@@ -43,6 +43,14 @@ pub fn ensure_running(app: &Arc<AppState>, target: &Target) -> Result<ActiveLab>
     Ok(app.active()?)
 }
 
+/// Discards the progress in a chapter, and starts its lab on new nodes.
+pub fn start_over(app: &Arc<AppState>, target: &Target) -> Result {
+    let _lifecycle = lock(&app.lifecycle);
+    start(app, target, &["--fresh".to_owned()])?;
+    app.forget(&format!("run:{}/", target.chapter));
+    Ok(())
+}
+
 /// Stops the open lab.
 pub fn stop(app: &Arc<AppState>) -> Result {
     let _lifecycle = lock(&app.lifecycle);

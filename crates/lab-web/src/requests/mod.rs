@@ -59,6 +59,7 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
 
         ClientMessage::Look(look) => app.look_at(look),
         ClientMessage::Open(target) => drop(labs::ensure_running(app, &target)?),
+        ClientMessage::StartOver(target) => labs::start_over(app, &target)?,
         ClientMessage::Close => labs::stop(app)?,
         ClientMessage::Run(address) => commands::run(app, &address)?,
         ClientMessage::Halt(address) => commands::halt(app, &address),

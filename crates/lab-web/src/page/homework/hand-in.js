@@ -91,7 +91,7 @@ function outcomeOf({ commands, checks }) {
  */
 function checkView({ words, status, seen }) {
   return html`<li data-mark=${MARKS[status]}>
-    ${message(words)} <span class="wb-spoken">${status}</span>${seen ? html`<p class="wb-why">Found: ${seen}</p>` : nothing}
+    ${message(words)} <span class="wb-spoken">${status}</span>${seen ? html`<p class="wb-why"><b>found</b><span>${message(seen)}</span></p>` : nothing}
   </li>`;
 }
 

@@ -97,10 +97,24 @@ function toggle(command, event) {
 
   if (runOf(command)?.runs) {
     send({ do: "halt", ...command.address });
-  } else {
-    update({ reading: command.address.step, wideOutput: state.layout.screenReader ? null : command });
-    perform({ do: "run", ...command.address });
+    return;
   }
+
+  perform({ do: "run", ...command.address });
+  update({ reading: command.address.step });
+  moveOutput(state.layout.screenReader ? null : command, command);
+}
+
+/**
+ * Chooses the output above the terminal. The previous one returns to the text, which mustn't move under the pointer.
+ * @param {Command | null} wideOutput
+ * @param {Command} clicked
+ */
+async function moveOutput(wideOutput, clicked) {
+  const anchor = clicked.buttonSlot.children[0];
+  const before = anchor.getBoundingClientRect().top;
+  await update({ wideOutput });
+  window.scrollBy(0, anchor.getBoundingClientRect().top - before);
 }
 
 /**
@@ -130,7 +144,7 @@ function hasColumns({ text }) {
 function resultView(command, run, width) {
   const isWide = needsRoom(run, width);
   const hasMoved = isWide && state.wideOutput === command;
-  const move = button(hasMoved ? "Show here" : "Show in full width", () => update({ wideOutput: hasMoved ? null : command }));
+  const move = button(hasMoved ? "Show here" : "Show in full width", () => moveOutput(hasMoved ? null : command, command));
 
   return html`<div class="wb-result ${run.runs || run.expected ? "" : "wb-failed"}">
     <div class="wb-result-head">

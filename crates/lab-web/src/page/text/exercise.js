@@ -48,13 +48,15 @@ export function verdictView(address, isSolved) {
 export function checkResult(address, index, isFinished) {
   const verdict = verdictOf(address);
   const asked = typeof verdict === "object" ? verdict.checks[index] : undefined;
-  const watched = isOpen(address) ? state.board[`checks:${keyOf(address)}`]?.checks[index] : undefined;
-  const mark = markOf(watched ?? asked, Boolean(asked), isFinished);
+  const live = isOpen(address) && !isFinished ? state.board[`checks:${keyOf(address)}`]?.checks : undefined;
+  const mark = markOf(live?.[index] ?? asked, Boolean(asked), isFinished);
 
-  const why = mark === "fails" && (watched ?? asked)?.why;
+  // Later checks usually fail for the same reason.
+  const results = typeof verdict === "object" ? (live ?? verdict.checks) : [];
+  const why = mark === "fails" && results.findIndex((check) => check.why) === index && results[index].why;
   const spoken = { solved: "Passed.", holds: "True now.", fails: "Fails.", skipped: "", open: "" }[mark];
   const view = html`<span class="wb-spoken">${spoken}</span>
-    ${mark === "skipped" ? "(skipped on this machine)" : nothing} ${why ? html`<p class="wb-why">${message(why)}</p>` : nothing}`;
+    ${mark === "skipped" ? "(skipped on this machine)" : nothing} ${why ? whyView(why) : nothing}`;
   return { mark, view };
 }
 
@@ -85,6 +87,18 @@ export async function runInTerminal(command, address) {
     setLayout({ firstTerminal: command });
     showPane("terminal");
   }
+}
+
+/**
+ * @param {string} why Lines that start with a label, as `lab::state_hint` writes them.
+ * @returns {View}
+ */
+function whyView(why) {
+  const rows = why.split(/\n {2}(?=now |why |look at)/).map((row) => {
+    const [, label, text] = /^(\w*)(?: at it yourself:)? *(.*)/s.exec(row) ?? [];
+    return html`<b>${label}</b><span>${label === "look" ? html`<code>${text}</code>` : message(text)}</span>`;
+  });
+  return html`<p class="wb-why">${rows}</p>`;
 }
 
 /**

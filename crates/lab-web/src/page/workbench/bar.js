@@ -3,7 +3,7 @@
 import { html, nothing } from "lit-html";
 import { handButton } from "../class.js";
 import { NOT_CONNECTED } from "../connection.js";
-import { CHAPTER, isOpen, openHandout, pageTarget, startLab, stopLab } from "../lab.js";
+import { CHAPTER, isOpen, openHandout, pageTarget, startLab, startOver, stopLab } from "../lab.js";
 import { state } from "../state.js";
 import { button, findAll, iconButton } from "../widgets.js";
 import { hideWorkbench } from "./layout.js";
@@ -26,6 +26,7 @@ export function labStatus() {
 export function barView() {
   const { kind, text } = labStatus();
   const runsOtherLab = kind === "on" && Boolean(CHAPTER || openHandout()) && !isOpen(pageTarget());
+  const canStartOver = CHAPTER && !runsOtherLab && (kind === "on" || state.progress?.finished);
   const power = kind === "on"
     ? button("Stop lab", stopLab)
     : button("Start lab", () => startLab(pageTarget()), { primary: true, busy: kind !== "off" });
@@ -33,7 +34,8 @@ export function barView() {
   return html`<div class="wb-bar">
     <span class="wb-status" data-kind=${kind} role="status">${text}</span>
     ${runsOtherLab ? button("Switch to this page's lab", () => startLab(pageTarget()), { primary: true }) : scoreView()}
-    ${handButton()} ${power} ${iconButton("hide", "Hide the workbench", hide)}
+    ${handButton()} ${canStartOver ? button("Start over", startOver, { busy: kind === "preparing" }) : nothing}
+    ${power} ${iconButton("hide", "Hide the workbench", hide)}
   </div>`;
 }
 
