@@ -1,8 +1,11 @@
 # shellcheck shell=bash
 # Gates for `serve`, `console` and the online book.
 
-# A chapter worked through in a real browser.
-pages() { in_browsers serve:: console::; }
+# Chapters and homework by mouse and by keyboard, a random walk, and axe-core.
+pages() {
+  npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts
+  in_browsers serve:: console:: workbench:: reading::
+}
 
 # A swarm inside a web page: its machine is made, or what has changed of it, and readers' clicks work on it.
 web() {
@@ -18,9 +21,9 @@ online_chapters() {
   chapters | xargs -n 1 -P "$(nproc)" node tests/online/run.mjs "$machine"
 }
 
-# Runs these ignored end-to-end tests in Chromium and in Firefox.
+# Runs these end-to-end tests in Chromium and in Firefox.
 in_browsers() {
   local browser
   install_programs chromium firefox:firefox-esr nginx:nginx-light
-  for browser in chromium firefox; do SWARMLAB_BROWSER=$browser cargo test --test e2e -- --ignored "$@"; done
+  for browser in chromium firefox; do SWARMLAB_BROWSER=$browser cargo test --test e2e -- --include-ignored --test-threads="$(nproc)" "$@"; done
 }

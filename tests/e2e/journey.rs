@@ -8,8 +8,6 @@ use crate::support::{Account, Browser, Terminal, has_xterm_js, users};
 const PAGE: &str = include_str!("../../book/src/first-lab.md");
 /// The pages to which it sends a reader who has no lab yet, or no browser.
 const LINKED: [&str; 2] = [include_str!("../../book/src/install.md"), include_str!("../../book/src/terminal.md")];
-/// The rows of the terminal that the browser shows.
-const ROWS: &str = ".live-terminal:not([hidden]) .xterm-rows";
 
 /// A front end with a shell on each machine.
 trait Shells {
@@ -25,17 +23,15 @@ trait Shells {
 
 impl Shells for Browser {
     fn choose(&mut self, machine: &str) {
-        self.click_text(".live-tab", machine);
-        self.until_text(&format!("[aria-label={machine}]{ROWS}"), &format!("{machine}$"));
+        self.choose_shell(machine);
     }
 
     fn enter(&mut self, line: &str) {
-        self.inserts(line);
-        self.types("\n");
+        self.enter_line(line);
     }
 
     fn sees(&mut self, text: &str) {
-        self.until_text(ROWS, text);
+        self.until_printed(text);
     }
 
     fn run_demo(&mut self, id: &str) {
@@ -75,36 +71,34 @@ fn the_first_lab_leads_into_chapter_1_in_a_browser() {
     let account = newcomer();
     let book = Book::of(account.command(&["serve", "--port", "0"]));
     let mut browser = Browser::open(&format!("{}first-lab.html", book.address));
-    browser.click_text(".live-button", "open chapter-1");
-    browser.until_text(".live-lab", "chapter-1 is running");
+    browser.until("document.querySelector('.wb-run')?.getBoundingClientRect().bottom < innerHeight");
 
     follow_page(&mut browser, &account);
 
-    browser.choose("lab");
-    browser.enter(&format!("{}; echo fresh: $?", quoted("swarmlab start chapter-1 --fresh")));
-    browser.sees("Continue? [y/N]");
-    browser.enter("y");
-    browser.sees("fresh: 0");
+    succeeds(&mut browser, "lab", "true", "before");
+    browser.click_text(".wb-bar button", quoted("Start over"));
+    browser.agree("Start the chapter over");
+    browser.until("document.querySelector('.wb-score').textContent.startsWith('0 of')");
 
     // The next page remembers the shell called `lab`.
     let next = browser.value("document.querySelector('main > p:last-of-type a').href");
     browser.go(next.as_str().unwrap());
     browser.until_text("main h1", "Why orchestration");
-    browser.sees("fresh: 0");
+    browser.sees("before: 0");
     browser.work_through(5);
     browser.choose("manager1");
     browser.enter("docker node ls");
     browser.sees("Leader");
 
     // A remembered shell that this lab doesn't have gives way to the first node.
-    browser.value("addEventListener('pagehide', () => sessionStorage.setItem('swarmlab-dock', '{\"open\":true,\"tab\":\"manager3\"}'))");
+    browser.value("localStorage.setItem(Object.keys(localStorage).find((key) => key.endsWith('layout')), '{\"firstTerminal\":\"manager3\"}')");
     browser.go(&format!("{}chapter-2.html", book.address));
     browser.until("location.pathname.endsWith('chapter-2.html')");
     browser.sees("Leader");
 
     // This page's exercises don't belong to the lab that is still running.
-    browser.click_text(".live-button", "solve it for me");
-    browser.until_text(".live-message", "Stop chapter-1 and open chapter-2");
+    browser.click_text(".lab-exercise button", "Check");
+    browser.until_text("dialog[open]", "“Why orchestration” is running");
 }
 
 #[test]
@@ -191,6 +185,7 @@ fn follow_page(shells: &mut impl Shells, account: &Account) {
         }
     }
 
+    succeeds(shells, "manager1", "until docker node ls | grep -q Down; do sleep 0.5; done", "noticed");
     let tasks = quoted("docker service ps web -f desired-state=running");
     account.expect_on_manager(&format!("{tasks} | grep -v worker2 | grep -c 'Running *Running'"), "8");
 }

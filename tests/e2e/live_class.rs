@@ -66,10 +66,10 @@ words = "The file is there."
 "#;
 
 /// A running server for a live class, which is stopped on drop.
-struct Class {
+pub struct Class {
     process: Child,
     _stdout: BufReader<ChildStdout>,
-    join: String,
+    pub join: String,
     page: String,
 }
 
@@ -78,8 +78,13 @@ impl Class {
         let mut args = vec!["class", "open", "7", "--format", "json"];
         args.extend(more);
         let mut command = learner.command(&args);
-        command.env("HOME", home).stdout(Stdio::piped());
-        let mut process = command.spawn().unwrap();
+        command.env("HOME", home);
+        Self::of(command)
+    }
+
+    /// Runs a `class open --format json` command.
+    pub fn of(mut command: std::process::Command) -> Self {
+        let mut process = command.stdout(Stdio::piped()).spawn().unwrap();
         let mut printed = BufReader::new(process.stdout.take().unwrap());
         let mut line = String::new();
         printed.read_line(&mut line).unwrap();
@@ -110,7 +115,7 @@ impl Class {
     }
 
     /// Waits until the predicate `fact` is true for the only student's entry on the teacher's page.
-    fn awaits(&self, what: &str, fact: impl Fn(&Value) -> bool) {
+    pub fn awaits(&self, what: &str, fact: impl Fn(&Value) -> bool) {
         eventually(what, || match self.sees() {
             seen if fact(&seen["students"][0]) => Ok(()),
             seen => Err(format!("{seen:#}")),

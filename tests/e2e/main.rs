@@ -68,3 +68,4 @@ mod terminal;
 mod two_machines;
 mod volume;
 mod web;
+mod workbench;

@@ -166,23 +166,23 @@ fn the_page_ends_a_chapter_without_its_optional_steps_and_pulls_their_image() {
     let book = Book::of(account.command(&["serve", "--port", "0"]));
     let mut browser = Browser::open(&format!("{}chapter-1.html", book.address));
     for part in NOTICE {
-        browser.until_text("#step-dependent .live-optional", part);
+        browser.until_text("#step-dependent .wb-optional", part);
     }
 
     for step in ["step-first", "step-real", "step-last"] {
         browser.run(step, 0);
     }
     for part in ENDING {
-        browser.until_text(".live-ending", part);
+        browser.until_text(".wb-ending", part);
     }
-    browser.until_text(".live-score", "2 of 2 steps");
+    browser.until_text(".wb-score", "2 of 2 steps");
     assert_eq!(status(&account)["steps"][1]["state"], "open");
 
-    browser.click("#step-real .live-optional button");
-    browser.until_text(".live-terminal:not([hidden])", "Cached tea:1");
-    browser.until("!document.querySelector('#step-dependent .live-optional')");
+    browser.click("#step-real .wb-optional button");
+    browser.until_text(".wb-terminal", "Cached tea:1");
+    browser.until("!document.querySelector('#step-dependent .wb-optional')");
 
     // Output from the old cluster doesn't stay on the page.
     account.expect("start 1 --fresh", 0, &[]);
-    browser.until("document.querySelector('#step-first .live-ran').hidden");
+    browser.until("!document.querySelector('#step-first .wb-result')");
 }

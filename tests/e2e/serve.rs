@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::{Map, Value, json};
 
-use crate::support::{Browser, Learner, Message, Socket, eventually, has_xterm_js};
+use crate::support::{Account, Browser, Learner, Message, Socket, eventually, has_xterm_js};
 
 const CHAPTER: &str = "# A lab
 
@@ -107,7 +107,14 @@ impl Book {
         (first.to_owned(), rest.to_owned())
     }
 
-    fn page(&self) -> Page {
+    /// Kills the server, and starts another on its port.
+    pub fn restart(&mut self, account: &Account) {
+        self.process.kill().unwrap();
+        self.process.wait().unwrap();
+        *self = Self::of(account.command(&["serve", "--port", self.host().rsplit(':').next().unwrap()]));
+    }
+
+    pub fn page(&self) -> Page {
         let socket = self.address.replace("http:", "ws:") + "live/socket";
         let socket = Socket::connect(&socket, Some(&format!("http://{}", self.host()))).unwrap();
         Page { socket, parts: Map::new(), printed: String::new(), at: 0 }
@@ -129,9 +136,9 @@ impl Drop for Book {
 }
 
 /// A test client that behaves like the JavaScript in the book's pages.
-struct Page {
+pub struct Page {
     socket: Socket,
-    parts: Map<String, Value>,
+    pub parts: Map<String, Value>,
     /// The output of the first terminal.
     printed: String,
     /// The number of bytes of the first terminal's output received so far.
@@ -139,8 +146,16 @@ struct Page {
 }
 
 impl Page {
-    fn say(&mut self, word: Value) {
+    pub fn say(&mut self, word: Value) {
         self.socket.send(Message::text(word.to_string()));
+    }
+
+    /// Sends a request, and returns its reply.
+    pub fn ask(&mut self, mut request: Value) -> Value {
+        request["id"] = 1.into();
+        self.say(request);
+        self.awaits("reply", "/id", 1);
+        self.parts.remove("reply").unwrap()
     }
 
     fn types(&mut self, terminal: u32, text: &str) {
@@ -166,7 +181,7 @@ impl Page {
     }
 
     /// Waits until a part of the page's state has this value at a JSON pointer.
-    fn awaits(&mut self, part: &str, at: &str, wanted: impl Into<Value>) {
+    pub fn awaits(&mut self, part: &str, at: &str, wanted: impl Into<Value>) {
         let wanted = wanted.into();
         self.until(|page| page.parts.get(part).and_then(|part| part.pointer(at)) == Some(&wanted));
     }
@@ -232,14 +247,10 @@ fn a_page_runs_its_steps_and_has_terminals() {
         page.awaits("progress", "/earned", 1);
 
         // The editor saves a file on the node, but not over a change that it hasn't seen.
-        let mut save = |id: &str, node: &str, outcome: &str| {
-            page.say(json!({ "do": "file", "id": id, "node": node, "path": "app/$(a b).yml", "text": "차: 1\n" }));
-            page.awaits("file", "/id", id);
-            assert_eq!(page.parts["file"]["is"], outcome, "{}", page.parts["file"]);
-        };
-        save("1", "manager1", "saved");
-        save("2", "manager1", "conflict");
-        save("3", "lab", "error");
+        for (node, outcome) in [("manager1", "saved"), ("manager1", "conflict"), ("lab", "error")] {
+            let reply = page.ask(json!({ "do": "file", "chapter": "chapter-7", "node": node, "path": "app/$(a b).yml", "text": "차: 1\n" }));
+            assert_eq!(reply["value"]["is"], outcome, "{reply}");
+        }
         assert_eq!(learner.sh("manager1", "cat '/root/app/$(a b).yml'"), "차: 1\n");
 
         // A browser page that connects later receives the terminal's most recent output.
@@ -303,22 +314,10 @@ fn a_chapter_is_worked_through_by_clicks_alone() {
     command.current_dir(&home).env("HOME", &home);
     let book = Book::of(command);
     let mut browser = Browser::open(&format!("{}chapter-2.html", book.address));
-    browser.until("document.querySelector('.live-lab')?.textContent === 'no lab is running'");
+    browser.until_text(".wb-score", "0 of 35 steps");
     browser.work_through(usize::MAX);
-    browser.until("document.querySelector('.live-score').textContent.startsWith('35 of 35 steps')");
-    // Type into a shell.
-    browser.click(".live-tab");
-    browser
-        .until("document.querySelector('.live-terminal:not([hidden]) .xterm-rows')?.textContent.includes('manager1$')");
-    browser.click(".live-terminal:not([hidden])");
-    browser.types("echo $((6 * 7))\n");
-    browser.until("document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent.includes('42')");
+    browser.until_text(".wb-score", "35 of 35 steps");
     browser.write_file_in_editor();
-    // Unsaved text survives turning the page.
-    browser.click(".live-editor textarea");
-    browser.types("draft");
-    browser.go(&format!("{}chapter-3.html", book.address));
-    browser.until("document.querySelector('.live-editor textarea')?.value.includes('draft')");
     book.close();
     let done = learner.command(&["stop", "--discard"]).env("HOME", &home).status().unwrap();
     assert!(done.success());
@@ -385,7 +384,7 @@ fn the_book_works_behind_an_https_proxy_and_stays_connected_while_the_learner_re
     let address =
         book.address.replace(&format!("http://{}", book.host()), &format!("https://lab.localhost:{}", proxy.port));
     let mut browser = Browser::open(&format!("{address}chapter-2.html"));
-    browser.until("document.querySelector('.live-lab')?.textContent === 'no lab is running'");
+    browser.until_text(".wb-score", "0 of 35 steps");
     browser.value("window.reconnected = false; window.WebSocket = class extends WebSocket { constructor(url) { super(url); window.reconnected = true; } }; null");
     std::thread::sleep(std::time::Duration::from_secs(Proxy::IDLE_TIMEOUT + 5));
     browser.work_through(2);

@@ -49,12 +49,6 @@ fn answer(mut client: TcpStream, folder: &Path, breaks: &AtomicBool) -> Option<(
     client.write_all(&body[..part]).ok()
 }
 
-/// Waits until the message at the bottom of the page contains `words`, and then dismisses it.
-fn expect_message(browser: &mut Browser, words: &str) {
-    browser.until(&format!("document.querySelector('.live-message').textContent.includes({words:?})"));
-    browser.click(".live-message button");
-}
-
 /// Builds and serves the book, and returns its URL. The virtual machine image is slow to build, so `.ci/run deep`
 /// provides it.
 fn publish(user: &User) -> String {
@@ -71,15 +65,15 @@ fn publish(user: &User) -> String {
 fn a_chapter_is_worked_through_in_the_page_by_clicks_alone() {
     let user = users().remove(0);
     let mut browser = Browser::open(&format!("{}chapter-2.html", publish(&user)));
-    browser.until("document.querySelector('#step-init .live-run')");
-    browser.click("#step-init .live-run");
-    expect_message(&mut browser, "the connection was lost");
+    browser.until("document.querySelector('#step-init .wb-run')");
+    browser.click("#step-init .wb-run");
+    browser.expect_error("the connection was lost");
     let began = Instant::now();
     browser.run("step-init", 0);
     println!("the machine loaded, and its first command done: {:.1?}", began.elapsed());
     browser.work_through(usize::MAX);
     println!("all of chapter 2: {:.1?}", began.elapsed());
-    browser.until("document.querySelector('.live-score').textContent.startsWith('35 of 35 steps')");
+    browser.until("document.querySelector('.wb-score').textContent.startsWith('35 of 35 steps')");
 }
 
 #[test]
@@ -88,45 +82,38 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     let user = users().remove(0);
     let address = publish(&user);
     let mut browser = Browser::open(&format!("{address}chapter-2.html"));
-    browser.until("document.querySelector('#step-init .live-run')");
+    browser.until("document.querySelector('#step-init .wb-run')");
     // Errors are shown with advice.
     browser.value("window.kept = WebAssembly; window.WebAssembly = undefined; null");
-    browser.click("#step-init .live-run");
-    expect_message(&mut browser, "doesn't support WebAssembly");
+    browser.click("#step-init .wb-run");
+    browser.expect_error("doesn't support WebAssembly");
     browser.value("window.WebAssembly = window.kept; null");
-    browser.click("#step-init .live-run");
-    expect_message(&mut browser, "the connection was lost. Try again");
+    browser.click("#step-init .wb-run");
+    browser.expect_error("the connection was lost. Try again");
     // The first click loads the virtual machine that runs the lab in the page.
     browser.run("step-init", 0);
-    browser.until("/done/.test(document.querySelector('#step-init .live-state').textContent)");
-    let printed = browser.value("document.querySelector('#step-init .live-ran pre').textContent");
+    browser.until("/done/.test(document.querySelector('#step-init .wb-badge').textContent)");
+    let printed = browser.value("document.querySelector('#step-init .wb-result pre').textContent");
     assert!(printed.as_str().unwrap().starts_with("Swarm initialized"), "{printed}");
-    // Open a shell.
-    browser.click(".live-toggle");
-    browser.until("/manager1.*#|manager1\\$/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows')?.textContent)");
-    browser.click(".live-terminal:not([hidden])");
-    browser.types("docker node ls -q | wc -l\n");
-    browser
-        .until("/wc -l\\s*1\\b/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
+    browser.choose_shell("manager1");
+    browser.types("echo nodes: $(docker node ls -q | wc -l)\n");
+    browser.until_printed("nodes: 1");
     // The shell has the lab's own tools, not the BusyBox applets of the same name.
-    browser.types("clear; sh -c 'nc -z manager1 2377' && echo reached\n");
-    browser
-        .until("/^\\s*reached/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
+    browser.types("sh -c 'nc -z manager1 2377'; echo reached: $?\n");
+    browser.until_printed("reached: 0");
     browser.write_file_in_editor();
     // Simulate the reader's computer sleeping for an hour, by advancing the browser's clock. The virtual machine's
     // clock must not jump ahead, or the nodes would miss heartbeats.
     browser.value("{ const now = Performance.prototype.now; Performance.prototype.now = function () { return now.call(this) + 3600000; }; }");
-    browser.types("clear; [ $(cut -d . -f 1 /proc/uptime) -lt 3000 ] && echo rested\n");
-    browser.until("/^\\s*rested/.test(document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent)");
+    browser.types("clear; [ $(cut -d . -f 1 /proc/uptime) -lt 3000 ]; echo rested: $?\n");
+    browser.until_printed("rested: 0");
     // A page without its own lab uses chapter 1's lab. `.ci/run deep` also builds the virtual machine image for that
     // lab.
     browser.go(&format!("{address}first-lab.html"));
-    browser.until("document.querySelector('.live-bar')");
-    browser.click(".live-bar > button:last-child");
-    browser.until("document.querySelector('.live-lab').textContent === 'chapter-1 is running in this page'");
+    browser.work_through(1);
     // If a chapter has no virtual machine image, the page says so and suggests an alternative.
     browser.go(&format!("{address}chapter-5.html"));
-    browser.until("document.querySelector('.live-run')");
-    browser.click(".live-run");
-    browser.until("/Your first lab/.test(document.querySelector('.live-message').textContent)");
+    browser.until("document.querySelector('.wb-run')");
+    browser.click(".wb-run");
+    browser.until("/Your first lab/.test(document.querySelector('.wb-error')?.textContent)");
 }

@@ -1,6 +1,9 @@
 //! A WebSocket client, and a headless browser that is controlled through it: Chromium with the Chrome DevTools
 //! Protocol, or, if `SWARMLAB_BROWSER` is `firefox`, Firefox with WebDriver BiDi.
 
+mod keyboard;
+mod workbench;
+
 use std::io::{BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
@@ -21,8 +24,8 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 /// The timeout for one message or condition.
 const TIMEOUT: Duration = Duration::from_secs(60);
 
-/// An expression for the visible text of the lab's bar and terminal.
-const DOCK_TEXT: &str = "document.querySelector('.live-dock')?.innerText";
+/// An expression for what the workbench and the last step that was run show.
+const SHOWN: &str = "[...document.querySelectorAll('.wb, .wb-errors, dialog, .wb-failed, .wb-verdict, .wb-hand-in')].map((e) => e.innerText).join(' ')";
 
 /// A blocking WebSocket connection.
 pub struct Socket {
@@ -63,15 +66,19 @@ impl Socket {
     }
 }
 
-/// A browser with one page. In Chromium, an uncaught error or an unhandled rejection in the page fails the test.
+/// A browser with up to two tabs. An uncaught error or an unhandled rejection in a page fails the test.
 pub struct Browser {
     process: Child,
     socket: Socket,
     is_firefox: bool,
     /// The ID of the DevTools session, or of the BiDi browsing context.
     session: String,
+    /// The same for the tab in the background.
+    other_session: Option<String>,
     asked: u64,
-    _profile: tempfile::TempDir,
+    /// Whether "clicks" use the keyboard instead of the mouse.
+    pub keyboard_only: bool,
+    profile: tempfile::TempDir,
 }
 
 impl Browser {
@@ -94,21 +101,70 @@ impl Browser {
         // Drain the pipe, so that the browser doesn't block on writing to it.
         std::thread::spawn(move || printed.lines().for_each(drop));
         let socket = Socket::connect(&at, None).unwrap();
-        let mut browser = Self { process, socket, is_firefox, session: String::new(), asked: 0, _profile: profile };
+        let mut browser = Self {
+            process,
+            socket,
+            is_firefox,
+            session: String::new(),
+            other_session: None,
+            asked: 0,
+            keyboard_only: false,
+            profile,
+        };
+
+        let downloads = browser.profile.path().join("Downloads");
+        std::fs::create_dir_all(&downloads).unwrap();
         if is_firefox {
             browser.call("session.new", json!({ "capabilities": { "alwaysMatch": { "acceptInsecureCerts": true } } }));
-            let tab = browser.call("browsingContext.create", json!({ "type": "tab" }));
-            browser.session = tab["context"].as_str().unwrap().to_owned();
-            browser.go(address);
-            return browser;
+            browser.call("session.subscribe", json!({ "events": ["log.entryAdded"] }));
+        } else {
+            browser.call("Browser.setDownloadBehavior", json!({ "behavior": "allow", "downloadPath": downloads }));
         }
-        let target = browser.call("Target.createTarget", json!({ "url": "about:blank" }));
-        let attach = json!({ "targetId": target["targetId"], "flatten": true });
-        browser.session = browser.call("Target.attachToTarget", attach)["sessionId"].as_str().unwrap().to_owned();
-        browser.call("Emulation.setFocusEmulationEnabled", json!({ "enabled": true }));
-        browser.call("Runtime.enable", json!({}));
-        browser.go(address);
+
+        browser.open_tab(address);
         browser
+    }
+
+    fn open_tab(&mut self, address: &str) {
+        if self.is_firefox {
+            let tab = self.call("browsingContext.create", json!({ "type": "tab" }));
+            self.session = tab["context"].as_str().unwrap().to_owned();
+        } else {
+            let target = self.call("Target.createTarget", json!({ "url": "about:blank" }));
+            let attach = json!({ "targetId": target["targetId"], "flatten": true });
+            self.session = self.call("Target.attachToTarget", attach)["sessionId"].as_str().unwrap().to_owned();
+            self.call("Emulation.setFocusEmulationEnabled", json!({ "enabled": true }));
+            self.call("Runtime.enable", json!({}));
+        }
+
+        self.resize(1366, 768);
+        self.go(address);
+    }
+
+    /// Switches to the other tab. The first time, opens this page in it.
+    pub fn switch_tab(&mut self) {
+        let address = self.value("location.href");
+        let Some(other) = self.other_session.replace(std::mem::take(&mut self.session)) else {
+            return self.open_tab(address.as_str().unwrap());
+        };
+
+        self.session = other;
+        if self.is_firefox {
+            self.call("browsingContext.activate", json!({ "context": self.session }));
+        } else {
+            self.call("Page.bringToFront", json!({}));
+        }
+    }
+
+    /// Sets the page's size, in CSS pixels.
+    pub fn resize(&mut self, width: u32, height: u32) {
+        if self.is_firefox {
+            let viewport = json!({ "width": width, "height": height });
+            self.call("browsingContext.setViewport", json!({ "context": self.session, "viewport": viewport }));
+        } else {
+            let metrics = json!({ "width": width, "height": height, "deviceScaleFactor": 1, "mobile": false });
+            self.call("Emulation.setDeviceMetricsOverride", metrics);
+        }
     }
 
     /// Navigates to another page.
@@ -123,6 +179,22 @@ impl Browser {
         }
     }
 
+    /// Reloads the page.
+    pub fn reload(&mut self) {
+        self.value("window.isOld = true; setTimeout(() => location.reload())");
+        self.until("!window.isOld && document.readyState === 'complete'");
+    }
+
+    /// Waits for a download, and returns its content.
+    pub fn downloaded(&self, name: &str) -> Vec<u8> {
+        let path = self.profile.path().join("Downloads").join(name);
+        // Firefox reserves the name with an empty file.
+        super::eventually("the download ends", || {
+            path.metadata().is_ok_and(|file| file.len() > 0).then_some(()).ok_or_else(|| format!("no {name}"))
+        });
+        std::fs::read(path).unwrap()
+    }
+
     /// Performs BiDi actions with the mouse (`pointer`) or the keyboard (`key`).
     fn perform(&mut self, device: &str, actions: Value) {
         let source = json!({ "type": device, "id": device, "actions": actions });
@@ -130,6 +202,10 @@ impl Browser {
     }
 
     fn call(&mut self, method: &str, parameters: Value) -> Value {
+        self.try_call(method, parameters).unwrap_or_else(|error| panic!("{method}: {error}"))
+    }
+
+    fn try_call(&mut self, method: &str, parameters: Value) -> Result<Value, Value> {
         self.asked += 1;
         let mut question = json!({ "id": self.asked, "method": method, "params": parameters });
         if !self.is_firefox && !self.session.is_empty() {
@@ -139,77 +215,62 @@ impl Browser {
         loop {
             let Message::Text(text) = self.socket.next() else { continue };
             let mut answer: Value = serde_json::from_str(&text).unwrap();
-            assert!(answer["method"] != "Runtime.exceptionThrown", "uncaught error in the page: {answer:#}");
+            let is_logged_error = answer["params"]["type"] == "javascript" && answer["params"]["level"] == "error";
+            let is_uncaught = answer["method"] == "Runtime.exceptionThrown" || is_logged_error;
+            assert!(!is_uncaught, "uncaught error in the page: {answer:#}");
+
             if answer["id"] == self.asked {
-                assert!(answer["error"].is_null(), "{method}: {answer}");
-                return answer["result"].take();
+                return if answer["error"].is_null() { Ok(answer["result"].take()) } else { Err(answer) };
             }
         }
     }
 
     /// Evaluates a JavaScript expression in the page.
     pub fn value(&mut self, expression: &str) -> Value {
+        self.evaluate(expression).unwrap_or_else(|error| panic!("{expression}: {error}"))
+    }
+
+    /// Returns an error if there is no page to ask, as during a navigation.
+    fn evaluate(&mut self, expression: &str) -> Result<Value, Value> {
         if self.is_firefox {
             // BiDi has its own encoding of values, so ask for JSON.
             let source = Value::from(expression);
             let script =
                 format!("Promise.resolve(window.eval({source})).then((value) => JSON.stringify(value) ?? 'null')");
             let target = json!({ "context": self.session });
-            let answer =
-                self.call("script.evaluate", json!({ "expression": script, "target": target, "awaitPromise": true }));
+            let answer = self
+                .try_call("script.evaluate", json!({ "expression": script, "target": target, "awaitPromise": true }))?;
             assert_eq!(answer["type"], "success", "{expression}: {answer:#}");
-            return serde_json::from_str(answer["result"]["value"].as_str().unwrap()).unwrap();
+            return Ok(serde_json::from_str(answer["result"]["value"].as_str().unwrap()).unwrap());
         }
         let asked = json!({ "expression": expression, "returnByValue": true, "awaitPromise": true });
-        let mut answer = self.call("Runtime.evaluate", asked);
+        let mut answer = self.try_call("Runtime.evaluate", asked)?;
         assert!(answer["exceptionDetails"].is_null(), "{expression}: {answer:#}");
-        answer["result"]["value"].take()
+        Ok(answer["result"]["value"].take())
     }
 
     /// Waits until an expression in the page is true.
     pub fn until(&mut self, expression: &str) {
         let began = Instant::now();
-        while self.value(&format!("Boolean({expression})")) != true {
-            assert!(began.elapsed() < TIMEOUT, "not true within a minute: {expression}\n{}", self.value(DOCK_TEXT));
+        while self.evaluate(&format!("Boolean({expression})")) != Ok(true.into()) {
+            assert!(began.elapsed() < TIMEOUT, "not true within a minute: {expression}\n{}", self.value(SHOWN));
             std::thread::sleep(Duration::from_millis(20));
-        }
-    }
-
-    /// Clicks the button that runs a step's command, and waits for the command to finish.
-    pub fn run(&mut self, step: &str, command: u64) {
-        let run = format!("document.querySelectorAll('#{step} .live-ran')[{command}]");
-        let button = format!("document.querySelectorAll('#{step} .live-run')[{command}]");
-        self.value(&format!("{button}.id = 'next'"));
-        self.click("#next");
-        self.value("document.querySelector('#next').id = ''");
-        self.until(&format!("!{run}.hidden && {button}.textContent === 'run'"));
-    }
-
-    /// Runs up to `most` steps of a chapter by clicking their buttons. Exercises are solved with the solution button.
-    pub fn work_through(&mut self, most: usize) {
-        let steps = self.value(
-            "[...document.querySelectorAll('.lab-step')].map(step => [step.id, step.querySelectorAll('.live-run').length])",
-        );
-        for step in steps.as_array().unwrap().iter().take(most) {
-            let (id, commands) = (step[0].as_str().unwrap(), step[1].as_u64().unwrap());
-            for at in 0..commands {
-                self.run(id, at);
-            }
-            if commands == 0 {
-                self.click(&format!("#{id} .live-try button:last-child"));
-            }
-            self.until(&format!("/done|solved for you/.test(document.querySelector('#{id} .live-state').textContent)"));
         }
     }
 
     /// Clicks the centre of the element that matches `selector`. It uses real mouse events, so if another element
     /// covers the target, that element gets the click. Retries if the target moves because of a layout change.
     pub fn click(&mut self, selector: &str) {
+        self.until(&format!("document.querySelector({selector:?})"));
+        if self.keyboard_only {
+            return self.activate(selector);
+        }
+
         let began = Instant::now();
         let place = format!(
             "(() => {{ const e = document.querySelector({selector:?}); e.scrollIntoView({{ block: 'center', behavior: 'instant' }}); \
              window.hit = null; addEventListener('click', (event) => {{ window.hit = e.contains(event.target); \
-             if (!window.hit) {{ window.missed = event.target.outerHTML.slice(0, 300); }} }}, {{ capture: true, once: true }}); \
+             if (!window.hit) {{ event.stopPropagation(); event.preventDefault(); window.missed = event.target.outerHTML.slice(0, 300); }} }}, {{ capture: true, once: true }}); \
              const r = e.getBoundingClientRect(); return [r.x + r.width / 2, r.y + r.height / 2]; }})()"
         );
         loop {
@@ -236,8 +297,12 @@ impl Browser {
     /// Waits for an enabled element that matches `selector` and has exactly this text, and clicks it.
     pub fn click_text(&mut self, selector: &str, text: &str) {
         let all = format!("[...document.querySelectorAll({selector:?})]");
-        let element = format!("{all}.find((e) => e.textContent === {text:?} && !e.disabled)");
-        self.until(&element);
+        self.click_found(&format!("{all}.find((e) => e.textContent === {text:?} && !e.disabled && !e.ariaDisabled)"));
+    }
+
+    /// Waits until the expression yields an element, and clicks it.
+    fn click_found(&mut self, element: &str) {
+        self.until(element);
 
         let mark = self.asked;
         self.value(&format!("{element}.dataset.target = {mark}"));
@@ -247,50 +312,6 @@ impl Browser {
     /// Waits until the first element that matches `selector` contains `text`.
     pub fn until_text(&mut self, selector: &str, text: &str) {
         self.until(&format!("document.querySelector({selector:?})?.textContent.includes({text:?})"));
-    }
-
-    /// Writes a file in the editor, and reads it in the open terminal, which gets the focus.
-    pub fn write_file_in_editor(&mut self) {
-        let status = "document.querySelector('.live-editor-status').textContent";
-        self.click(".live-edit");
-        self.types("tea.yml\n");
-        self.until(&format!("{status} === 'manager1:/root/tea.yml, new file'"));
-        // The third line is indented automatically.
-        self.types("tea:\n  name: <b>oolong\nprice: 4");
-        self.click(".live-editor-bar > button:last-child");
-        self.until(&format!("{status} === 'manager1:/root/tea.yml, saved'"));
-        self.click(".live-terminal:not([hidden])");
-        self.types("clear; tr ' \\n' '_|' <tea.yml\n");
-        self.until(
-            "document.querySelector('.live-terminal:not([hidden]) .xterm-rows').textContent\
-             .includes('tea:|__name:_<b>oolong|__price:_4|')",
-        );
-    }
-
-    /// Inserts text into the focused element. In Chromium this is one event, which is much faster than typing.
-    pub fn inserts(&mut self, text: &str) {
-        if self.is_firefox {
-            return self.types(text);
-        }
-        self.call("Input.insertText", json!({ "text": text }));
-    }
-
-    /// Types text into the focused element.
-    pub fn types(&mut self, text: &str) {
-        for key in text.chars() {
-            if self.is_firefox {
-                // WebDriver's code for the Return key.
-                let key = if key == '\n' { '\u{e006}' } else { key };
-                self.perform("key", json!([{ "type": "keyDown", "value": key }, { "type": "keyUp", "value": key }]));
-                continue;
-            }
-            let (key, text) =
-                if key == '\n' { ("Enter".to_owned(), "\r".to_owned()) } else { (key.into(), key.into()) };
-            let code = if key == "Enter" { 13 } else { 0 };
-            let event = json!({ "type": "keyDown", "key": key, "text": text, "windowsVirtualKeyCode": code });
-            self.call("Input.dispatchKeyEvent", event);
-            self.call("Input.dispatchKeyEvent", json!({ "type": "keyUp", "key": key }));
-        }
     }
 }
 

@@ -1,0 +1,217 @@
+//! Uses the workbench in a real browser, as a learner does. The gate `pages` also runs the ignored tests, and all in Firefox.
+#![allow(clippy::unwrap_used)]
+
+mod homework;
+mod random_walk;
+
+use crate::live_class::Class;
+use crate::serve::Book;
+use crate::support::{Account, Browser, has_xterm_js, users};
+
+/// A new account with `swarmlab serve` and a browser.
+struct Reader {
+    browser: Browser,
+    book: Book,
+    account: Account,
+}
+
+impl Reader {
+    fn at(page: &str) -> Self {
+        Self::of(Account::new(users().pop().unwrap()), page)
+    }
+
+    fn of(account: Account, page: &str) -> Self {
+        let book = Book::of(account.command(&["serve", "--port", "0"]));
+        let mut browser = Browser::open(&format!("{}{page}", book.address));
+        browser.until_text(".wb-course", " of 16 chapters");
+        Self { browser, book, account }
+    }
+
+    fn go(&mut self, page: &str) {
+        self.browser.go(&format!("{}{page}", self.book.address));
+        self.browser.until_text(".wb-course", " of 16 chapters");
+    }
+}
+
+#[test]
+fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
+    needs!(Namespaces, Program("chromium"));
+    if !has_xterm_js() {
+        return;
+    }
+    let mut reader = Reader::at("chapter-10.html");
+    let browser = &mut reader.browser;
+
+    // A command's output replaces the recording, and a table moves to where it fits.
+    browser.work_through(4);
+    browser.until_text(".wb-wide-output", "DESIRED STATE");
+    assert_eq!(browser.value("document.querySelector('#step-list').innerText.match(/SERVICES|DESIRED/g).length"), 1);
+
+    browser.click_text("#step-write button", "Check");
+    browser.until_text("#step-write .wb-why", "there is no service till_register");
+    browser.click_text("#step-write button", "Hint");
+    browser.until("document.querySelector('#step-write').innerText.match(/Hint . of/g)?.length === 1");
+    browser.click("#step-list .lab-id");
+
+    browser.edit("till.yml");
+    browser.types("services:\n  register:\n  image: swarmlab/web:2.0\ndeploy:\n  placement: {constraints: [node.role==worker]}\nreplicas: x");
+    browser.until_text(".wb-editor-message", "Line 6");
+    browser.until_text(".cm-lintRange-error", "replicas");
+    browser.press("Backspace");
+    browser.types("2");
+    browser.until("!document.querySelector('.cm-lintRange-error')");
+
+    // The draft and the layout outlast the page.
+    browser.click_text(".wb-head button", "Split");
+    reader.go("chapter-10.html");
+    let browser = &mut reader.browser;
+    browser.until_text(".cm-content", "replicas: 2");
+    browser.until_text("[aria-label=worker1] .xterm-rows", "worker1$");
+    browser.click_text(".wb-head button", "Split");
+    browser.save();
+
+    browser.choose_shell("manager1");
+    browser.enter_line("docker stack deploy -d -c till.yml till; docker stack ps --no-trunc till");
+    browser.until(
+        "[...document.querySelectorAll('.xterm-rows > div')].some((row) => /^ID .* PORTS/.test(row.textContent))",
+    );
+    browser.until_text("#step-write .wb-badge", "done");
+    browser.until_text(".wb-resume", "Stacks, step 15");
+
+    browser.click_text("#step-write button", "Reset");
+    browser.agree("Reset the exercise");
+    browser.until_text("#step-write .wb-verdict", "at the start");
+    browser.until("document.querySelector('#step-write').dataset.state === 'open'");
+    reader.account.expect_on_manager("docker stack ls --format {{.Name}}", "shop");
+}
+
+#[test]
+fn a_phone_keeps_quiz_results_joins_a_class_and_checks_an_exercise() {
+    needs!(Namespaces, Program("chromium"));
+    if !has_xterm_js() {
+        return;
+    }
+    let teacher = Account::new(users().pop().unwrap());
+    let class = Class::of(teacher.command(&["class", "open", "1", "--format", "json", "--listen", "127.0.0.1:0"]));
+    let mut reader = Reader::at("chapter-2.html");
+    let browser = &mut reader.browser;
+    browser.resize(390, 844);
+
+    // Only the first choice counts.
+    for choice in ["wrong[name=quiz-0]", "right[name=quiz-0]", "right[name=quiz-1]"] {
+        browser.click(&format!(".lab-{choice} summary"));
+    }
+    reader.go("chapter-2.html");
+    let browser = &mut reader.browser;
+    browser.until_text(".wb-quiz-score", "1 of 2 right");
+    browser.until_text(".wb-chapter-score", "quiz 1/");
+
+    browser.click("#mdbook-sidebar-toggle");
+    browser.click_text(".wb-course button", "Join a class");
+    let (address, code) = class.join.split_at(class.join.len() - 4);
+    browser.enter_line(address);
+    browser.until_text("dialog[open] .wb-failure", "ask your teacher");
+    browser.enter_line(code);
+    browser.until_text("dialog[open]", "none of your commands");
+    browser.enter_line("--Ada");
+    browser.until_text("main h1", "Why orchestration");
+
+    browser.run("step-init", 0);
+    browser.click_text("#step-scale-web button", "Check");
+    browser.click_text("#step-scale-web button", "Set it up");
+    browser.until_text("#step-scale-web .wb-verdict", "at the start");
+    browser.click_text(".wb-switcher button", "Terminal");
+    browser.click_text(".wb-bar button", "Raise hand");
+    class.awaits("her hand is up", |ada| ada["name"] == "--Ada" && ada["hand"] == true);
+
+    browser.choose_shell("manager1");
+    browser.enter_line("docker service scale -d web=8");
+    browser.until_printed("scaled to 8");
+    browser.click_text(".wb-switcher button", "Text");
+    browser.click_text("#step-scale-web button", "Check");
+    browser.until_text("#step-scale-web .wb-verdict", "Solved");
+    class.awaits("she has solved it", |ada| ada["steps"]["scale-web"]["is"] == "solved");
+    assert_eq!(browser.value("document.documentElement.scrollWidth <= innerWidth"), true);
+}
+
+#[test]
+#[ignore = "slow: the gate `pages` runs it"]
+fn chapters_5_and_10_are_finished_by_mouse() {
+    finish_chapters(false);
+}
+
+#[test]
+#[ignore = "slow: the gate `pages` runs it"]
+fn chapters_5_and_10_are_finished_by_keyboard() {
+    finish_chapters(true);
+}
+
+fn finish_chapters(keyboard_only: bool) {
+    for page in ["chapter-5.html", "chapter-10.html"] {
+        let mut reader = Reader::at(page);
+        reader.browser.keyboard_only = keyboard_only;
+        reader.browser.work_through_with(usize::MAX, type_solution);
+
+        reader
+            .browser
+            .until(r"/^(\d+) of \1 steps, (\d+) of \2 points/.test(document.querySelector('.wb-score').textContent)");
+        reader.browser.until_text(".wb-ending", "The next chapter is");
+        reader.browser.until_text(".wb-course", "1 of 16 chapters");
+    }
+}
+
+/// Reads an exercise's solution in the page, types it in the terminal, and has it checked.
+fn type_solution(browser: &mut Browser, id: &str) {
+    browser.click(&format!("#{id} .lab-solution summary"));
+    let commands =
+        browser.value(&format!("[...document.querySelectorAll('#{id} .lab-copy')].map((copy) => copy.dataset.copy)"));
+
+    browser.choose_shell("manager1");
+    for command in commands.as_array().unwrap() {
+        command.as_str().unwrap().lines().for_each(|line| browser.enter_line(line));
+    }
+    browser.enter_line(&format!("echo {id}: $?"));
+    browser.until_printed(&format!("{id}: 0"));
+
+    browser.click_text(&format!("#{id} button"), "Check");
+    browser.until_text(&format!("#{id} .wb-verdict"), "Solved");
+}
+
+#[test]
+#[ignore = "needs axe-core: the gate `pages` runs it"]
+fn every_view_is_accessible() {
+    let mut reader = Reader::at("first-lab.html");
+    let browser = &mut reader.browser;
+    browser.assert_accessible();
+
+    browser.work_through(3);
+    browser.click_text(".lab-exercise button", "Check");
+    browser.until("document.querySelector('.wb-why')");
+    browser.click_text(".lab-exercise button", "Hint");
+    browser.assert_accessible();
+
+    browser.click_text(".wb-head button", "Screen reader");
+    browser.write_file_in_editor();
+    browser.until_text(".xterm-accessibility", "oolong");
+    browser.press("Shift+Tab");
+    browser.until("document.activeElement.matches('.wb-head button')");
+    browser.assert_accessible();
+
+    browser.click_text(".lab-exercise button", "Reset");
+    browser.assert_accessible();
+
+    reader.go("chapter-5.html");
+    reader.browser.click(".lab-wrong summary");
+    reader.browser.assert_accessible();
+
+    reader.go("");
+    reader.browser.assert_accessible();
+    reader.browser.click_text(".wb-course button", "Join a class");
+    reader.browser.assert_accessible();
+
+    reader.browser.resize(390, 844);
+    reader.go("first-lab.html");
+    reader.browser.assert_accessible();
+    reader.browser.click_text(".wb-switcher button", "Cluster");
+    reader.browser.assert_accessible();
+}
