@@ -150,6 +150,7 @@ fn finish_chapters(keyboard_only: bool) {
     for page in ["chapter-5.html", "chapter-10.html"] {
         let mut reader = Reader::at(page);
         reader.browser.keyboard_only = keyboard_only;
+        reader.browser.until_text(".wb-score", "0 of");
         reader.browser.work_through_with(usize::MAX, type_solution);
 
         reader

@@ -88,19 +88,28 @@ impl Watchers {
             self.seen.push(step.number - 1);
         }
 
-        let next = active.progress().upcoming(lab).filter(|step| step.kind == StepKind::Exercise);
+        let next = next_exercise(active);
         let seen = self.seen.iter().rev().take(MAX_SEEN).copied();
         (on_screen.map(|step| step.number - 1), seen.chain(next.map(|step| step.number - 1)).collect())
     }
 }
 
+/// Returns the exercise that the learner comes to next, once the steps that it needs are done.
+fn next_exercise(active: &ActiveLab) -> Option<&Step> {
+    let upcoming = active.progress().upcoming(&active.lab)?;
+    let next = active.lab.steps[upcoming.number - 1..].iter().find(|step| step.kind == StepKind::Exercise)?;
+    has_prerequisites(active, next).then_some(next)
+}
+
 /// Returns whether a step is an unsolved exercise whose starting state has been reached.
 fn can_be_solved(active: &ActiveLab, step: &Step) -> bool {
     let progress = active.progress_file.step(&active.lab.id, &step.id);
-    let mut prerequisites = active.lab.prerequisites(&step.id).into_iter();
-    let is_set_up =
-        progress.begun || prerequisites.all(|before| !before.is_observable() || active.is_completed(before));
+    let is_set_up = progress.begun || has_prerequisites(active, step);
     step.kind == StepKind::Exercise && progress.state == StepState::Open && is_set_up
+}
+
+fn has_prerequisites(active: &ActiveLab, step: &Step) -> bool {
+    active.lab.prerequisites(&step.id).into_iter().all(|before| !before.is_observable() || active.is_completed(before))
 }
 
 /// Returns the step of a handout's exercise, if the teacher lets students check it.

@@ -34,7 +34,14 @@ impl Browser {
         for step in steps.as_array().unwrap().iter().take(most) {
             let id = step[0].as_str().unwrap();
             match step[1].as_u64().unwrap() {
-                0 => solve(self, id),
+                0 => {
+                    assert_eq!(
+                        self.value(&format!("document.querySelector('#{id}').dataset.state")),
+                        "open",
+                        "a demo solved {id}"
+                    );
+                    solve(self, id);
+                }
                 commands => (0..commands).for_each(|command| self.run(id, command)),
             }
             self.until(&format!("/done|skipped/.test(document.querySelector('#{id}').dataset.state)"));
@@ -94,7 +101,7 @@ impl Browser {
         self.save();
 
         self.choose_shell("manager1");
-        self.enter_line("clear; tr ' \\n' '_|' <tea.yml");
+        self.types("clear; tr ' \\n' '_|' <tea.yml\n");
         self.until_printed("tea:|__name:_<b>oolong|__price:_4|");
     }
 

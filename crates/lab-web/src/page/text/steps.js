@@ -26,14 +26,18 @@ export function mountSteps() {
     steps.forEach((step) => renderStep(step, width));
   });
 
-  // The reader is at the step that crosses the middle of the window, or that they last used.
-  const observer = new IntersectionObserver((entries) => {
-    entries.filter((entry) => entry.isIntersecting).forEach((entry) => update({ reading: idOf(entry.target) }));
-  }, { rootMargin: "-45% 0px" });
-  for (const { section } of steps) {
-    observer.observe(section);
+  // The reader is at the step that they last used or scrolled to. An exercise counts as soon as it can be read.
+  const demos = new IntersectionObserver(onScrolledTo, { rootMargin: "-45% 0px" });
+  const exercises = new IntersectionObserver(onScrolledTo, { rootMargin: "-10% 0px" });
+  for (const { section, actionsSlot } of steps) {
+    (actionsSlot ? exercises : demos).observe(section);
     section.addEventListener("focusin", () => update({ reading: idOf(section) }));
   }
+}
+
+/** @param {IntersectionObserverEntry[]} entries */
+function onScrolledTo(entries) {
+  entries.filter((entry) => entry.isIntersecting).forEach((entry) => update({ reading: idOf(entry.target) }));
 }
 
 /**

@@ -138,7 +138,7 @@ function launcherView() {
   }
 
   return html`<nav class="wb-launcher" aria-label="Views" data-kind=${labStatus().kind} ?hidden=${mode() !== "closed"}>
-    ${button("Open the workbench", showTerminal, { title: "Alt+L" })}
+    ${button("Workbench", showTerminal, { title: "Alt+L" })}
   </nav>`;
 }
 
