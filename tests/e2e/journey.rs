@@ -187,7 +187,9 @@ fn follow_page(shells: &mut impl Shells, account: &Account) {
 
     succeeds(shells, "manager1", "until docker node ls | grep -q Down; do sleep 0.5; done", "noticed");
     let tasks = quoted("docker service ps web -f desired-state=running");
-    account.expect_on_manager(&format!("{tasks} | grep -v worker2 | grep -c 'Running *Running'"), "8");
+    let count = format!("{tasks} | grep -v worker2 | grep -c 'Running *Running'");
+    let wait = format!("for _ in $(seq 60); do [ $({count}) = 8 ] && break; sleep 1; done");
+    account.expect_on_manager(&format!("{wait}; {count}"), "8");
 }
 
 /// Runs a command, and waits for its exit code to appear after `label`.
