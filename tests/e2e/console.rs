@@ -117,6 +117,12 @@ fn console_works_in_a_browser_and_escapes_html() {
     browser.until("document.querySelectorAll('.node').length === 2");
     browser.until("document.querySelector('.task[data-state=running]')?.textContent === 'loud.1'");
 
+    // The home view names a service that lacks replicas, and the reason.
+    cluster.ok("manager1 service create -d --name picky --constraint node.hostname==none swarmlab/web:1.0");
+    browser.until_text(".shortfalls", "picky runs 0 of 1 replica no suitable node");
+    cluster.ok("manager1 service rm picky");
+    browser.until("document.querySelector('.shortfalls').hidden");
+
     // Create a service with the form.
     browser.click("a[href='#services']");
     browser.click("summary");

@@ -36,8 +36,8 @@ const taskName = (task) => `${serviceName(task.service)}${task.slot ? `.${task.s
 // Returns the hue that identifies a service in addition to its name.
 function hue(name) {
   const number = [...name].reduce((sum, letter) => (sum * 31 + letter.codePointAt(0)) % 9973, 7);
-  // Step by the golden angle, so that similar names get very different hues.
-  return Math.round(number * 137.5) % 360;
+  // Step by the golden ratio, so that similar names get very different hues. Red is left out, because it means failure.
+  return 70 + (Math.round(number * 84.03) % 220);
 }
 
 /// Creates a table. Each column has a title and a function that maps an item to text or to `{ text, href, state, more }`.
@@ -89,7 +89,32 @@ function standingOf(node) {
   return [role, { drain: "drained", pause: "paused" }[node.availability], node.state !== "ready" && node.state].filter(Boolean).join(", ");
 }
 
+/// Creates the list of services that run fewer replicas than they should, each with the latest reason.
+function shortfalls() {
+  const element = make("ul", { class: "shortfalls", "aria-label": "Services that lack replicas" });
+  const row = (service, id) => make("li", null, make("a", { href: `#service/${id}` }), make("span"), make("small"));
+
+  const draw = () => {
+    const lacking = entries(swarm.service).filter(([id, service]) => {
+      const { now, wanted } = standing(id, service);
+      return now < wanted && !service.mode.endsWith("Job");
+    });
+    mark(element, "hidden", lacking.length === 0 && "");
+
+    keep(element, lacking.sort(byName(serviceName)), row, (li, service, id) => {
+      const { now, wanted } = standing(id, service);
+      const explained = [...swarm.task.values()].filter((task) => task.service === id && task.why);
+      const [latest] = explained.sort((a, b) => Date.parse(b.at) - Date.parse(a.at));
+      say(li.children[0], service.name);
+      say(li.children[1], ` runs ${now} of ${count(wanted, "replica")} `);
+      say(li.children[2], latest?.why || "");
+    });
+  };
+  return { element, draw };
+}
+
 function nodes() {
+  const short = shortfalls();
   const summary = make("p", { class: "soft" });
   const grid = make("div", { class: "nodes" });
   const card = (node, id) => {
@@ -105,6 +130,7 @@ function nodes() {
     }
   });
   const draw = () => {
+    short.draw();
     const now = performance.now();
     const there = new Map(entries(swarm.node).map(([id]) => [id, []]));
     const waiting = [];
@@ -145,7 +171,7 @@ function nodes() {
       });
     });
   };
-  return { element: make("div", null, heading("Nodes"), summary, grid), draw, title: () => "Nodes" };
+  return { element: make("div", null, heading("Nodes"), summary, short.element, grid), draw, title: () => "Nodes" };
 }
 
 const ports = (service) => service.ports.filter((port) => port.published)
