@@ -1,12 +1,14 @@
 //! Detects changes on a cluster's nodes through `GET /events`. The events' contents are ignored, because the caller
-//! queries the state afterwards. No function in this module blocks, even if a node is paused.
+//! queries the state afterwards. A paused node blocks no function in this module.
 
 use std::collections::BTreeMap;
 use std::io::{ErrorKind, Read, Write};
-use std::os::fd::AsRawFd;
+use std::os::fd::{AsFd, AsRawFd};
 use std::os::unix::net::UnixStream;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 use nix::sys::socket::{AddressFamily, SockFlag, SockType, UnixAddr, connect, socket};
 
 /// The maximum number of reads from one node in each poll, so that an endless stream can't stall the caller.
@@ -32,18 +34,31 @@ impl Events {
 
     /// Returns `true` if a node has sent an event, gone down or come back since the last call.
     pub fn happened(&mut self) -> bool {
-        let mut happened = false;
+        !self.wait(Duration::ZERO).is_empty()
+    }
+
+    /// Waits up to `timeout` for an event. Returns the sockets of the nodes that have sent one, gone down or come back
+    /// since the last call.
+    pub fn wait(&mut self, timeout: Duration) -> Vec<PathBuf> {
+        let streams = self.0.values().flatten();
+        let mut polled: Vec<PollFd> = streams.map(|stream| PollFd::new(stream.as_fd(), PollFlags::POLLIN)).collect();
+        // Round up, so that a caller with a deadline doesn't spin during the last millisecond.
+        let timeout = PollTimeout::try_from(timeout.as_nanos().div_ceil(1_000_000)).unwrap_or(PollTimeout::MAX);
+        let is_quiet = poll(&mut polled, timeout) == Ok(0);
+
+        let mut changed = Vec::new();
         for (socket, stream) in &mut self.0 {
-            match stream.as_mut().map(drain) {
-                Some(Some(received)) => happened |= received,
-                Some(None) => (happened, *stream) = (true, None),
+            let happened = match stream {
+                Some(_) if is_quiet => false,
+                Some(open) => drain(open).unwrap_or_else(|| stream.take().is_some()),
                 None => {
                     *stream = subscribe(socket);
-                    happened |= stream.is_some();
+                    stream.is_some()
                 }
-            }
+            };
+            changed.extend(happened.then(|| socket.clone()));
         }
-        happened
+        changed
     }
 }
 
