@@ -216,6 +216,15 @@ impl Content {
         })
     }
 
+    /// Reads the `picture.toml` of the lab `id`, if it has one. A handout's chapters use the built-in book's.
+    pub fn picture(&self, id: &str) -> Result<Option<String>, ContentError> {
+        match self.text(&format!("labs/{id}/picture.toml")) {
+            _ if self.is_exercise(id) => Ok(None),
+            Err(ContentError::Io { why, .. }) if why.kind() == io::ErrorKind::NotFound => Ok(None),
+            text => text.map(Some),
+        }
+    }
+
     /// Reads a file by its path from the root of the tree.
     pub(crate) fn text(&self, name: &str) -> Result<String, ContentError> {
         match self {
