@@ -172,6 +172,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
                 "lab-programs",
                 "classroom",
                 "docker-cli",
+                "http-connection",
                 "web-libraries",
             ],
         ),

@@ -55,6 +55,9 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.of.labs.path())?;
     let labs = if args.of.chapter == "all" { content.all()? } else { vec![content.lab(&args.of.chapter)?] };
+    for (_, lab) in &labs {
+        lab_web::check_picture(&content, lab).map_err(|error| CliError::usage(error.to_string()))?;
+    }
     let engine = engine::by_name(&args.of.engine)?;
     lab_cluster::interrupt::watch();
     let only_answers = args.answers || !args.step.is_empty() || args.only.is_some();

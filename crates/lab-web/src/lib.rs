@@ -27,7 +27,9 @@ mod hosts;
 mod message;
 pub mod online;
 mod picture;
+mod picture_request;
 mod poller;
+mod ports;
 mod requests;
 mod run_command;
 mod scrollback;
@@ -46,6 +48,7 @@ use tokio::net::TcpListener;
 
 pub use files::Files;
 pub use hosts::AllowedHosts;
+pub use picture::check as check_picture;
 use server::Served;
 use state::AppState;
 pub use state::Source;
@@ -63,7 +66,7 @@ pub fn listen(address: IpAddr, port: Option<u16>) -> std::io::Result<TcpListener
 /// Serves a book and its labs under the path `/KEY/`, forever.
 pub async fn serve(listener: TcpListener, hosts: AllowedHosts, files: Files, source: Source, key: String) {
     let app = open(source);
-    server::serve(listener, Arc::new(Served { files, app, key, hosts })).await;
+    server::serve(listener, Arc::new(Served::new(files, app, key, hosts))).await;
 }
 
 /// Serves the lab over a serial line instead of a socket. This is for the online book, where the only client is the
@@ -72,7 +75,7 @@ pub async fn serve_line(line: &Path, source: Source) -> std::io::Result<()> {
     let line = serial::open(line)?;
     let app = open(source);
     serial::await_page(&line).await?;
-    server::serve_page(line, &app, None).await;
+    server::serve_page(line, &app, &picture::PictureThread::spawn(&app), None).await;
     Ok(())
 }
 

@@ -64,6 +64,8 @@ pub enum ClientMessage {
     },
     /// Finds the first error in a stack file.
     Lint { text: String },
+    /// A request from the picture of the cluster.
+    Picture(crate::picture_request::PictureRequest),
 
     /// Unpacks a handout's zip, and returns its key.
     Import { name: String, base64: String },

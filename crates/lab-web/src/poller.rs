@@ -10,7 +10,6 @@ use serde_json::{Value, json};
 use crate::course::Course;
 use crate::homework::{self, HandoutError};
 use crate::message::Assigned;
-use crate::picture;
 use crate::state::AppState;
 use crate::watchers::Watchers;
 use lab_learner::active_lab::ActiveLab;
@@ -62,8 +61,11 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
             poller.poll(app, &mut pace);
 
             // Keep polling frequently if anything shown in the browser has changed, even if another thread changed it.
-            let before = std::mem::replace(&mut revision, app.board().now());
-            pace.wait(revision != before, MAX_INTERVAL_WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
+            // Plots don't count, because they also change in an idle lab.
+            let (now, changes) = app.board().since(revision);
+            revision = now;
+            let changed = changes.keys().any(|name| name != crate::picture::PLOTS);
+            pace.wait(changed, MAX_INTERVAL_WITH_EVENTS, |time| woken.recv_timeout(time).is_ok());
         }
         poller.watchers = None;
     }
@@ -89,7 +91,6 @@ impl LabPoller {
             _ => LabState::Off,
         };
         self.publish_lab(app, active.as_ref(), state);
-        app.show("picture", cluster.as_ref().map_or(Value::Null, |cluster| picture::query(&**cluster)));
 
         // Nothing is followed while swarmlab prepares the lab, so that the learner isn't credited with its changes.
         let active = active.filter(|_| state == LabState::On);

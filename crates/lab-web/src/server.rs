@@ -1,12 +1,13 @@
 //! Serves the book over HTTP, with one WebSocket per page. The server responds only under
-//! a secret path prefix, which keeps out other websites and other local users.
+//! a secret path prefix, which keeps out other websites and other local users. Requests for a lab's published ports
+//! have a secret of their own, and go to [`Ports`].
 
 use std::io;
 use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::{SinkExt, StreamExt};
-use http_body_util::Full;
+use http_body_util::{Either, Full};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{
     CACHE_CONTROL, CONNECTION, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HOST, HeaderValue, LOCATION, ORIGIN,
@@ -26,6 +27,8 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use crate::files::Files;
 use crate::hosts::AllowedHosts;
 use crate::message::{self, ClientMessage, Envelope};
+use crate::picture::PictureThread;
+use crate::ports::{self, Ports};
 use crate::requests;
 use crate::state::AppState;
 use crate::terminals::Sent;
@@ -53,6 +56,15 @@ pub struct Served {
     pub key: String,
     /// The names under which browsers may reach the server.
     pub hosts: AllowedHosts,
+    picture: PictureThread,
+    ports: Ports,
+}
+
+impl Served {
+    /// Starts the picture's thread and the proxy for published ports.
+    pub fn new(files: Files, app: Arc<AppState>, key: String, hosts: AllowedHosts) -> Self {
+        Self { picture: PictureThread::spawn(&app), ports: Ports::new(&app, &key), files, app, key, hosts }
+    }
 }
 
 type Answer = Response<Full<Bytes>>;
@@ -71,11 +83,24 @@ async fn connection(stream: TcpStream, served: Arc<Served>) -> io::Result<()> {
     stream.set_nodelay(true)?;
     let service = hyper::service::service_fn(move |request| {
         let served = served.clone();
-        async move { Ok::<_, std::convert::Infallible>(answer(&served, request)) }
+        async move { Ok::<_, std::convert::Infallible>(dispatch(&served, request).await) }
     });
     let mut http = hyper::server::conn::http1::Builder::new();
     http.timer(TokioTimer::new()).header_read_timeout(HEADER_TIMEOUT);
     http.serve_connection(TokioIo::new(stream), service).with_upgrades().await.map_err(io::Error::other)
+}
+
+/// Passes a request to a published port or to the book.
+async fn dispatch(served: &Arc<Served>, request: Request<Incoming>) -> Response<Either<Full<Bytes>, ports::Body>> {
+    let host = request.headers().get(HOST).and_then(|host| host.to_str().ok()).unwrap_or_default();
+    let Some(target) = served.ports.target(host, served.hosts.has_host(host), request.uri()) else {
+        return answer(served, request).map(Either::Left);
+    };
+
+    match served.ports.forward(target, request).await {
+        Ok(response) => response.map(Either::Right),
+        Err(error) => text(error.status(), &format!("{error}\n")).map(Either::Left),
+    }
 }
 
 fn answer(served: &Arc<Served>, request: Request<Incoming>) -> Answer {
@@ -139,10 +164,10 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
         return text(StatusCode::BAD_REQUEST, "This endpoint accepts only WebSocket connections.\n");
     };
     let upgrade = hyper::upgrade::on(&mut request);
-    let app = served.app.clone();
+    let served = Arc::clone(served);
     tokio::spawn(async move {
         let Ok(upgraded) = upgrade.await else { return };
-        serve_page(TokioIo::new(upgraded), &app, Some(PING_INTERVAL)).await;
+        serve_page(TokioIo::new(upgraded), &served.app, &served.picture, Some(PING_INTERVAL)).await;
     });
     let mut response = text(StatusCode::SWITCHING_PROTOCOLS, "");
     let headers = response.headers_mut();
@@ -156,14 +181,20 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
 
 /// Serves a browser page over a WebSocket connection until the page disconnects. With `ping_after`, it sends a
 /// ping whenever there has been no update for that long.
-pub async fn serve_page(connection: impl Connection, app: &Arc<AppState>, ping_after: Option<Duration>) {
+pub async fn serve_page(
+    connection: impl Connection,
+    app: &Arc<AppState>,
+    picture: &PictureThread,
+    ping_after: Option<Duration>,
+) {
     let config =
         WebSocketConfig::default().max_message_size(Some(MAX_MESSAGE_BYTES)).max_frame_size(Some(MAX_MESSAGE_BYTES));
     let socket = WebSocketStream::from_raw_socket(connection, Role::Server, Some(config)).await;
     app.set_page_connected(true);
+    picture.wake();
     // Ignore the error, because browsers often disconnect without a WebSocket close frame. Requests that the page has
     // already sent still run to completion.
-    let _ = message_loop(socket, app, ping_after).await;
+    let _ = message_loop(socket, app, picture, ping_after).await;
     app.set_page_connected(false);
 }
 
@@ -177,6 +208,7 @@ type SocketError = tokio_tungstenite::tungstenite::Error;
 async fn message_loop(
     mut socket: WebSocketStream<impl Connection>,
     app: &Arc<AppState>,
+    picture: &PictureThread,
     ping_after: Option<Duration>,
 ) -> Result<(), SocketError> {
     let mut changes = app.changes();
@@ -193,6 +225,7 @@ async fn message_loop(
                         app.terminals.acknowledge(&mut sent, terminal, at);
                         send_updates(&mut socket, app, &mut revision, &mut sent).await?;
                     }
+                    Ok(Envelope { message: ClientMessage::Picture(request), .. }) => picture.handle(request),
                     Ok(request) => requests::handle(app, request, &reply_to),
                     // The page was loaded from an older version of swarmlab, so ask the reader to reload it.
                     Err(error) => {

@@ -73,8 +73,8 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
         ClientMessage::JoinClass { target, address, name } => class::join(app, &target, &address, &name)?,
         ClientMessage::LeaveClass => class::leave(app)?,
         ClientMessage::Hand { up } => class::set_hand(app, up)?,
-        // Acknowledgements are handled per connection.
-        ClientMessage::Seen { .. } => {}
+        // The connection handles these.
+        ClientMessage::Seen { .. } | ClientMessage::Picture(_) => {}
     }
     Ok(Value::Null)
 }

@@ -1,0 +1,180 @@
+//! Draws the services and their tasks.
+//!
+//! The managers' view of a node that they can't reach is stale, so that node's own list of containers is drawn instead.
+
+use std::collections::BTreeMap;
+
+use crate::picture::docker::{self, Container, short_id};
+use crate::picture::model::{Kind, Port, Service, Task};
+use crate::picture::observe::{Observation, Swarm};
+use crate::picture::spec::Layer;
+
+/// The maximum number of ports shown for a service.
+const MAX_PORTS: usize = 8;
+
+/// Returns the services, followed by the standalone containers. The newest service comes first, because the learner is
+/// most likely working on it, and the picture may have to scroll.
+pub fn draw(seen: &Observation, layers: &[Layer]) -> Vec<Service> {
+    let mut rows = BTreeMap::new();
+    if let Some(swarm) = &seen.swarm {
+        rows.extend(swarm.services.iter().map(|found| ((false, &*found.spec.name), service(seen, swarm, found))));
+    }
+
+    for (node, container) in seen.containers() {
+        let is_standalone = container.service().is_none();
+        let name = container.service().unwrap_or(container.name());
+        let key = (is_standalone, name);
+
+        if is_standalone || !is_reported(seen, node) {
+            let kind = if is_standalone { Kind::Container } else { Kind::Replicated };
+            let row = rows.entry(key).or_insert_with(|| Service { name: name.into(), kind, ..Service::default() });
+            row.tasks.push(unreported_task(node, container));
+        }
+        if let Some(row) = rows.get_mut(&key) {
+            add_host_ports(&mut row.ports, node, container);
+        }
+    }
+
+    for row in rows.values_mut() {
+        row.actual.get_or_insert(row.tasks.len());
+        row.tasks.sort_by(|a, b| (a.node.is_none(), a.slot, &a.id).cmp(&(b.node.is_none(), b.slot, &b.id)));
+        row.ports.truncate(if layers.contains(&Layer::Ports) { MAX_PORTS } else { 0 });
+    }
+
+    let mut services: Vec<Service> = rows.into_values().collect();
+    services.sort_by(|a, b| b.created_at.cmp(&a.created_at));
+    services
+}
+
+/// Returns whether the managers' list of a node's tasks is current, as far as they know.
+fn is_reported(seen: &Observation, node: &str) -> bool {
+    seen.member(node).is_some_and(|member| member.status.state != "down")
+}
+
+fn service(seen: &Observation, swarm: &Swarm, service: &docker::Service) -> Service {
+    let template = &service.spec.task_template;
+    let current = current_tasks(swarm.tasks.iter().filter(|task| task.service == service.id));
+    let tasks: Vec<Task> = current.into_iter().filter_map(|found| task(seen, swarm, found, template)).collect();
+
+    let mode = &service.spec.mode;
+    let counts = &service.service_status;
+    let running = tasks.iter().filter(|task| matches!(&*task.state, "running" | "stopping")).count();
+    let (kind, actual, desired) = match &mode.replicated_job {
+        Some(job) => (Kind::Job, counts.completed_tasks, job.total_completions),
+        None if mode.global_job.is_some() => {
+            (Kind::Job, counts.completed_tasks, counts.completed_tasks + counts.desired_tasks)
+        }
+        None if mode.global.is_some() => (Kind::Global, running, counts.desired_tasks),
+        None => (Kind::Replicated, running, counts.desired_tasks),
+    };
+
+    let mesh_ports = service.endpoint.ports.iter().filter(|port| port.publish_mode != "host");
+    let ports = mesh_ports.map(|port| Port {
+        published: port.published_port,
+        target: Some(port.target_port),
+        protocol: port.protocol.clone(),
+        nodes: Vec::new(),
+    });
+    let networks =
+        template.networks.iter().filter_map(|wanted| swarm.networks.iter().find(|network| network.id == wanted.target));
+
+    Service {
+        name: service.spec.name.clone(),
+        kind,
+        created_at: service.created_at.clone(),
+        desired: Some(desired),
+        actual: Some(actual),
+        version: Some(version(&template.container_spec.image)),
+        update: Some(service.update_status.state.clone()).filter(|state| !matches!(&**state, "" | "completed")),
+        ports: ports.collect(),
+        networks: networks.map(|network| network.name.clone()).collect(),
+        tasks,
+        ..Service::default()
+    }
+}
+
+/// Returns a service's live tasks. For a slot in which nothing runs, it adds the last task if that exited by itself.
+fn current_tasks<'t>(tasks: impl Iterator<Item = &'t docker::Task>) -> Vec<&'t docker::Task> {
+    let mut slots: BTreeMap<_, Vec<&docker::Task>> = BTreeMap::new();
+    for task in tasks {
+        // A global service has one task per node and no slots.
+        slots.entry((task.slot, (task.slot == 0).then_some(&task.node))).or_default().push(task);
+    }
+
+    let mut current = Vec::new();
+    for history in slots.into_values() {
+        let (ended, live): (Vec<_>, Vec<_>) = history.into_iter().partition(|task| task.has_ended());
+        if live.iter().all(|task| task.status.state != "running") {
+            let last = ended.into_iter().max_by_key(|task| &task.created_at);
+            current.extend(last.filter(|task| matches!(&*task.status.state, "failed" | "rejected" | "complete")));
+        }
+        current.extend(live);
+    }
+    current
+}
+
+/// Draws a task, unless the managers have given up on it or on its node.
+fn task(seen: &Observation, swarm: &Swarm, task: &docker::Task, template: &docker::TaskSpec) -> Option<Task> {
+    let member = swarm.members.iter().find(|member| member.id == task.node && member.status.state != "down");
+    let node = member.map(|member| member.description.hostname.clone());
+    if node.is_none() && !task.node.is_empty() {
+        return None;
+    }
+
+    let is_unwanted = matches!(&*task.desired_state, "shutdown" | "remove");
+    let state = match task.status.state.as_str() {
+        state if task.has_ended() => state,
+        _ if node.as_ref().is_some_and(|node| seen.is_off(node)) => "lost",
+        "running" if is_unwanted => "stopping",
+        _ if is_unwanted => return None,
+        state => state,
+    };
+    let reason = if state == "pending" && task.status.err.is_empty() { &task.status.message } else { &task.status.err };
+
+    let image = &task.spec.container_spec.image;
+    Some(Task {
+        id: short_id(&task.id),
+        slot: Some(task.slot).filter(|slot| *slot > 0),
+        node,
+        state: state.to_owned(),
+        reason: Some(reason.clone()).filter(|reason| !reason.is_empty()),
+        version: (*image != template.container_spec.image).then(|| version(image)),
+        outdated: task.spec != *template,
+        container: None,
+    })
+}
+
+fn unreported_task(node: &str, container: &Container) -> Task {
+    Task {
+        id: short_id(container.task_id()),
+        slot: container.name().rsplit('.').nth(1).and_then(|slot| slot.parse().ok()),
+        node: Some(node.to_owned()),
+        state: "running".to_owned(),
+        version: Some(version(&container.image)),
+        container: Some(short_id(&container.id)),
+        ..Task::default()
+    }
+}
+
+fn add_host_ports(ports: &mut Vec<Port>, node: &str, container: &Container) {
+    for bound in container.ports.iter().filter(|port| port.public_port > 0).take(MAX_PORTS * 2) {
+        match ports.iter_mut().find(|port| port.published == bound.public_port && port.protocol == bound.protocol) {
+            // Docker lists a port once for IPv4 and once for IPv6.
+            Some(port) if port.nodes.iter().any(|listed| listed == node) => {}
+            Some(port) => port.nodes.push(node.to_owned()),
+            None => ports.push(Port {
+                published: bound.public_port,
+                target: Some(bound.private_port),
+                protocol: bound.protocol.clone(),
+                nodes: vec![node.to_owned()],
+            }),
+        }
+    }
+}
+
+/// Returns an image's tag, or else the start of its digest.
+fn version(image: &str) -> String {
+    let (name, digest) = image.split_once("@sha256:").unwrap_or((image, "latest"));
+    let tag = name.rsplit_once(':').map(|(_, tag)| tag).filter(|tag| !tag.contains('/'));
+    tag.map_or_else(|| short_id(digest), str::to_owned)
+}
