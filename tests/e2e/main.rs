@@ -44,6 +44,7 @@ mod optional;
 mod own_docker;
 mod partition;
 mod persistence;
+mod picture;
 mod platforms;
 mod playground;
 mod prepared;
