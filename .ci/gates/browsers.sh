@@ -4,7 +4,7 @@
 # Chapters and homework by mouse and by keyboard, a random walk, and axe-core.
 pages() {
   npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts
-  in_browsers serve:: console:: workbench:: reading::
+  in_browsers serve:: console:: workbench:: picture::the_picture_works reading::
 }
 
 # A swarm inside a web page: its machine is made, or what has changed of it, and readers' clicks work on it.

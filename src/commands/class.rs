@@ -384,6 +384,6 @@ fn print_handouts(written: usize, out: &Path) {
     }
     say!(
         "Students run `swarmlab start` in their folder and hand in the .zip that `swarmlab submit` creates. \
-         They can also fill in sheet.md by hand."
+         They can also drop the .zip on a page of `swarmlab serve`, or fill in sheet.md by hand."
     );
 }

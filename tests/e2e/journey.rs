@@ -75,6 +75,13 @@ fn the_first_lab_leads_into_chapter_1_in_a_browser() {
 
     follow_page(&mut browser, &account);
 
+    account.expect_on_manager("curl -m 1 -s manager1:8080 | grep -c slot", "1");
+    browser.until_text("a.pic-port", quoted(":8080 ↗"));
+    let site = browser.value("document.querySelector('a.pic-port').href");
+    browser.go(site.as_str().unwrap());
+    browser.until_text("body", "slot");
+    browser.go(&format!("{}first-lab.html", book.address));
+
     succeeds(&mut browser, "lab", "true", "before");
     browser.click_text(".wb-bar button", quoted("Start over"));
     browser.agree("Start the chapter over");
@@ -187,9 +194,7 @@ fn follow_page(shells: &mut impl Shells, account: &Account) {
 
     succeeds(shells, "manager1", "until docker node ls | grep -q Down; do sleep 0.5; done", "noticed");
     let tasks = quoted("docker service ps web -f desired-state=running");
-    let count = format!("{tasks} | grep -v worker2 | grep -c 'Running *Running'");
-    let wait = format!("for _ in $(seq 60); do [ $({count}) = 8 ] && break; sleep 1; done");
-    account.expect_on_manager(&format!("{wait}; {count}"), "8");
+    account.expect_on_manager(&format!("{tasks} | grep -v worker2 | grep -c 'Running *Running'"), "8");
 }
 
 /// Runs a command, and waits for its exit code to appear after `label`.

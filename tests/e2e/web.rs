@@ -115,5 +115,5 @@ fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
     browser.go(&format!("{address}chapter-5.html"));
     browser.until("document.querySelector('.wb-run')");
     browser.click(".wb-run");
-    browser.until("/Your first lab/.test(document.querySelector('.wb-error')?.textContent)");
+    browser.until("/Installing swarmlab/.test(document.querySelector('.wb-error')?.textContent)");
 }

@@ -53,6 +53,11 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
     browser.until("document.querySelector('#step-write').innerText.match(/Hint . of/g)?.length === 1");
     browser.click("#step-list .lab-id");
 
+    browser.edit("/lab/shop.yml");
+    browser.types("# mine\n");
+    browser.click_text(".wb-toolbar button", "Save a copy in /root");
+    reader.account.expect_on_manager("head -n 1 /root/shop.yml", "# mine");
+
     browser.edit("till.yml");
     browser.types("services:\n  register:\n  image: swarmlab/web:2.0\ndeploy:\n  placement: {constraints: [node.role==worker]}\nreplicas: x");
     browser.until_text(".wb-editor-message", "Line 6");

@@ -19,7 +19,7 @@ const CLOSE = 8;
 const chapter = (/(chapter-\d+)(\.html)?$/.exec(location.pathname) || [])[1] || "chapter-1";
 const beside = (name) => new URL(name, import.meta.url);
 
-const ELSEWHERE = "Try another browser, or run the lab on your own machine: see “Your first lab”.";
+const ELSEWHERE = "Try another browser, or run the lab on your own machine: see “Installing swarmlab”.";
 const BROKEN_OFF = "the connection was lost. Try again.";
 
 export function reach() {
@@ -77,7 +77,7 @@ class Machine {
     const state = list.chapters[chapter];
     if (!state) {
       const there = Object.keys(list.chapters).join(", ");
-      throw new Error(`this copy of the book has no machine for this chapter. To run it on your own machine, see “Your first lab”. Available in the browser: ${there}.`);
+      throw new Error(`this copy of the book has no machine for this chapter. To run it on your own machine, see “Installing swarmlab”. Available in the browser: ${there}.`);
     }
     const script = emulator(beside(list.script)).catch(() => { throw new Error(`the emulator does not run in this browser. ${ELSEWHERE}`); });
     const wasm = get(beside(list.wasm)).then((answer) => answer.arrayBuffer()).then((bytes) => WebAssembly.compile(bytes));

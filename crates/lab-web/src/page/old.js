@@ -7,7 +7,7 @@ window.addEventListener("load", function () {
   var note = document.createElement("p");
   note.className = "live-old";
   note.setAttribute("role", "status");
-  note.textContent = "This browser is too old to run the labs in this page. Use a newer browser or a terminal: see “Your first lab”.";
+  note.textContent = "This browser is too old to run the labs in this page. Use a newer browser or a terminal: see “Installing swarmlab”.";
   var text = document.querySelector("main");
   text.insertBefore(note, text.firstChild);
 });

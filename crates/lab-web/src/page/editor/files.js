@@ -31,6 +31,8 @@ import { onStored, recall, remember } from "../storage.js";
  */
 
 const HOME = "/root/";
+/** The chapter's own files, which are read-only. */
+export const FIXTURES = "/lab/";
 const MAX_BYTES = 256 * 1024;
 /** Where release 0.2.0 kept its one draft, in session storage. */
 const LEGACY_DRAFT = "swarmlab-editor";
@@ -81,8 +83,8 @@ export function open(name, node = state.editor.node) {
     const reply = await call({ node, path });
     if (reply.is === "error") {
       setEditor({ error: reply.message });
-    } else if (reply.is === "directory") {
-      setEditor({ node, directory: path.replace(/\/?$/, "/"), names: reply.names, error: null });
+    } else if (reply.is === "directory" || name.endsWith("/")) {
+      setEditor({ node, directory: path.replace(/\/?$/, "/"), names: "names" in reply ? reply.names : [], error: null });
     } else if (reply.is === "file") {
       show(node, reply);
       setEditor({ node, directory: path.replace(/[^/]*$/, ""), error: null });
@@ -113,7 +115,7 @@ export function edit(changes) {
 }
 
 export function save() {
-  enqueue(write);
+  enqueue(() => (state.editor.file?.path.startsWith(FIXTURES) ? writeCopy(state.editor.file) : write()));
 }
 
 export async function discard() {
@@ -207,6 +209,24 @@ function show(node, { path, text, version }) {
   remember("editor", place);
 }
 
+/**
+ * Continues editing one of the chapter's files as a copy in the home directory.
+ * @param {OpenFile} file
+ */
+async function writeCopy(file) {
+  const place = { chapter: file.chapter, node: file.node, path: file.path.replace(/^.*\//, HOME) };
+  if (state.drafts[keyOf(place)]) {
+    setEditor({ error: `Not saved: ${place.path} has unsaved changes of its own. Save or discard those first.` });
+    return;
+  }
+
+  edit({ ...place, saved: "", version: null });
+  storeDraft({ ...file, text: file.saved });
+  remember("editor", place);
+  setEditor({ node: file.node, directory: HOME });
+  await write();
+}
+
 /** @returns {Promise<void>} */
 async function write() {
   const { file } = state.editor;
@@ -227,7 +247,7 @@ async function write() {
   } else if (reply.is === "saved") {
     edit({ saved: file.text, version: reply.version });
     await list();
-  } else if (reply.is === "conflict" && (await ask(`\`${file.path}\` has changed on ${file.node} since you opened it.`, "Overwrite it"))) {
+  } else if (reply.is === "conflict" && (await ask(`${file.node} has another version of \`${file.path}\`.`, "Overwrite it"))) {
     edit({ version: reply.version });
     await write();
   }

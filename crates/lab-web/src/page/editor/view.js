@@ -5,12 +5,9 @@ import { isReady } from "../lab.js";
 import { onUpdate, state, update } from "../state.js";
 import { button, findAll, onSubmit } from "../widgets.js";
 import { isVisible } from "../workbench/layout.js";
-import { discard, enterLab, keepDrafts, keyOf, open, refresh, save } from "./files.js";
+import { FIXTURES, discard, enterLab, keepDrafts, keyOf, open, refresh, save } from "./files.js";
 
 /** @import { View } from "../widgets.js" */
-
-/** The chapter's own files. */
-const FIXTURES = "/lab/";
 
 /** @type {Promise<typeof import("./codemirror.js") | void> | undefined} */
 let library;
@@ -106,7 +103,7 @@ function toolbarView({ node, path, text, saved, version }) {
     <span class="wb-file-name" role="status">${node}:${path}, ${isModified ? "not saved" : unmodified}</span>
     <span class="wb-editor-keys"><kbd>Esc</kbd> <kbd>Tab</kbd> leaves</span>
     ${button("Discard", discard, { busy: !isModified, title: "Return to the saved text" })}
-    ${button("Save", save, { primary: isModified, title: "Ctrl+S" })}
+    ${button(path.startsWith(FIXTURES) ? "Save a copy in /root" : "Save", save, { primary: isModified, title: "Ctrl+S" })}
   </div>`;
 }
 

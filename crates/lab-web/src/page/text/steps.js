@@ -68,7 +68,7 @@ function mountStep(section, chapter) {
     badgeSlot: slot(section.querySelector(".lab-id"), "beforebegin"),
     noticeSlot: slot(section.querySelector(".lab-head"), "afterend"),
     actionsSlot: isExercise ? slot(instructions, "afterend") : null,
-    endingSlot: slot(section, "afterend"),
+    endingSlot: slot(section, "beforeend"),
   };
 }
 
@@ -84,7 +84,7 @@ function renderStep(step, width) {
   const isFinished = standing === "done" || standing === "skipped";
 
   section.dataset.state = standing;
-  if (standing === "done" || step.commands.some((command) => runOf(command)?.runs === false)) {
+  if (standing === "done" || step.commands.every((command) => runOf(command)?.runs === false)) {
     section.classList.add("lab-revealed");
   }
   render(html`<span class="wb-badge" role="status">${BADGES[standing]}</span>`, step.badgeSlot);
