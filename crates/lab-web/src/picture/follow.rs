@@ -34,6 +34,8 @@ pub const PLOTS: &str = "picture:plots";
 const MAX_QUEUED: usize = 8;
 /// The longest sleep. Nodes' events end it early, but injected faults and pages' requests don't.
 const TICK: Duration = Duration::from_millis(200);
+/// The longest sleep while the managers are about to answer.
+const BUSY_TICK: Duration = Duration::from_millis(25);
 /// How often to look for a running lab while there is none.
 const LAB_INTERVAL: Duration = Duration::from_millis(600);
 /// The longest interval between looks at the injected faults.
@@ -142,7 +144,8 @@ impl<'a> Follower<'a> {
 
     /// Sleeps for up to a tick, and then does whatever is due.
     fn turn(&mut self, requests: &Receiver<Option<PictureRequest>>) -> Option<()> {
-        let changed = self.events.wait(self.schedule.delay(Instant::now()).min(TICK));
+        let tick = if self.swarm.is_running() && !self.seen.is_leaderless() { BUSY_TICK } else { TICK };
+        let changed = self.events.wait(self.schedule.delay(Instant::now()).min(tick));
         if self.notice_activity()? || self.notice_faults()? || !changed.is_empty() {
             self.stale.extend(changed);
             self.schedule.trigger(Instant::now());

@@ -11,6 +11,8 @@ use lab_learner::watcher::pace::cooldown;
 const BURST: Duration = Duration::from_secs(3);
 /// The shortest interval between queries that no event triggered.
 const MIN_INTERVAL: Duration = Duration::from_millis(50);
+/// A lab is idle once nothing has changed for this long.
+const SETTLED: Duration = Duration::from_secs(10);
 /// The bounds of the interval in an idle lab.
 const IDLE_INTERVAL: (Duration, Duration) = (Duration::from_secs(3), Duration::from_secs(60));
 /// Within those bounds, the interval is this multiple of a query's duration, which costs 0.2% of a CPU.
@@ -43,9 +45,12 @@ impl Schedule {
         }
 
         let longest = (cost * IDLE_FACTOR).clamp(IDLE_INTERVAL.0, IDLE_INTERVAL.1);
-        let interval = ((now - self.last_change) / 2).max(cost * 3).clamp(MIN_INTERVAL, longest);
-        self.next = now + interval;
+        let quiet = now - self.last_change;
+        let interval = if quiet < SETTLED { (quiet / 2).max(cost * 3).clamp(MIN_INTERVAL, longest) } else { longest };
+
+        // Leave half of the burst for the next event.
         self.rested = self.rested.max(now) + cooldown(cost);
+        self.next = now + interval.max(self.rested.saturating_duration_since(now + BURST / 2));
     }
 
     /// Returns the time until the next query.
