@@ -7,6 +7,8 @@
 #[path = "../tests/e2e/support"]
 mod support {
     pub mod browser;
+    mod wait;
+    use wait::eventually;
 }
 mod common;
 

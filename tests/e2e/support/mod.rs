@@ -9,6 +9,7 @@ mod hub;
 mod learner;
 mod terminal;
 mod traffic;
+mod wait;
 
 pub use account::{Account, subdirectories};
 pub use browser::{Browser, Message, Socket};
@@ -17,6 +18,7 @@ pub use hub::{Fault, Hub};
 pub use learner::Learner;
 pub use terminal::Terminal;
 pub use traffic::{Shares, poll};
+pub use wait::eventually;
 
 use std::ffi::OsString;
 use std::fs;
@@ -25,7 +27,6 @@ use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 use std::sync::{Arc, Mutex, Weak};
-use std::time::{Duration, Instant};
 
 /// The UID of the ordinary user when root runs the tests. It doesn't have to exist in `/etc/passwd`.
 const UNPRIVILEGED_UID: u32 = 54_321;
@@ -239,16 +240,4 @@ pub fn processes(text: &str) -> Vec<(i32, String)> {
 pub fn parent(pid: i32) -> Option<i32> {
     let status = fs::read_to_string(format!("/proc/{pid}/status")).ok()?;
     status.lines().find_map(|line| line.strip_prefix("PPid:"))?.trim().parse().ok()
-}
-
-/// Polls until `fact` succeeds. Use it for processes that aren't children of the test and so can't be waited for.
-pub fn eventually(what: &str, fact: impl Fn() -> Result<(), String>) {
-    let deadline = Instant::now() + Duration::from_secs(15);
-    loop {
-        match fact() {
-            Ok(()) => return,
-            Err(why) => assert!(Instant::now() < deadline, "{what}: {why}"),
-        }
-        std::thread::sleep(Duration::from_millis(20));
-    }
 }
