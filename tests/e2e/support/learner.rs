@@ -88,3 +88,10 @@ impl Learner {
         });
     }
 }
+
+/// A lab outlives the command that started it, so it would keep running after its test.
+impl Drop for Learner {
+    fn drop(&mut self) {
+        let _ = self.command(&["stop", "--discard"]).output();
+    }
+}
