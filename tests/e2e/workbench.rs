@@ -88,6 +88,18 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
     browser.until_text("#step-write .wb-verdict", "at the start");
     browser.until("document.querySelector('#step-write').dataset.state === 'open'");
     reader.account.expect_on_manager("docker stack ls --format {{.Name}}", "shop");
+
+    // The reader keeps their place when the text gets wider.
+    let is_in_view = "(({ top, bottom }) => bottom > 0 && top < innerHeight)(document.querySelector('#step-write').getBoundingClientRect())";
+    browser.click(".wb-hide");
+    assert_eq!(browser.value(is_in_view), true);
+    browser.click(".wb-launcher button");
+
+    // Release 0.2.0 kept its one draft in session storage.
+    let draft = r#"{"chapter":"chapter-10","node":"worker1","path":"/root/old","text":"oolong","saved":"","crlf":false,"version":null}"#;
+    browser.value(&format!("addEventListener('pagehide', () => sessionStorage.setItem('swarmlab-editor', {draft:?}))"));
+    browser.reload();
+    browser.until_text(".cm-content", "oolong");
 }
 
 #[test]

@@ -104,6 +104,7 @@ fn do_homework(keyboard_only: bool) {
     // A command from the book mustn't become part of the answer, and opening the handout again keeps the work.
     reader.go("first-lab.html");
     reader.browser.click(".wb-run");
+    reader.browser.until_text("dialog[open]", "ends your work on “More visitors”");
     reader.browser.agree("Cancel");
     reader.go("?homework");
     let browser = &mut reader.browser;

@@ -28,10 +28,16 @@ pub fn view(key: &str, homework: &Homework, progress_file: &ProgressFile) -> Res
         "lateRule": assignment.late.as_ref().and_then(|rule| rule.describe()),
         "student": submit::known_student(homework),
         "hintCost": assignment.hint_costs,
-        "current": notes.now,
+        "current": resumable(homework, &notes, progress_file).map(|exercise| &exercise.id),
         "revision": revision(homework, &notes),
         "exercises": exercises.collect::<Vec<_>>(),
     }))
+}
+
+/// Returns the exercise that was started last, unless its chapter's cluster has since been used for something else.
+pub fn resumable<'h>(homework: &'h Homework, notes: &Notes, progress_file: &ProgressFile) -> Option<&'h Exercise> {
+    let exercise = homework.named(notes.now.as_ref()?).ok()?;
+    (progress_file.origin(&exercise.lab.id) == Some(&homework.folder)).then_some(exercise)
 }
 
 /// Returns a value that changes whenever another command or file is recorded.

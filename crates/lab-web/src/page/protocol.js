@@ -59,7 +59,7 @@
  * @property {string | null} lateRule
  * @property {string | null} student
  * @property {number} hintCost In percent of an exercise's points.
- * @property {string | null} current The exercise that was started last.
+ * @property {string | null} current The exercise that can be continued.
  * @property {string} revision Changes whenever more work is recorded.
  * @property {Exercise[]} exercises
  *

@@ -93,6 +93,20 @@ export function findAll(selector, parent = document) {
 }
 
 /**
+ * Keeps the reader's place while the text changes its layout.
+ * @param {Element | undefined} anchor
+ * @returns {() => void} Scrolls the anchor back to where it is now.
+ */
+export function markPlace(anchor) {
+  if (!anchor || !window.scrollY) {
+    return () => {};
+  }
+
+  const { top } = anchor.getBoundingClientRect();
+  return () => window.scrollBy(0, anchor.getBoundingClientRect().top - top);
+}
+
+/**
  * Handles a form's submission in the page.
  * @param {(fields: Record<string, string>) => unknown} action
  * @returns {(event: SubmitEvent & { currentTarget: HTMLFormElement }) => void}

@@ -16,7 +16,7 @@ pub enum RequestError {
     /// Another lab, which has this title, would have to be stopped.
     #[error("The lab for “{0}” is running, and only one lab can run at a time. Your progress in it is kept.")]
     OtherLab(String),
-    /// Another exercise of the handout, which has this title, would have to be left.
+    /// A handout's exercise, which has this title, would have to be left.
     #[error(
         "This ends your work on “{0}”. Your answer is kept for handing in, but if you return to that exercise, you start \
          it again on a new cluster."

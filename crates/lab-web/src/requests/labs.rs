@@ -10,12 +10,14 @@ use lab::Lab;
 
 use super::error::{RequestError, Result};
 use super::subcommand::{self, swarmlab};
+use crate::homework::resumable;
 use crate::message::{StepAddress, Target};
 use crate::state::{AppState, lock};
 use lab_learner::active_lab::ActiveLab;
-use lab_learner::active_lab::homework::Notes;
+use lab_learner::active_lab::homework::{Homework, Notes};
 use lab_learner::consent::AGREED;
 use lab_learner::progress_file::ProgressFile;
+use lab_runner::content::Content;
 use lab_runner::error::CliError;
 use lab_runner::steps::find_step;
 
@@ -72,6 +74,10 @@ pub fn reset(app: &Arc<AppState>, StepAddress { target, step }: &StepAddress) ->
 /// Runs `swarmlab start` with these options, after stopping any other lab. The caller holds [`AppState::lifecycle`].
 pub fn start(app: &Arc<AppState>, target: &Target, options: &[String]) -> Result {
     let mut command = start_command(app, target, options)?;
+    if let Some(title) = ended_exercise(app, target)?.filter(|_| !target.instead) {
+        return Err(RequestError::OtherExercise(title));
+    }
+
     let other = running(app).filter(|active| !is_target(app, active, target));
     if let Some(other) = other.as_ref().filter(|_| !target.instead) {
         return Err(RequestError::OtherLab(app.library.title_of(other)));
@@ -82,6 +88,23 @@ pub fn start(app: &Arc<AppState>, target: &Target, options: &[String]) -> Result
         subcommand::run(&mut swarmlab("stop"), |_| {})?;
     }
     change(app, "Starting the lab…", command.envs(target.yes.then_some((AGREED, "1"))))
+}
+
+/// Returns the title of an exercise that can't be continued once `target` has started. A handout has one current exercise,
+/// and a chapter has one cluster.
+fn ended_exercise(app: &AppState, target: &Target) -> Result<Option<String>> {
+    let progress_file = ProgressFile::load()?;
+    let own = target.homework.as_ref().map(|assigned| app.library.open(&assigned.handout)).transpose()?;
+    let origin = progress_file.origin(&target.chapter).filter(|folder| Content::is_handout(folder));
+    let occupant = origin
+        .filter(|folder| own.as_ref().is_none_or(|own| own.folder != *folder))
+        .and_then(|folder| Homework::read(folder).ok());
+
+    let current = |handout: &Homework| resumable(handout, &Notes::read(&handout.folder).ok()?, &progress_file).cloned();
+    let wanted = target.homework.as_ref().map(|assigned| &assigned.exercise);
+    let left = own.as_deref().and_then(current).filter(|exercise| Some(&exercise.id) != wanted);
+    let displaced = occupant.as_ref().and_then(current).filter(|exercise| exercise.lab.id == target.chapter);
+    Ok(left.or(displaced).map(|exercise| exercise.title))
 }
 
 fn start_command(app: &AppState, target: &Target, options: &[String]) -> Result<Command> {
@@ -98,10 +121,6 @@ fn start_command(app: &AppState, target: &Target, options: &[String]) -> Result<
 
     let homework = app.library.open(&assigned.handout)?;
     let exercise = homework.named(&assigned.exercise)?;
-    let current = Notes::read(&homework.folder)?.now.and_then(|id| homework.named(&id).ok());
-    if let Some(left) = current.filter(|current| current.id != exercise.id && !target.instead) {
-        return Err(RequestError::OtherExercise(left.title.clone()));
-    }
 
     // The student agreed to give up an exercise's cluster when they left it, so don't ask about its objects.
     let replaces_exercise = ProgressFile::load()?.origin(&exercise.lab.id) == Some(&homework.folder);

@@ -175,7 +175,7 @@ async function call(fields) {
  * @param {string} name
  * @returns {string} An absolute path without `.` and `..`, so that a file has only one draft.
  */
-function resolve(name) {
+export function resolve(name) {
   const expanded = name.replace(/^~(\/|$)/, HOME);
   const parts = [];
   for (const part of (expanded.startsWith("/") ? expanded : state.editor.directory + expanded).split("/")) {

@@ -5,7 +5,7 @@ import { isReady } from "../lab.js";
 import { onUpdate, state, update } from "../state.js";
 import { button, findAll, onSubmit } from "../widgets.js";
 import { isVisible } from "../workbench/layout.js";
-import { FIXTURES, discard, enterLab, keepDrafts, keyOf, open, refresh, save } from "./files.js";
+import { FIXTURES, discard, enterLab, keepDrafts, keyOf, open, refresh, resolve, save } from "./files.js";
 
 /** @import { View } from "../widgets.js" */
 
@@ -121,14 +121,14 @@ function messageView() {
 
 /** @param {string} name */
 async function choose(name) {
-  const before = state.editor.file;
+  const path = resolve(name);
   await open(name);
   if (state.editor.error) {
     return;
   }
 
   findAll(".wb-files")[0]?.querySelector("form")?.reset();
-  if (state.editor.file !== before && !name.endsWith("/")) {
+  if (state.editor.file?.path === path) {
     (await showText())?.focus();
   }
 }

@@ -102,7 +102,8 @@ function exerciseView(handout, exercise, number) {
       <div class="wb-actions">${actionsView(handout, exercise, address)}</div>
       ${verdictView(address, solved)} ${checksView(exercise, address)}
       <div aria-live="polite">${hints.map((hint, index) => html`<details class="lab-hint" open>
-        <summary>Hint ${index + 1} of ${hints.length + hintsLeft}</summary><p>${unsafeHTML(hint)}</p>
+        <summary>Hint ${index + 1} of ${hints.length + hintsLeft}${handout.hintCost ? ` (costs ${handout.hintCost}%)` : ""}</summary>
+        <p>${unsafeHTML(hint)}</p>
       </details>`)}</div>
     </div>
   </section>`;

@@ -4,7 +4,7 @@ import { html, nothing, render } from "lit-html";
 import { perform, send } from "../connection.js";
 import { isReady } from "../lab.js";
 import { state, update } from "../state.js";
-import { button, findAll, iconButton, slot } from "../widgets.js";
+import { button, findAll, iconButton, markPlace, slot } from "../widgets.js";
 import { labStatus } from "../workbench/bar.js";
 import { mode } from "../workbench/layout.js";
 
@@ -111,10 +111,9 @@ function toggle(command, event) {
  * @param {Command} clicked
  */
 async function moveOutput(wideOutput, clicked) {
-  const anchor = clicked.buttonSlot.children[0];
-  const before = anchor.getBoundingClientRect().top;
+  const restorePlace = markPlace(clicked.buttonSlot.children[0]);
   await update({ wideOutput });
-  window.scrollBy(0, anchor.getBoundingClientRect().top - before);
+  restorePlace();
 }
 
 /**

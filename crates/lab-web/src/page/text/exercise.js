@@ -16,7 +16,7 @@ import { setLayout, showPane } from "../workbench/layout.js";
  * @returns {View}
  */
 export function checkButton(address) {
-  const busy = verdictOf(address) === "checking";
+  const busy = verdictOf(address) === "checking" || state.board.lab?.state === "preparing";
   return button("Check", () => check(address), { primary: true, busy, title: "Test your work, and see what's missing" });
 }
 

@@ -9,7 +9,7 @@ import { onUpdate, state, update } from "../state.js";
 import { offerCommand, showTerminal } from "../terminal/shells.js";
 import { terminalsView } from "../terminal/view.js";
 import { wideOutputView } from "../text/command.js";
-import { button, findAll, iconButton, message, slot, tabs } from "../widgets.js";
+import { button, findAll, iconButton, markPlace, message, slot, tabs } from "../widgets.js";
 import { barView, labStatus } from "./bar.js";
 import { NARROW, isVisible, maximizeButton, mode, showPane, showText, splitter } from "./layout.js";
 
@@ -39,19 +39,25 @@ export function mountWorkbench() {
 /** Fits the book's own page to the workbench. */
 function makeRoom() {
   const page = document.documentElement;
-  const isOpening = mode() === "beside" && page.dataset.workbench !== "beside";
+  const width = `${state.layout.width}%`;
+  if (page.dataset.workbench === mode() && page.style.getPropertyValue("--wb-width") === width) {
+    return;
+  }
+
+  const restorePlace = markPlace(findAll("main > *").find((block) => block.getBoundingClientRect().top > 0));
   page.dataset.workbench = mode();
-  page.style.setProperty("--wb-width", `${state.layout.width}%`);
+  page.style.setProperty("--wb-width", width);
   document.getElementById("mdbook-body-container")?.toggleAttribute("inert", mode() in TITLES);
 
   // Beside the workbench, the sidebar would cover the text. Its own button would store that the reader closed it.
   const sidebarToggle = document.getElementById("mdbook-sidebar-toggle-anchor");
-  if (isOpening && sidebarToggle instanceof HTMLInputElement) {
+  if (mode() === "beside" && sidebarToggle instanceof HTMLInputElement) {
     sidebarToggle.checked = false;
     page.classList.remove("sidebar-visible");
     document.getElementById("mdbook-sidebar")?.style.setProperty("display", "none");
     document.getElementById("mdbook-sidebar-toggle")?.setAttribute("aria-expanded", "false");
   }
+  restorePlace();
 }
 
 /** @param {HTMLDialogElement} dialog Open while it has content. */
@@ -129,15 +135,17 @@ function clusterView() {
 
 /** @returns {View} The way to the workbench where it isn't beside the text. */
 function launcherView() {
+  const { kind, text } = labStatus();
   if (NARROW.matches) {
     const panes = /** @type {const} */ (["terminal", "cluster", "editor"]);
     return html`<nav class="wb-switcher" aria-label="Views">
+      <p class="wb-status" data-kind=${kind} ?hidden=${mode() !== "closed" || kind === "on" || kind === "off"}>${text}</p>
       ${button("Text", showText, { pressed: mode() === "closed" })}
       ${panes.map((pane) => button(TITLES[pane], () => showPane(pane), { pressed: mode() === pane }))}
     </nav>`;
   }
 
-  return html`<nav class="wb-launcher" aria-label="Views" data-kind=${labStatus().kind} ?hidden=${mode() !== "closed"}>
+  return html`<nav class="wb-launcher" aria-label="Views" data-kind=${kind} ?hidden=${mode() !== "closed"}>
     ${button("Workbench", showTerminal, { title: "Alt+L" })}
   </nav>`;
 }
