@@ -266,6 +266,30 @@ fn a_page_runs_its_steps_and_has_terminals() {
 }
 
 #[test]
+fn commands_reach_a_published_port_that_is_taken_on_this_machine() {
+    needs!(Namespaces);
+    if !has_xterm_js() {
+        return;
+    }
+    let learner = learners().next().unwrap();
+    let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = taken.local_addr().unwrap().port();
+    let commands = format!("lab$ curl -s localhost:{port}\nmanager1$ curl -s localhost:{port}");
+    let chapter = CHAPTER.replace("manager1$ echo begun; sleep 600", &commands);
+    std::fs::write(learner.home.join("book/src/chapter-7.md"), chapter).unwrap();
+
+    learner.says("start 7", 0);
+    learner.docker(&format!("service create --update-monitor 1ms --publish {port}:80 swarmlab/web:1.0"));
+    let book = Book::open(&learner, &["serve", "--port", "0"]);
+    let mut page = book.page();
+    for command in 0..2 {
+        page.ask(json!({ "do": "run", "chapter": "chapter-7", "step": "long", "command": command }));
+        let run = &page.parts[&format!("run:chapter-7/long/{command}")];
+        assert!(run["text"].as_str().unwrap().starts_with("version: 1.0"), "{run}");
+    }
+}
+
+#[test]
 fn only_pages_of_the_book_can_reach_its_labs() {
     if !has_xterm_js() {
         return;

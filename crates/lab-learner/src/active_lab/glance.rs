@@ -70,9 +70,9 @@ impl ActiveLab {
         if step.commands.iter().any(|command| command.line.contains(TOKEN)) {
             executor.bind_join_tokens(&self.lab, step);
         }
-        step.commands
-            .iter()
-            .map(|command| with_local_ports(cluster, &executor.substitute_bindings(&command.line)))
-            .collect()
+
+        // On a node, `localhost` is that node, whose ports aren't remapped.
+        let lines = step.commands.iter().map(|command| (&command.node, executor.substitute_bindings(&command.line)));
+        lines.map(|(node, line)| if node == lab::LAB_NODE { with_local_ports(cluster, &line) } else { line }).collect()
     }
 }

@@ -81,14 +81,15 @@ fn run_and_publish(app: &Arc<AppState>, address: &CommandAddress) -> Result<(Act
 
 fn execute(app: &AppState, active: &ActiveLab, step: &Step, address: &CommandAddress) -> Result<Run> {
     let cluster = active.cluster()?;
-    let node = &step.commands[address.command].node;
-    let line = active.with_tokens(&*cluster, step).swap_remove(address.command);
+    let lab::Command { node, line, .. } = &step.commands[address.command];
     if node == LAB_NODE {
-        let done = host_command::parse(&line).map_err(CliError::other)?.run(&*cluster)?;
+        // The built-in `curl` takes the book's port, and finds the local one itself.
+        let done = host_command::parse(line).map_err(CliError::other)?.run(&*cluster)?;
         return Ok(Run::of(&Output::of(&done.output), Some(done.exit_code)));
     }
 
     let entry = entry(address, address.command);
+    let line = active.with_tokens(&*cluster, step).swap_remove(address.command);
     let (running, pipe) = run_command::begin(&*cluster, node, &line)?;
     let running = Arc::new(running);
     lock(&app.running).insert(entry.clone(), Arc::clone(&running));
