@@ -216,7 +216,9 @@ impl Browser {
             let Message::Text(text) = self.socket.next() else { continue };
             let mut answer: Value = serde_json::from_str(&text).unwrap();
             let is_logged_error = answer["params"]["type"] == "javascript" && answer["params"]["level"] == "error";
-            let is_uncaught = answer["method"] == "Runtime.exceptionThrown" || is_logged_error;
+            // Firefox logs a refused or interrupted WebSocket like an error, although the page handles it.
+            let is_socket_notice = answer["params"]["text"].as_str().is_some_and(|text| text.contains("/live/socket"));
+            let is_uncaught = answer["method"] == "Runtime.exceptionThrown" || is_logged_error && !is_socket_notice;
             assert!(!is_uncaught, "uncaught error in the page: {answer:#}");
 
             if answer["id"] == self.asked {
