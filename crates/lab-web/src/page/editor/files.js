@@ -98,7 +98,8 @@ export function refresh() {
   enqueue(async () => {
     const { file } = state.editor;
     const reply = file && (await call({ node: file.node, path: file.path }));
-    if (file && reply?.is === "file") {
+    const isCurrent = reply?.is === "file" && reply.version === file?.version && file?.text === file?.saved;
+    if (file && reply?.is === "file" && !isCurrent) {
       show(file.node, reply);
     }
     await list();
