@@ -290,6 +290,34 @@ fn commands_reach_a_published_port_that_is_taken_on_this_machine() {
 }
 
 #[test]
+fn a_command_that_may_fail_and_a_fault_that_shows_late_complete_their_steps() {
+    needs!(Namespaces);
+    if !has_xterm_js() {
+        return;
+    }
+    let learner = learners().next().unwrap();
+    let chapter = CHAPTER.replace("docker node ls", "false");
+    let chapter = chapter.replace("manager1$ echo begun; sleep 600", "lab$ swarmlab fault block manager1 --port 9/tcp");
+    let check =
+        r#"check = [{ kind = "command", run = "ls /root", expect = { contains = "late" }, words = "It shows." }]"#;
+    let lab =
+        LAB.replace("title = \"Wait\"", check).replace("title = \"Look at the nodes\"", "continue_on_error = true");
+    std::fs::write(learner.home.join("book/src/chapter-7.md"), chapter).unwrap();
+    std::fs::write(learner.home.join("labs/chapter-7/lab.toml"), lab).unwrap();
+
+    let book = Book::open(&learner, &["serve", "--port", "0"]);
+    let mut page = book.page();
+    for step in ["look", "long"] {
+        page.say(json!({ "do": "look", "chapter": "chapter-7", "step": step }));
+        page.ask(json!({ "do": "run", "chapter": "chapter-7", "step": step, "command": 0 }));
+        assert_eq!(page.parts[&format!("run:chapter-7/{step}/0")]["expected"], true);
+    }
+
+    learner.sh("manager1", "touch /root/late");
+    page.awaits("progress", "/steps/long", "done");
+}
+
+#[test]
 fn only_pages_of_the_book_can_reach_its_labs() {
     if !has_xterm_js() {
         return;

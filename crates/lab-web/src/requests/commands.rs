@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use lab::{Evidence, LAB_NODE, Step, StepState, Typed};
+use lab::{Evidence, LAB_NODE, ProgressEvent, Step, StepState, Typed};
 use serde::Serialize;
 use serde_json::{Value, json};
 
@@ -69,7 +69,7 @@ fn run_and_publish(app: &Arc<AppState>, address: &CommandAddress) -> Result<(Act
 
     let mut run = execute(app, &active, &step, address)?;
     // Stopping a command isn't a failure, just as with Ctrl-C.
-    run.expected = run.stopped || run.code == Some(command.exit);
+    run.expected = run.stopped || step.continue_on_error || run.code == Some(command.exit);
     if !run.expected {
         run.before =
             active.open_prerequisite(&step).map(|before| json!({ "step": before.id, "number": before.number }));
@@ -107,6 +107,12 @@ fn credit(app: &AppState, mut active: ActiveLab, step: &Step, address: &CommandA
     let Some(cluster) = active.cluster().ok().filter(|_| all_ran && active.state(&step.id) != StepState::Done) else {
         return Ok(());
     };
+
+    // A fault may take longer to show than a check waits. With this record, the watcher credits the step later.
+    if let Some(fault) = step.faults().next().filter(|_| !active.progress().step(step).struck) {
+        active.report(ProgressEvent::Selected(step))?;
+        active.report(ProgressEvent::Fault(fault))?;
+    }
 
     if active.judge(&*cluster, step, LEARNER_WAIT, &mut |_| {}).failure().is_none() {
         let mut evidence = Evidence::default();
