@@ -7,10 +7,10 @@ use std::process::Command;
 use std::{env, fs, io};
 
 /// The paths to embed. Anything else, such as a built book, is left out.
-const ROOTS: [&str; 4] = ["book/src", "book/theme", "labs", "book.toml"];
+const ROOTS: [&str; 5] = ["book/src", "book/theme", "labs", "book.toml", "released-labs"];
 
-/// The exercises of earlier releases. The online book opens no assignments, so its build leaves them out.
-const RELEASED: &str = "released-labs";
+/// The online book's machine opens no assignments and builds no book, so its readers needn't download these.
+const NOT_IN_PAGE: [&str; 3] = ["released-labs", "book/src/images", "book/theme"];
 
 /// Marks the start of the embedded bytes in the binary.
 const MARK: [u8; 8] = *b"the book";
@@ -26,13 +26,16 @@ fn main() -> io::Result<()> {
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
     let mut files = Vec::new();
     println!("cargo:rerun-if-env-changed=SWARMLAB_IN_PAGE");
-    for root in ROOTS.into_iter().chain(env::var_os("SWARMLAB_IN_PAGE").is_none().then_some(RELEASED)) {
+    for root in ROOTS {
         let path = here.join(root);
         if path.exists() {
             // Cargo watches a directory recursively.
             println!("cargo:rerun-if-changed={}", path.display());
             collect(&path, &mut files)?;
         }
+    }
+    if env::var_os("SWARMLAB_IN_PAGE").is_some() {
+        files.retain(|file| !NOT_IN_PAGE.iter().any(|folder| file.starts_with(here.join(folder))));
     }
     println!("cargo:rerun-if-changed=build.rs");
     let commit = commit(&here).map(|commit| format!(" ({commit})")).unwrap_or_default();
