@@ -64,6 +64,11 @@ export function selectTerminal(place, name, text = "") {
   const chosen = shown.map((other) => (other === name ? shown[place] : other));
   chosen[place] = name;
 
+  // A shell exits when its node loses power.
+  if (listed.some((terminal) => terminal.name === name && terminal.ended)) {
+    openShell(name);
+  }
+
   wanted = { name, text, from: document.activeElement };
   setLayout({ firstTerminal: chosen[0], secondTerminal: chosen[1] ?? "" });
 }
@@ -99,6 +104,7 @@ export function discardScreens() {
   screens.forEach((screen) => screen.dispose());
   screens.clear();
   requested.clear();
+  listed = [];
 }
 
 /** Output can arrive before its terminal is listed, so a screen stays until its terminal leaves the list. */
@@ -109,7 +115,8 @@ function discardUnlisted() {
     screens.delete(number);
   }
 
-  current.forEach(({ name }) => requested.delete(name));
+  const opened = current.filter(({ number }) => listed.every((old) => old.number !== number));
+  opened.forEach(({ name }) => requested.delete(name));
   listed = current;
 }
 
@@ -153,8 +160,9 @@ function openShell(name) {
 /** @param {number} number */
 function reopenIfEnded(number) {
   const ended = listed.find((terminal) => terminal.number === number && terminal.ended);
-  if (ended) {
-    openShell(ended.name);
+  if (ended && shellNames().includes(ended.name)) {
+    offerCommand(ended.name, "");
+  } else if (ended) {
     showTerminal();
   }
 }
@@ -162,20 +170,19 @@ function reopenIfEnded(number) {
 async function focusWanted() {
   const terminal = listed.find(({ name }) => name === wanted?.name);
   const screen = terminal && screens.get(terminal.number);
-  if (!wanted || !terminal || !screen?.offset || !screen.element.isConnected) {
+  if (!wanted || requested.has(wanted.name) || !screen?.offset || !screen.element.isConnected) {
     return;
   }
 
-  // A shell that has exited may be about to be replaced, and its successor then needs the focus.
   const { text, from } = wanted;
-  wanted = terminal.ended ? wanted : null;
+  wanted = null;
   await screen.fit();
 
   const hasMovedOn = document.activeElement !== from && document.activeElement !== document.body;
   if (!hasMovedOn) {
     screen.terminal.focus();
   }
-  if (text && !terminal.ended) {
+  if (text) {
     screen.terminal.write("", () => screen.terminal.paste(text));
   }
 }
