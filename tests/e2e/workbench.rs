@@ -75,6 +75,10 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
     browser.click_text(".wb-head button", "Split");
     browser.save();
 
+    // A terminal whose pane was resized while it was hidden fills the pane.
+    browser.choose_shell("worker1");
+    browser.until("Math.abs(document.querySelector('.wb-screen').offsetHeight - document.querySelector('.xterm-screen').offsetHeight) < 35");
+
     browser.choose_shell("manager1");
     browser.enter_line("docker stack deploy -d -c till.yml till; docker stack ps --no-trunc till");
     browser.until(

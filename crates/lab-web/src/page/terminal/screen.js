@@ -26,6 +26,8 @@ export class Screen {
   #replaysInProgress = 0;
   #reportedSize = "";
   #cellWidth = 0;
+  #cellHeight = 0;
+  #measuredFontSize = 0;
 
   /**
    * @param {number} number The server's number for this terminal.
@@ -41,7 +43,10 @@ export class Screen {
     terminal.onBinary((text) => this.#send(Uint8Array.from(text, (letter) => letter.charCodeAt(0))));
     terminal.onKey(({ key }) => key === "\r" && onEnter());
     terminal.attachCustomKeyEventHandler((event) => this.#takesKey(event));
-    terminal.onRender(() => this.#fitToLongestLine());
+    terminal.onRender(() => {
+      this.#measureCell();
+      this.#fitToLongestLine();
+    });
     terminal.onCursorMove(() => this.#followCursor());
     terminal.buffer.onBufferChange(() => this.fit());
 
@@ -82,16 +87,14 @@ export class Screen {
       terminal.textarea?.setAttribute("aria-label", "Terminal. Press Shift+Tab to leave it.");
     }
 
-    const area = element.querySelector(".xterm-screen")?.getBoundingClientRect();
-    if (!area?.width || !area.height) {
+    if (!this.#cellHeight) {
       return;
     }
-    this.#cellWidth = area.width / terminal.cols;
 
     // A full-screen program, such as an editor, must see the real width.
     const wraps = state.layout.wrapLines || terminal.buffer.active.type === "alternate";
     const columns = Math.max(wraps ? 20 : WIDE_COLUMNS, Math.floor((element.clientWidth - SCROLLBAR_WIDTH) / this.#cellWidth));
-    const rows = Math.max(2, Math.floor((element.offsetHeight - SCROLLBAR_WIDTH) / (area.height / terminal.rows)));
+    const rows = Math.max(2, Math.floor((element.offsetHeight - SCROLLBAR_WIDTH) / this.#cellHeight));
     if (this.#reportedSize !== `${rows}x${columns}`) {
       this.#reportedSize = `${rows}x${columns}`;
       terminal.resize(columns, rows);
@@ -127,6 +130,18 @@ export class Screen {
       return false;
     }
     return shortcut !== "v" && !(key === "Tab" && shiftKey);
+  }
+
+  /** The screen's size matches its rows and columns only after a render, because xterm.js defers resizing while it's hidden. */
+  #measureCell() {
+    const { rows, cols, options: { fontSize = 0 } } = this.terminal;
+    const area = fontSize === this.#measuredFontSize ? null : this.element.querySelector(".xterm-screen")?.getBoundingClientRect();
+    if (area?.height) {
+      this.#measuredFontSize = fontSize;
+      this.#cellWidth = area.width / cols;
+      this.#cellHeight = area.height / rows;
+      this.fit();
+    }
   }
 
   /** Limits sideways scrolling to the text, so that a scrollbar means that there is more to see. */
