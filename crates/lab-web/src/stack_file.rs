@@ -9,8 +9,8 @@ use serde::Serialize;
 /// Larger files aren't checked, because the time grows with the square of their size.
 const MAX_LINES: usize = 1000;
 const MAX_BYTES: usize = 64 << 10;
-/// The editor doesn't know the shell's variables. An error is reported only if it's the same with each of these values.
-const VARIABLE_VALUES: [&str; 2] = ["1", "2"];
+/// The editor doesn't know the shell's variables. A line with one is wrong only if it gives the same error with each of these.
+const VARIABLE_VALUES: [&str; 3] = ["1", "1s", "true"];
 
 /// An error, with Docker's message.
 #[derive(Debug, Serialize)]
@@ -28,15 +28,18 @@ pub fn first_problem(text: &str) -> Option<Problem> {
         return None;
     }
 
-    let [value, other_value] = VARIABLE_VALUES;
+    let [value, other_values @ ..] = VARIABLE_VALUES;
     let whole = load(text, value).ok();
     let error = check(text, value, whole.as_ref()).err()?;
-    if check(text, other_value, whole.as_ref()).err()? != error {
+    let fails_alike =
+        |end: usize, value: &str| check(&text[..end], value, whole.as_ref()).is_err_and(|found| found == error);
+
+    let ends = text.match_indices('\n').map(|(at, _)| at + 1).chain([text.len()]);
+    let (index, end) = ends.enumerate().find(|(_, end)| fails_alike(*end, value))?;
+    if text.lines().nth(index)?.contains('$') && !other_values.iter().all(|other| fails_alike(end, other)) {
         return None;
     }
 
-    let mut ends = text.match_indices('\n').map(|(at, _)| at + 1).chain([text.len()]);
-    let index = ends.position(|end| check(&text[..end], value, whole.as_ref()).is_err_and(|found| found == error))?;
     let (LoadError::Said(message) | LoadError::Forbidden(message)) = error;
     Some(Problem { line: index + 1, message })
 }
@@ -91,11 +94,11 @@ secrets:
     fn each_mistake_is_found_at_its_line() {
         for (right, wrong, line, words) in [
             ("replicas:", "replica:", 9, "replica"),
-            ("${REPLICAS:-2}", "two", 9, "two"),
+            ("${REPLICAS:-2}", "two", 9, "integer"),
             ("8080:80", "8080:http", 5, "http"),
             ("- front", "- back", 7, "undefined network"),
             ("[token]", "[key]", 14, "undefined secret"),
-            ("5s", "5 seconds", 11, "seconds"),
+            ("5s", "5 seconds", 11, "duration"),
             ("    image: api", "\timage: api", 13, "line 13"),
             ("    deploy:", "   deploy:", 8, "line 8"),
             ("  api:", "  web:", 12, "already defined"),
