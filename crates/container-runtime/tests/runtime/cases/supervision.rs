@@ -272,7 +272,7 @@ pub async fn the_slow_web_server_is_starting_first_and_healthy_later(lab: Lab) -
 }
 
 pub async fn a_paused_container_uses_no_cpu_until_resumed_or_stopped(lab: Lab) -> Lab {
-    let id = lab.create(sh("(while :; do :; done) & echo on; trap 'exit 7' TERM; while :; do :; done")).await;
+    let id = lab.create(sh("(while :; do :; done) & trap 'exit 7' TERM; echo on; while :; do :; done")).await;
     assert_eq!(lab.runtime.pause(&id).await.unwrap_err().kind, Kind::Conflict);
     lab.runtime.start(&id).await.unwrap();
     lab.until_log(&id, "on").await;
