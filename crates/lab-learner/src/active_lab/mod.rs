@@ -60,9 +60,11 @@ impl ActiveLab {
     pub fn open(labs: Option<&Path>) -> Result<Self, CliError> {
         let progress_file = ProgressFile::load()?;
         let open = progress_file.open()?.clone();
-        let content = match labs.or(open.labs.as_deref()) {
-            Some(folder) => Content::find(Some(folder))?,
-            None => Content::Embedded,
+        let folder = labs.or(open.labs.as_deref());
+        let content = match Content::find(folder)? {
+            // Homework always records its folder, so this is the book's lab, seen from a handout's directory.
+            Content::Assignment(_) if folder.is_none() => Content::Embedded,
+            content => content,
         };
         let (_, lab) = content.lab(&open.chapter)?;
         Ok(Self { lab: Arc::new(lab), content, progress_file, engine: open.engine })
