@@ -198,6 +198,12 @@ impl Gossip {
         self.ledger.acknowledged(network, id)
     }
 
+    /// Returns whether a member may be about to be declared down.
+    #[cfg(test)]
+    pub(crate) fn has_suspects(&self) -> bool {
+        self.membership.has_suspects()
+    }
+
     /// Returns the counters of rejected input.
     pub fn stats(&self) -> Stats {
         self.stats

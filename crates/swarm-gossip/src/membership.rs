@@ -256,7 +256,7 @@ impl Membership {
         self.packets.extend(warnings.collect::<Vec<_>>());
     }
 
-    fn has_suspects(&self) -> bool {
+    pub(crate) fn has_suspects(&self) -> bool {
         self.foca.iter_members().any(|member| member.state() == State::Suspect)
     }
 

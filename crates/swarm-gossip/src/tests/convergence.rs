@@ -172,6 +172,31 @@ fn take(net: &mut Net, step: &Step) {
     }
 }
 
+/// Equal records aren't final while a member is under suspicion, which may expire before the member can refute it.
+fn is_settled(net: &Net) -> bool {
+    net.converged() && net.nodes.iter().flatten().all(|node| !node.has_suspects())
+}
+
+#[test]
+fn a_node_that_is_evicted_just_after_a_partition_heals_returns_with_its_records() {
+    let mut net = Net::new(4, 12_062_868_573_250_321_582);
+    net.copies = 10;
+    net.delay = (ms(0), MAX_DELAY);
+    for step in [Step::Publish(0, 0, 0), Step::Wait(674), Step::Part(2), Step::Wait(751), Step::Wait(3623), Step::Heal]
+    {
+        take(&mut net, &step);
+    }
+
+    net.copies = 0;
+    net.run(MAX_DELAY);
+    assert!(net.converged() && !is_settled(&net));
+
+    net.until(secs(5), "settled", is_settled);
+    net.run(secs(30));
+    assert!(net.converged());
+    assert_eq!(net.seen.iter().map(|seen| seen.removals).collect::<Vec<_>>(), [0, 0, 1, 1]);
+}
+
 proptest! {
     #![proptest_config(ProptestConfig { cases: 32, ..ProptestConfig::default() })]
 
@@ -194,7 +219,7 @@ proptest! {
         // Let packets in flight arrive. Otherwise the nodes may agree on an empty state while a publish and its removal
         // are still in transit.
         net.run(MAX_DELAY);
-        net.until(secs(30), "converged", Net::converged);
+        net.until(secs(30), "settled", is_settled);
         net.check_events();
         // The state must stay converged: no late packet may resurrect a removed record.
         let removals: Vec<usize> = net.seen.iter().map(|seen| seen.removals).collect();
