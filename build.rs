@@ -9,8 +9,8 @@ use std::{env, fs, io};
 /// The paths to embed. Anything else, such as a built book, is left out.
 const ROOTS: [&str; 5] = ["book/src", "book/theme", "labs", "book.toml", "released-labs"];
 
-/// The online book's machine opens no assignments and builds no book, so its readers needn't download these.
-const NOT_IN_PAGE: [&str; 3] = ["released-labs", "book/src/images", "book/theme"];
+/// The online book's machine loads its labs at run time, so editing the book doesn't change it.
+const ROOTS_IN_PAGE: [&str; 1] = ["released-labs"];
 
 /// Marks the start of the embedded bytes in the binary.
 const MARK: [u8; 8] = *b"the book";
@@ -26,16 +26,14 @@ fn main() -> io::Result<()> {
     let out = PathBuf::from(env::var_os("OUT_DIR").unwrap_or_default());
     let mut files = Vec::new();
     println!("cargo:rerun-if-env-changed=SWARMLAB_IN_PAGE");
-    for root in ROOTS {
+    let roots: &[&str] = if env::var_os("SWARMLAB_IN_PAGE").is_some() { &ROOTS_IN_PAGE } else { &ROOTS };
+    for root in roots {
         let path = here.join(root);
         if path.exists() {
             // Cargo watches a directory recursively.
             println!("cargo:rerun-if-changed={}", path.display());
             collect(&path, &mut files)?;
         }
-    }
-    if env::var_os("SWARMLAB_IN_PAGE").is_some() {
-        files.retain(|file| !NOT_IN_PAGE.iter().any(|folder| file.starts_with(here.join(folder))));
     }
     println!("cargo:rerun-if-changed=build.rs");
     let commit = commit(&here).map(|commit| format!(" ({commit})")).unwrap_or_default();

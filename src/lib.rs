@@ -21,14 +21,10 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use lab_cluster::{absent, copy, editor, engine, forward, netview, probe};
+use lab_cluster::{IN_PAGE, absent, copy, editor, engine, forward, netview, probe};
 use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
-
-/// Whether this build is for the online book's emulated machine. Every reader downloads that build, so the commands for
-/// teachers and authors are left out.
-const IN_PAGE: bool = option_env!("SWARMLAB_IN_PAGE").is_some();
 
 /// Runs the mode that the program name or the first argument selects.
 pub fn main() -> ExitCode {

@@ -10,15 +10,17 @@ pages() {
 # A swarm inside a web page: its machine is made, or what has changed of it, and readers' clicks work on it.
 web() {
   local machine
-  machine=$(book/online/make chapter-1 chapter-2)
+  node --test tests/online/memory.test.mjs
+  machine=$(book/online/make)
   SWARMLAB_MACHINE=$machine in_browsers web::
 }
 
-# Every chapter of the online book stays within its download limit, and passes in the emulator.
+# Every chapter of the online book passes in the emulator.
 online_chapters() {
   local machine
   machine=$(book/online/make)
-  chapters | xargs -n 1 -P "$(nproc)" node tests/online/run.mjs "$machine"
+  cargo run --quiet -- book build --dest "$scratch/online" --online "$machine"
+  chapters | xargs -n 1 -P "$(nproc)" node tests/online/run.mjs "$scratch/online"
 }
 
 # Runs these end-to-end tests in Chromium and in Firefox.

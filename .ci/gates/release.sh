@@ -4,9 +4,9 @@
 # Set by .ci/run.
 : "${scratch:?}"
 
-# Everything that a release consists of, with two of the online book's labs. The later gates use its x86-64 binary.
+# Everything that a release consists of. The later gates use its x86-64 binary.
 release() {
-  CHAPTERS='chapter-1 chapter-2' packaging/build
+  packaging/build
   # by the command that book.toml gives to mdBook: the preprocessor answers for the renderer that it serves
   cargo run --quiet -- preprocessor supports html
 }

@@ -1,13 +1,13 @@
 // Boots the machine of a page in the emulator that pages have, and saves its state once it is ready.
 //
-//   node save.mjs V86-FOLDER KERNEL INITRAMFS CHAPTER STATE
+//   node save.mjs V86-FOLDER KERNEL INITRAMFS STATE
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { memory, video } from "./machine.mjs";
 
 const PATIENCE = 300; // seconds
-const [v86, kernel, initramfs, chapter, state] = process.argv.slice(2);
+const [v86, kernel, initramfs, state] = process.argv.slice(2);
 const { V86 } = await import(pathToFileURL(`${v86}/libv86.mjs`));
 const read = (path) => {
   const bytes = readFileSync(path);
@@ -22,14 +22,14 @@ const emulator = new V86({
   vga_bios: read("/usr/share/seabios/vgabios-stdvga.bin"),
   bzimage: read(kernel),
   initrd: read(initramfs),
-  cmdline: `console=ttyS0 tsc=reliable mitigations=off random.trust_cpu=on nokaslr nowatchdog loglevel=4 chapter=${chapter}`,
+  cmdline: `console=ttyS0 tsc=reliable mitigations=off random.trust_cpu=on nokaslr nowatchdog loglevel=4 cgroup.memory=nokmem,nosocket`,
   uart1: true,
   disable_speaker: true,
   autostart: true,
 });
 
 const give = (why) => {
-  process.stderr.write(`\n${chapter}: ${why}\n`);
+  process.stderr.write(`\n${why}\n`);
   process.exit(1);
 };
 setTimeout(() => give(`not ready after ${PATIENCE} seconds`), PATIENCE * 1000);
@@ -39,9 +39,9 @@ emulator.add_listener("serial0-output-byte", async (byte) => {
   process.stderr.write(letter);
   line = letter === "\n" ? "" : line + letter;
   if (line.startsWith("FAILED") && letter === "\r") {
-    give("its lab did not start");
+    give("swarmlab did not start");
   }
-  if (line === `READY ${chapter}`) {
+  if (line === "READY") {
     await emulator.stop();
     writeFileSync(state, Buffer.from(await emulator.save_state()));
     process.exit(0);

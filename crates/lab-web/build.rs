@@ -7,9 +7,13 @@ use std::{env, fs, io};
 const PAGE: &str = "src/page";
 
 fn main() -> Result<(), Box<dyn Error>> {
-    println!("cargo::rerun-if-changed={PAGE}");
+    // The online book's machine serves no pages, so editing them needn't rebuild it.
+    println!("cargo::rerun-if-env-changed=SWARMLAB_IN_PAGE");
     let mut names = Vec::new();
-    list("", &mut names)?;
+    if env::var_os("SWARMLAB_IN_PAGE").is_none() {
+        println!("cargo::rerun-if-changed={PAGE}");
+        list("", &mut names)?;
+    }
     names.sort();
 
     let mut entries = String::new();

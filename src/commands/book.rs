@@ -25,7 +25,8 @@ enum Action {
         /// Output directory [default: as set in book.toml, or `swarmlab-book` for the built-in book]
         #[arg(long, value_name = "DIR")]
         dest: Option<PathBuf>,
-        /// Build for the web, with labs that run in the page; MACHINE is the output of `book/online/make`
+        /// Build for the web, with labs that run in the page; MACHINE is this release's online book, as an archive or
+        /// unpacked, or the output of `book/online/make`
         #[arg(long, value_name = "MACHINE")]
         online: Option<PathBuf>,
     },
@@ -46,19 +47,16 @@ fn execute(args: &Args) -> Result<ExitCode, CliError> {
     let content = Content::find(args.labs.path())?;
     match &args.action {
         Action::Build { dest, online } => {
-            if let Some(machine) = online.as_ref().filter(|machine| !online::is_machine(machine)) {
-                let why = "no virtual machine image found; build one with `book/online/make` in a swarmlab \
-                     checkout, then set --online to the path that the script prints";
-                return Err(CliError::usage(format!("{}: {why}", machine.display())));
-            }
+            let machine = online.as_deref().map(online::Machine::read).transpose().map_err(CliError::other)?;
             if online.is_some() {
                 lab_web::check_libraries().map_err(|missing| CliError::usage(missing.to_string()))?;
             }
             let dest = dest.clone().or_else(|| content.folder().is_none().then(|| PathBuf::from("swarmlab-book")));
             let built = build(&content, dest.as_deref(), true)?;
-            if let Some(machine) = online {
-                online::add_machine(&built, machine)
-                    .map_err(CliError::io("cannot copy the virtual machine image into the book"))?;
+            if let Some(machine) = machine {
+                let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
+                online::publish(&built, &content.tree(scratch.path())?, &machine)
+                    .map_err(CliError::io("cannot build the online book"))?;
                 say!("Built the book in {}. Upload that directory to any static web host.", built.display());
                 return Ok(ExitCode::SUCCESS);
             }

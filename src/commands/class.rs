@@ -1,5 +1,6 @@
 //! `swarmlab class`: creates and verifies assignments, and generates handouts and autograder configurations.
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -312,6 +313,28 @@ fn leave() -> Result<ExitCode, CliError> {
     Ok(ExitCode::SUCCESS)
 }
 
+/// Says which exercises students can't do in the online book.
+fn print_browser_limits(class: &Class) {
+    for exercise in &class.any.exercises {
+        let steps = exercise.lab.prerequisites(&exercise.step).into_iter().chain([exercise.step()]);
+        let images = steps.flat_map(|step| &step.requires).filter_map(|feature| lab::required_image(feature));
+        let images = Vec::from_iter(BTreeSet::from_iter(images)).join(", ");
+        if !images.is_empty() {
+            say!(
+                "\nNote: `{}` can't be done in the online book, because a browser can't download {images}.",
+                exercise.id
+            );
+        }
+    }
+
+    let pinned = class.assignment.images.join(", ");
+    if !pinned.is_empty() {
+        say!(
+            "\nNote: the online book can't download {pinned}. Students who need these images have to install swarmlab."
+        );
+    }
+}
+
 fn verify(assignment_dir: &Path, content: &Content, variants: usize, jobs: Jobs) -> Result<ExitCode, CliError> {
     let class = with_edits(assignment_dir, content)?.class;
     let has_variants = !class.assignment.choices.is_empty();
@@ -354,6 +377,7 @@ fn verify(assignment_dir: &Path, content: &Content, variants: usize, jobs: Jobs)
     for leak in &leaks {
         say!("\nWRONG: the handout reveals something that students shouldn't see: {leak}");
     }
+    print_browser_limits(&class);
     match problems {
         0 => say!("\nEvery exercise can be solved: its checks fail at first, and pass once the solution has run."),
         n => say!("\n{} found", count(n, "problem")),

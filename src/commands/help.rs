@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 6] = [
-    ("For learners", &["list", "learn", "serve", "run", "start", "status", "stop", "submit"]),
+    ("For learners", &["list", "learn", "serve", "run", "start", "status", "stop", "submit", "work"]),
     ("In an open lab", &["shell", "check", "hint", "solve", "reset", "hand", "cp", "fault", "backup", "net"]),
     ("For your own experiments", &["cluster", "console", "image", "node", "export"]),
     ("For teachers", &["class", "grade"]),

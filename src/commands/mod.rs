@@ -50,6 +50,7 @@ mod step;
 pub mod stop;
 pub mod submit;
 pub mod verify;
+mod work;
 
 /// Learn container orchestration by running it.
 #[derive(Debug, Parser)]
@@ -100,6 +101,8 @@ enum Command {
     Net(net::Args),
     /// Write and pack your answer sheet from the commands you typed
     Submit(submit::Args),
+    /// Move your work between machines and the online book
+    Work(work::Args),
     /// Create a lab of your own
     New(new::Args),
     /// Verify a chapter's checks against its solutions and wrong answers
@@ -151,11 +154,11 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Command::Book(_)
         | Command::Class(_)
         | Command::Grade(_)
+        | Command::Learn(_)
         | Command::ManPages(_)
         | Command::New(_)
         | Command::Node(_)
         | Command::Record(_)
-        | Command::Submit(_)
         | Command::Verify(_)
             if crate::IN_PAGE =>
         {
@@ -181,6 +184,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Command::Backup(args) => backup::run(args),
         Command::Net(args) => net::run(args),
         Command::Submit(args) => submit::run(args),
+        Command::Work(args) => work::run(args),
         Command::Verify(args) => verify::run(args),
         Command::Record(args) => record::run(args),
         Command::Book(args) => book::run(args),

@@ -69,4 +69,5 @@ mod terminal;
 mod two_machines;
 mod volume;
 mod web;
+mod work;
 mod workbench;

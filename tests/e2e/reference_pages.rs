@@ -25,6 +25,7 @@ const PAGES: &[(&str, &str)] = pages![
     "introduction",
     "install",
     "workbench",
+    "your-work",
     "picture",
     "terminal",
     "from-docker-run",
@@ -84,7 +85,7 @@ fn every_reference_page_is_covered() {
 
 #[test]
 fn the_pages_without_a_test_have_no_commands() {
-    for name in ["workbench", "picture", "terminal", "glossary", "timetable", "editions"] {
+    for name in ["workbench", "your-work", "picture", "terminal", "glossary", "timetable", "editions"] {
         assert_eq!(Page::new(text(name)).rest(), [] as [&str; 0]);
     }
 }

@@ -1,119 +1,276 @@
 //! Tests the online book in a real browser. The swarm runs inside the page, and the server only serves static files.
 #![allow(clippy::unwrap_used)]
 
-use std::io::{BufRead as _, BufReader, Write as _};
-use std::net::{TcpListener, TcpStream};
+use std::fs;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Instant;
+use std::sync::atomic::Ordering::SeqCst;
+use std::time::Duration;
 
-use crate::support::{Browser, User, users};
+use serde_json::Value;
 
-/// Serves a directory as static files and returns its URL. To simulate a network failure, the first download of a
-/// virtual machine image is cut off halfway.
-fn serve_files(folder: PathBuf) -> String {
-    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = format!("http://{}/", listener.local_addr().unwrap());
-    let breaks = Arc::new(AtomicBool::new(true));
-    std::thread::spawn(move || {
-        for client in listener.incoming() {
-            let (folder, breaks) = (folder.clone(), Arc::clone(&breaks));
-            std::thread::spawn(move || answer(client.unwrap(), &folder, &breaks));
-        }
-    });
-    address
+use crate::support::{Account, Browser, Site, users};
+use crate::workbench::homework;
+
+/// How much work a crash may lose.
+const CRASH_WINDOW: Duration = Duration::from_secs(10);
+
+/// An ordinary user who publishes a copy of the book under `/course/`, from an archive like the release's.
+struct Publisher {
+    account: Account,
+    site: Arc<Site>,
 }
 
-/// Serves one request. Errors are ignored, because a browser may disconnect early.
-fn answer(mut client: TcpStream, folder: &Path, breaks: &AtomicBool) -> Option<()> {
-    let mut head = BufReader::new(client.try_clone().ok()?).lines();
-    let line = head.next()?.ok()?;
-    // Read all headers, or closing the socket would reset the connection.
-    head.take_while(|line| line.as_ref().is_ok_and(|line| !line.is_empty())).for_each(drop);
-    let path = folder.join(line.split(' ').nth(1)?.trim_start_matches('/'));
-    let (state, body) = std::fs::read(&path).map_or(("404 Not Found", Vec::new()), |body| ("200 OK", body));
-    let kind = match path.extension().and_then(|end| end.to_str()) {
-        Some("html") => "text/html",
-        Some("js") => "text/javascript",
-        Some("css") => "text/css",
-        Some("wasm") => "application/wasm",
-        Some("svg") => "image/svg+xml",
-        _ => "application/octet-stream",
-    };
-    let size = body.len();
-    write!(client, "HTTP/1.1 {state}\r\nContent-Type: {kind}\r\nContent-Length: {size}\r\nConnection: close\r\n\r\n")
-        .ok()?;
-    let is_machine = path.extension().is_some_and(|end| end == "zst");
-    let part = if is_machine && breaks.swap(false, Ordering::Relaxed) { size / 2 } else { size };
-    client.write_all(&body[..part]).ok()
+impl Publisher {
+    fn new() -> Self {
+        let machine = std::env::var("SWARMLAB_MACHINE").expect("SWARMLAB_MACHINE is the output of book/online/make");
+        let account = Account::new(users().pop().unwrap());
+        let script = r#"mkdir -p release source/book && cp -r "$0" release/machine && tar czf release.tar.gz release &&
+            cp -r "$1/labs" "$1/book.toml" source && cp -r "$1/book/src" "$1/book/theme" source/book"#;
+        let mut copy = Command::new("sh");
+        copy.args(["-c", script, &machine, env!("CARGO_MANIFEST_DIR")]).current_dir(&account.home);
+        assert!(copy.status().unwrap().success());
+
+        let publisher = Self { site: Site::serve(&account.home), account };
+        publisher.publish("course", "release.tar.gz");
+        publisher
+    }
+
+    fn publish(&self, directory: &str, machine: &str) {
+        self.account.expect(&format!("book --labs source build --dest {directory} --online {machine}"), 0, &[]);
+    }
+
+    fn url(&self, page: &str) -> String {
+        format!("{}course/{page}", self.site.address)
+    }
+
+    fn open(&self, page: &str) -> Browser {
+        let mut browser = Browser::open(&self.url(page));
+        browser.until("window.isAlive && navigator.serviceWorker.controller");
+        browser
+    }
+
+    fn path(&self, path: &str) -> PathBuf {
+        self.account.home.join(path)
+    }
+
+    /// Publishes with an image that saved memory doesn't belong to, as a new release does.
+    fn publish_new_machine(&self) {
+        let manifest = self.path("release/machine/machine.json");
+        let parts: Value = serde_json::from_slice(&fs::read(&manifest).unwrap()).unwrap();
+        let image = parts["image"]["file"].as_str().unwrap();
+        fs::rename(manifest.with_file_name(image), manifest.with_file_name("image-00000000.zst")).unwrap();
+        replace(&manifest, image, "image-00000000.zst");
+        self.publish("course", "release");
+    }
 }
 
-/// Builds and serves the book, and returns its URL. The virtual machine image is slow to build, so `.ci/run deep`
-/// provides it.
-fn publish(user: &User) -> String {
-    let machine =
-        std::env::var("SWARMLAB_MACHINE").expect("SWARMLAB_MACHINE must point to the output of book/online/make");
-    let book = user.folder("book");
-    user.ok(&["book", "build", "--dest", book.to_str().unwrap(), "--online", &machine]);
-    serve_files(book)
+fn replace(path: &Path, from: &str, to: &str) {
+    let text = fs::read_to_string(path).unwrap();
+    assert!(text.contains(from), "{from}");
+    fs::write(path, text.replace(from, to)).unwrap();
 }
 
-/// Run with `--nocapture` to see the timings.
+fn shell(browser: &mut Browser, line: &str, expected: &str) {
+    browser.until_text(".wb-status", "Running:");
+    browser.choose_shell("manager1");
+    browser.enter_line(line);
+    browser.until_printed(expected);
+}
+
+fn choose_in_your_work(browser: &mut Browser, label: &str) {
+    browser.click_text(".wb-bar button", "Your work");
+    browser.agree(label);
+}
+
 #[test]
-#[ignore = "needs chromium, and a machine from book/online/make in SWARMLAB_MACHINE"]
-fn a_chapter_is_worked_through_in_the_page_by_clicks_alone() {
-    let user = users().remove(0);
-    let mut browser = Browser::open(&format!("{}chapter-2.html", publish(&user)));
-    browser.until("document.querySelector('#step-init .wb-run')");
-    browser.click("#step-init .wb-run");
-    browser.expect_error("the connection was lost");
-    let began = Instant::now();
-    browser.run("step-init", 0);
-    println!("the machine loaded, and its first command done: {:.1?}", began.elapsed());
+#[ignore = "needs a machine: the gate `web` runs it"]
+fn a_chapter_is_finished_offline_after_a_crash() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("chapter-7.html");
+    browser.work_through(12);
+    let first = publisher.site.take_sent();
+    assert!(first <= 18_000_000, "{first} bytes");
+
+    // A shell's variables survive only if the same processes continue.
+    shell(&mut browser, "tea=oolong; echo set:$?", "set:0");
+    browser.reload();
+    shell(&mut browser, "echo first:$tea; tea=sencha", "first:oolong");
+    browser.go(&publisher.url("glossary.html"));
+    browser.until_text(".wb-chapter-score", "12/");
+    browser.go(&publisher.url("chapter-7.html"));
+    shell(&mut browser, "echo second:$tea", "second:sencha");
+    browser.work_through(20);
+
+    std::thread::sleep(CRASH_WINDOW);
+    publisher.site.is_offline.store(true, SeqCst);
+    let mut browser = browser.crash_and_reopen();
+    browser.until_text(".wb-score", "20 of ");
+    browser.choose_shell("worker1");
+    browser.enter_line("docker run --rm -v order-book:/data swarmlab/tools:1.0 cat /data/book");
+    browser.until_printed("Assam, 250 g");
+    browser.write_file_in_editor();
     browser.work_through(usize::MAX);
-    println!("all of chapter 2: {:.1?}", began.elapsed());
-    browser.until("document.querySelector('.wb-score').textContent.startsWith('35 of 35 steps')");
+    browser.until_text(".wb-chapter-score", "done");
+    browser.until_text("#step-redis-start .wb-optional", "a browser can't download");
+
+    publisher.site.is_offline.store(false, SeqCst);
+    publisher.site.take_sent();
+    browser.go(&publisher.url("chapter-5.html"));
+    browser.click_text(".wb-bar button", "Switch to this page's lab");
+    browser.agree("Stop it and switch");
+    browser.work_through(1);
+    let further = publisher.site.take_sent();
+    assert!(further <= 3_000_000, "{further} bytes");
+    println!("downloaded {first} bytes for the first chapter, and {further} for another");
+
+    browser.click_text(".wb-tab", "Cluster");
+    browser.click("button.pic-port");
+    browser.until_text(".wb-preview pre", "-on-worker");
 }
 
 #[test]
-#[ignore = "needs chromium, and a machine from book/online/make in SWARMLAB_MACHINE"]
-fn a_swarm_runs_inside_the_page_of_a_book_on_the_web() {
-    let user = users().remove(0);
-    let address = publish(&user);
-    let mut browser = Browser::open(&format!("{address}chapter-2.html"));
-    browser.until("document.querySelector('#step-init .wb-run')");
-    // Errors are shown with advice.
+#[ignore = "needs a machine: the gate `web` runs it"]
+fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("chapter-7.html");
+    browser.work_through(2);
+    browser.click(".lab-right[name=quiz-0] summary");
+    browser.write_file_in_editor();
+    shell(&mut browser, "echo made:$(docker volume create mine)", "made:mine");
+
+    // With the same machine, the cluster is kept too.
+    replace(&publisher.path("source/book/src/chapter-7.md"), "opened a second time", "opened once more");
+    fs::write(publisher.path("source/labs/chapter-7/fixtures/new.txt"), "fresh").unwrap();
+    publisher.publish("course", "release");
+    browser.reload();
+    browser.until_text("main", "opened once more");
+    browser.until_text(".wb-score", "2 of ");
+    browser.click_text(".wb-bar button", "Start lab");
+    shell(&mut browser, "echo $(cat /lab/new.txt):$(docker volume ls -qf name=mine)", "fresh:mine");
+
+    publisher.publish_new_machine();
+    browser.reload();
+    browser.expect_error("Your progress and files are back");
+    browser.work_through(3);
+    shell(&mut browser, "cat tea.yml", "price: 4");
+
+    let installed = &publisher.account;
+    choose_in_your_work(&mut browser, "Export");
+    let exported = browser.downloaded("swarmlab-work.json");
+    installed.write("online.json", &exported);
+    installed.expect("work import online.json", 0, &["chapter-7"]);
+    installed.expect("start", 0, &["3 steps"]);
+    installed.expect_on_manager("sed -i s/4/5/ tea.yml; tail -n 1 tea.yml", "price: 5");
+    installed.expect("work export back.json", 0, &[]);
+
+    browser.give_file("cut.json", &exported[..exported.len() / 2]);
+    browser.expect_error("Nothing was changed");
+    browser.give_file("newer.json", br#"{ "format_version": 2 }"#);
+    browser.expect_error("newer swarmlab");
+    browser.give_file("back.json", &fs::read(publisher.path("back.json")).unwrap());
+    browser.agree("Discard them");
+    browser.expect_error("has been imported");
+    browser.click_text(".wb-bar button", "Start lab");
+    shell(&mut browser, "cat tea.yml", "price: 5");
+
+    choose_in_your_work(&mut browser, "Start over");
+    browser.agree("Erase everything");
+    browser.until("window.isAlive && !document.querySelector('.wb-chapter-score')");
+    browser.give_file("work.json", &exported);
+    browser.until_text(".wb-chapter-score", "quiz 1/");
+    browser.until_text(".wb-score", "3 of ");
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `web` runs it"]
+fn homework_from_a_browser_is_graded_by_an_installation() {
+    let (teacher, handout) = homework::hand_out("");
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("?homework");
+    browser.give_file("tea.zip", &handout);
+    homework::solve_note(&mut browser);
+
+    // The recorded answer and the hint outlive the machine.
+    std::thread::sleep(CRASH_WINDOW);
+    publisher.publish_new_machine();
+    browser.reload();
+    browser.expect_error("Your progress and files are back");
+    browser.until_text("#exercise-note .wb-badge", "solved");
+
+    browser.click_text("#exercise-scale-web button", "Start");
+    browser.until_text(".wb-status", "Running: More visitors");
+    homework::scale(&mut browser, 8);
+    browser.until_text("#exercise-scale-web .wb-badge", "solved");
+    homework::hand_in(&mut browser, &teacher);
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `web` runs it"]
+fn a_failed_start_another_tab_and_another_book_disturb_nothing() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("chapter-2.html");
     browser.value("window.kept = WebAssembly; window.WebAssembly = undefined; null");
     browser.click("#step-init .wb-run");
     browser.expect_error("doesn't support WebAssembly");
     browser.value("window.WebAssembly = window.kept; null");
+    publisher.site.cuts_image.store(true, SeqCst);
     browser.click("#step-init .wb-run");
     browser.expect_error("the connection was lost. Try again");
-    // The first click loads the virtual machine that runs the lab in the page.
-    browser.run("step-init", 0);
-    browser.until("/done/.test(document.querySelector('#step-init .wb-badge').textContent)");
-    let printed = browser.value("document.querySelector('#step-init .wb-result pre').textContent");
-    assert!(printed.as_str().unwrap().starts_with("Swarm initialized"), "{printed}");
-    browser.choose_shell("manager1");
-    browser.types("echo nodes: $(docker node ls -q | wc -l)\n");
-    browser.until_printed("nodes: 1");
+
+    let initialize = |browser: &mut Browser| {
+        browser.run("step-init", 0);
+        browser.until_text("#step-init .wb-result pre", "Swarm initialized");
+        browser.value("document.querySelector('#step-init .wb-result pre').textContent")
+    };
+    let first_swarm = initialize(&mut browser);
     // The shell has the lab's own tools, not the BusyBox applets of the same name.
-    browser.types("sh -c 'nc -z manager1 2377'; echo reached: $?\n");
-    browser.until_printed("reached: 0");
-    browser.write_file_in_editor();
-    // Simulate the reader's computer sleeping for an hour, by advancing the browser's clock. The virtual machine's
-    // clock must not jump ahead, or the nodes would miss heartbeats.
+    shell(&mut browser, "sh -c 'nc -z manager1 2377'; echo reached: $?", "reached: 0");
+
+    // If the machine's clock jumped while the reader's computer slept, the nodes would miss heartbeats.
     browser.value("{ const now = Performance.prototype.now; Performance.prototype.now = function () { return now.call(this) + 3600000; }; }");
-    browser.types("clear; [ $(cut -d . -f 1 /proc/uptime) -lt 3000 ]; echo rested: $?\n");
-    browser.until_printed("rested: 0");
-    // A page without its own lab uses chapter 1's lab. `.ci/run deep` also builds the virtual machine image for that
-    // lab.
-    browser.go(&format!("{address}first-lab.html"));
+    shell(&mut browser, "[ $(cut -d . -f 1 /proc/uptime) -lt 3000 ]; echo rested: $?", "rested: 0");
+
+    // The machine moves while it's computing and printing.
+    let busy =
+        "n=0; until [ $(seq 20000 | md5sum | cut -c 1-8) != e071f707 ]; do echo round $((++n)); done; echo wrong:$?";
+    shell(&mut browser, busy, "round 2");
+    for _ in 0..3 {
+        browser.switch_tab();
+        browser.until_text(".wb-status", "open in another tab");
+        browser.click_text(".wb-bar button", "Continue here");
+        browser.agree("Move it here");
+        browser.until_text(".wb-status", "Running:");
+        browser.until_printed("round ");
+    }
+    assert_eq!(browser.value("document.querySelector('.xterm-rows').textContent.includes('wrong:0')"), false);
+
+    publisher.publish("other", "course");
+    browser.go(&publisher.url("../other/chapter-2.html"));
+    browser.until("location.pathname.includes('other')");
+    assert_ne!(initialize(&mut browser), first_swarm, "each reader has their own keys");
+}
+
+#[test]
+#[ignore = "needs a machine: the gate `web` runs it"]
+fn work_that_cannot_be_stored_is_reported_and_can_be_exported() {
+    let publisher = Publisher::new();
+    let mut browser = publisher.open("chapter-7.html");
+    browser.value("IDBFactory.prototype.open = () => { throw new DOMException('', 'SecurityError'); }; null");
     browser.work_through(1);
-    // If a chapter has no virtual machine image, the page says so and suggests an alternative.
-    browser.go(&format!("{address}chapter-5.html"));
-    browser.until("document.querySelector('.wb-run')");
-    browser.click(".wb-run");
-    browser.until("/Installing swarmlab/.test(document.querySelector('.wb-error')?.textContent)");
+    browser.until_text(".wb-unsaved", "doesn't let the book store anything");
+    choose_in_your_work(&mut browser, "Export");
+    let exported = browser.downloaded("swarmlab-work.json");
+
+    // There's room for the download, but not for a snapshot as well.
+    let mut browser = browser.reopen_with_quota(22_000_000);
+    browser.until("window.isAlive");
+    browser.give_file("work.json", &exported);
+    browser.expect_error("has been imported");
+    browser.work_through(2);
+    browser.until_text(".wb-unsaved", "Your progress and files are saved, but your cluster isn't");
+
+    std::thread::sleep(CRASH_WINDOW);
+    browser.crash_and_reopen().until_text(".wb-score", "2 of ");
 }

@@ -1,7 +1,7 @@
 //! Uses the workbench in a real browser, as a learner does. The gate `pages` also runs the ignored tests, and all in Firefox.
 #![allow(clippy::unwrap_used)]
 
-mod homework;
+pub mod homework;
 mod random_walk;
 
 use crate::live_class::Class;
@@ -80,7 +80,8 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
     browser.until("Math.abs(document.querySelector('.wb-screen').offsetHeight - document.querySelector('.xterm-screen').offsetHeight) < 35");
 
     browser.choose_shell("manager1");
-    browser.enter_line("docker stack deploy -d -c till.yml till; docker stack ps --no-trunc till");
+    browser
+        .enter_line("docker stack deploy -d -c till.yml till; until docker stack ps --no-trunc till; do sleep 1; done");
     browser.until(
         "[...document.querySelectorAll('.xterm-rows > div')].some((row) => /^ID .* PORTS/.test(row.textContent))",
     );
@@ -104,6 +105,22 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
     browser.value(&format!("addEventListener('pagehide', () => sessionStorage.setItem('swarmlab-editor', {draft:?}))"));
     browser.reload();
     browser.until_text(".cm-content", "oolong");
+}
+
+#[test]
+fn a_step_that_is_run_too_early_offers_to_prepare_the_lab() {
+    needs!(Namespaces, Program("chromium"));
+    if !has_xterm_js() {
+        return;
+    }
+    let mut reader = Reader::at("chapter-5.html");
+    let browser = &mut reader.browser;
+
+    browser.run("step-ports", 0);
+    browser.until_text("#step-ports .wb-result", "It builds on step 1");
+    browser.click_text("#step-ports button", "Prepare the lab");
+    browser.agree("Prepare and run");
+    browser.until_text("#step-ports .wb-result pre", "web 3/3");
 }
 
 #[test]

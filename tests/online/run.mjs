@@ -1,13 +1,13 @@
 // Runs a chapter in the machine that readers of the online book download. It uses their emulator, but no browser.
 // Run it on a free CPU: without the page's slowing clock, starved managers lose their leader.
 //
-//   node tests/online/run.mjs SITE CHAPTER     # SITE is the directory that book/online/make prints
+//   node tests/online/run.mjs SITE CHAPTER     # SITE is the output of `book build --online`
 
-import { execFileSync } from "node:child_process";
-import { readdirSync } from "node:fs";
+import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
-import { memory, video } from "../../book/online/machine.mjs";
+import { gunzipSync } from "node:zlib";
+import { Line, serialPort } from "../../crates/lab-web/src/page/online/line.js";
 
 const TIMEOUT_MINUTES = 30;
 const [site, chapter] = process.argv.slice(2);
@@ -16,11 +16,6 @@ let output = "";
 function fail(reason) {
   console.error(`${output}\nFAILED: ${chapter} in the online book: ${reason}`);
   process.exit(1);
-}
-
-function find(prefix, extension) {
-  const name = readdirSync(site).find((name) => name.startsWith(`${prefix}-`) && name.endsWith(extension));
-  return resolve(site, name ?? fail(`${site} has no ${prefix}-*${extension}`));
 }
 
 function finish(exitCode) {
@@ -32,26 +27,30 @@ function finish(exitCode) {
   process.exit(0);
 }
 
-const { V86 } = await import(pathToFileURL(find("v86", ".js")));
-const state = execFileSync("zstd", ["--decompress", "--stdout", find(chapter, ".zst")], { maxBuffer: 2 * memory });
+const { labs, machine } = JSON.parse(readFileSync(resolve(site, "edition.json")));
+const path = (part) => resolve(site, "machine", machine[part].file);
+const { V86 } = await import(pathToFileURL(path("script")));
 const emulator = new V86({
-  wasm_path: find("v86", ".wasm"),
-  memory_size: memory,
-  vga_memory_size: video,
-  initial_state: { buffer: Uint8Array.from(state).buffer },
+  wasm_fn: async (imports) => (await WebAssembly.instantiate(gunzipSync(readFileSync(path("wasm"))), imports)).instance.exports,
+  memory_size: machine.memory,
+  vga_memory_size: machine.video,
+  initial_state: { buffer: Uint8Array.from(readFileSync(path("image"))).buffer },
   uart1: true,
   disable_speaker: true,
   autostart: true,
 });
 
 setTimeout(() => fail(`not finished after ${TIMEOUT_MINUTES} minutes`), TIMEOUT_MINUTES * 60_000);
-let hasStarted = false;
+emulator.add_listener("emulator-loaded", () => {
+  const line = new Line(serialPort(emulator, () => {}), [], (message) => {
+    const { reply } = JSON.parse(message);
+    if (reply?.error) fail(reply.error);
+    if (reply) emulator.serial0_send(`swarmlab run ${chapter} --format plain </dev/null; echo FINISHED $?\n`);
+  });
+  line.send(JSON.stringify({ do: "load-labs", id: 1, base64: readFileSync(resolve(site, labs), "base64") }));
+});
 emulator.add_listener("serial0-output-byte", (byte) => {
   output += String.fromCharCode(byte);
-  if (!hasStarted && output.endsWith("# ")) {
-    hasStarted = true;
-    emulator.serial0_send(`swarmlab stop --discard; swarmlab run ${chapter} --format plain </dev/null; echo FINISHED $?\n`);
-  }
   const finished = byte === 10 && /FINISHED (\d+)\s+$/.exec(output.slice(-20));
   if (finished) finish(finished[1]);
 });

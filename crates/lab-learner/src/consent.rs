@@ -21,15 +21,19 @@ pub const AGREED: &str = "SWARMLAB_AGREED";
 impl Consent {
     /// Asks for confirmation before `objects` are lost. Without a terminal, fails unless `--yes` was passed.
     pub fn confirm_loss(self, objects: &[String]) -> Result<(), CliError> {
+        let heading = "The cluster has to be rebuilt. You would lose these things that you added to the lab:";
+        self.confirm_losses(heading, objects)
+    }
+
+    /// Like [`Consent::confirm_loss`], with another heading above the list.
+    pub fn confirm_losses(self, heading: &str, objects: &[String]) -> Result<(), CliError> {
         if self.yes || objects.is_empty() || std::env::var_os(AGREED).is_some() {
             return Ok(());
         }
         let shown = objects.iter().take(MAX_LISTED).map(|object| format!("\n  {object}")).collect::<String>();
         let more = objects.len().saturating_sub(MAX_LISTED);
         let more = if more > 0 { format!("\n  and {more} more") } else { String::new() };
-        let message = format!(
-            "The cluster has to be rebuilt. You would lose these things that you added to the lab:{shown}{more}"
-        );
+        let message = format!("{heading}{shown}{more}");
         if !std::io::stdin().is_terminal() || !std::io::stderr().is_terminal() {
             return Err(CliError::NeedsConsent(message));
         }

@@ -20,3 +20,4 @@ pub mod submit;
 pub mod terminal;
 pub mod text_file;
 pub mod watcher;
+pub mod work;

@@ -12,6 +12,7 @@ use crate::class::join::{Join, PendingJoin};
 use crate::consent::Consent;
 use crate::progress_file::student::now;
 use crate::progress_file::{Open, ProgressFile, StepState, cluster_name};
+use crate::work;
 use lab_cluster::engine::{self, EngineError};
 use lab_runner::content::Content;
 use lab_runner::error::CliError;
@@ -44,10 +45,13 @@ pub struct OpenRequest<'a> {
 /// Opens the lab, with its cluster in the state where the learner left off or at the start of the requested step. Also
 /// returns the requested step, if any.
 pub fn open(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliError> {
-    let opened = prepare(request)?;
+    // Even if a replayed step failed, the lab is running, and the learner needs their files.
+    let opened = prepare(request).inspect_err(|_| drop(work::return_files()))?;
+
     // The first call to `collect` turns on command recording on the nodes, so call it before the student can type
     // anything.
     record_or_warn(Recorder::collect);
+    work::return_files()?;
     Ok(opened)
 }
 
@@ -119,6 +123,9 @@ fn prepare(request: &OpenRequest<'_>) -> Result<(ActiveLab, Option<Step>), CliEr
         && let Some(cluster) = &running
     {
         cluster.shutdown()?;
+    }
+    if request.fresh {
+        work::discard_files(&lab.id)?;
     }
     let id = lab.id.clone();
     let open = Open::of(&content, &lab, &engine_name);

@@ -253,6 +253,11 @@ impl ProgressFile {
         Ok(folder()?.join("handouts"))
     }
 
+    /// Returns the directory in which [imported](crate::work) files wait for their labs, as `CHAPTER/NODE/PATH`.
+    pub fn imported_dir() -> Result<PathBuf, ProgressError> {
+        Ok(folder()?.join("imported"))
+    }
+
     /// Returns the directory of the [access keys](crate::access_key).
     pub fn access_key_dir() -> Result<PathBuf, ProgressError> {
         folder()
@@ -368,6 +373,38 @@ impl ProgressFile {
         self.last_steps.extend(progress.last.map(|step| (lab.id.clone(), step)));
         self.set_to.extend(progress.prepared_for.map(|step| (lab.id.clone(), step)));
         self.news.extend(progress.unannounced.map(|step| (lab.id.clone(), step)));
+    }
+
+    /// Returns the chapters that have progress, or whose labs may have disks.
+    pub fn known_chapters(&self) -> BTreeSet<&str> {
+        let ids = self.chapters.keys().chain(self.left.keys()).chain(self.origins.keys());
+        ids.chain(self.last().map(|last| &last.chapter)).map(String::as_str).collect()
+    }
+
+    /// Returns the progress of a chapter's steps, and the step that the learner last worked on.
+    pub fn chapter(&self, id: &str) -> (BTreeMap<String, StepProgress>, Option<String>) {
+        (self.chapters.get(id).cloned().unwrap_or_default(), self.last_steps.get(id).cloned())
+    }
+
+    /// Replaces everything about a chapter whose cluster has been deleted.
+    pub fn replace_chapter(&mut self, id: &str, steps: BTreeMap<String, StepProgress>, last_step: Option<String>) {
+        if self.open.as_ref().is_some_and(|open| open.chapter == id) {
+            self.leave();
+        }
+        self.forget(id);
+        self.forget_disks(id);
+        self.origins.remove(id);
+
+        self.chapters.insert(id.to_owned(), steps);
+        self.last_steps.extend(last_step.map(|step| (id.to_owned(), step)));
+    }
+
+    /// Makes `start` open this chapter by default, unless a lab is open.
+    pub fn continue_with(&mut self, chapter: &str) {
+        if self.last().is_none_or(|last| last.chapter != chapter) {
+            self.last =
+                Some(Open { chapter: chapter.to_owned(), engine: "embedded".into(), labs: None, unfinished: false });
+        }
     }
 
     /// Forgets the progress of a chapter.

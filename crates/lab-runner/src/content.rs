@@ -4,6 +4,7 @@
 //! A [`Content`] is a tree with `book/` and `labs/`. Each directory in `labs/` is a lab; the chapter for
 //! `labs/chapter-3` is `book/src/chapter-3.md`.
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -12,7 +13,11 @@ use classroom::assignment::Book;
 use lab::{Diagnostic, Lab, Source};
 
 use crate::{fixtures, released};
+use lab_cluster::IN_PAGE;
 use lab_sandbox::embedded;
+
+/// The directory that stands in for the embedded book in the online book's machine. The page fills it.
+pub const LOADED_BOOK: &str = "/book";
 
 /// An error from finding or parsing a lab.
 #[derive(Debug, thiserror::Error)]
@@ -157,6 +162,7 @@ impl Content {
     /// Returns the ids of all labs in numerical order.
     pub fn ids(&self) -> Result<Vec<String>, ContentError> {
         let mut ids: Vec<String> = match self {
+            Self::Embedded if IN_PAGE => Self::Folder(LOADED_BOOK.into()).ids()?,
             Self::Embedded => {
                 let lab = |path: &str| Some(path.strip_prefix("labs/")?.strip_suffix("/lab.toml")?.to_owned());
                 embedded::index().iter().filter_map(|(path, ..)| lab(path)).collect()
@@ -228,6 +234,7 @@ impl Content {
     /// Reads a file by its path from the root of the tree.
     pub(crate) fn text(&self, name: &str) -> Result<String, ContentError> {
         match self {
+            Self::Embedded | Self::Assignment(_) if IN_PAGE => read_text(Path::new(LOADED_BOOK).join(name)),
             Self::Embedded | Self::Assignment(_) => {
                 let file = embedded::index().iter().find(|(path, ..)| *path == name);
                 let text = file.and_then(|(_, from, to)| std::str::from_utf8(&embedded::bytes()[*from..*to]).ok());
@@ -333,17 +340,30 @@ fn read_text(path: PathBuf) -> Result<String, ContentError> {
 }
 
 /// Returns the embedded files under `prefix`, with their paths relative to it.
-fn embedded_files(prefix: &str) -> impl Iterator<Item = (&'static Path, &'static [u8])> {
-    let file = move |(path, from, to): &(&'static str, usize, usize)| {
-        Some((Path::new(path.strip_prefix(prefix)?), &embedded::bytes()[*from..*to]))
-    };
-    embedded::index().iter().filter_map(file)
+fn embedded_files(prefix: &str) -> io::Result<Vec<(PathBuf, Cow<'static, [u8]>)>> {
+    let mut files = Vec::new();
+    for (path, from, to) in embedded::index() {
+        files.extend(path.strip_prefix(prefix).map(|path| (path.into(), embedded::bytes()[*from..*to].into())));
+    }
+
+    let loaded = Path::new(LOADED_BOOK).join(prefix);
+    if IN_PAGE && loaded.is_dir() {
+        for entry in walkdir::WalkDir::new(&loaded) {
+            let path = entry?.into_path();
+            if let Some(name) = path.strip_prefix(&loaded).ok().filter(|_| path.is_file()) {
+                files.push((name.to_owned(), fs::read(&path)?.into()));
+            }
+        }
+    }
+    Ok(files)
 }
 
 /// Extracts the embedded files under `prefix`, and returns whether there are any.
 fn extract(prefix: &str, dest: &Path) -> Result<bool, ContentError> {
-    fixtures::write(embedded_files(prefix), dest).map_err(|why| ContentError::Io { path: dest.to_owned(), why })?;
-    Ok(embedded_files(prefix).next().is_some())
+    let failed = |why| ContentError::Io { path: dest.to_owned(), why };
+    let files = embedded_files(prefix).map_err(failed)?;
+    fixtures::write(files.iter().map(|(path, content)| (path.as_path(), &**content)), dest).map_err(failed)?;
+    Ok(!files.is_empty())
 }
 
 /// Returns `path` relative to the current directory, if `path` is inside that directory.

@@ -9,6 +9,8 @@ use hyper::body::Bytes;
 
 /// The pages that get no lab scripts: the sidebar and the print view.
 const PLAIN: [&str; 2] = ["toc.html", "print.html"];
+/// The directory in which the front end is served.
+const LIVE: &str = "live";
 /// The front end's scripts and style sheets, by their paths in `src/page`.
 static PAGE: &[(&str, &str)] = include!(concat!(env!("OUT_DIR"), "/page.rs"));
 
@@ -19,8 +21,11 @@ impl Files {
     /// Reads a built book.
     pub fn read(book: &Path) -> io::Result<Self> {
         let mut files = BTreeMap::new();
-        collect(book, "", &mut files)?;
-        files.extend(front_end().map(|(path, text)| (path, Bytes::from_static(text.as_bytes()))));
+        for (path, bytes) in read_tree(book)? {
+            let bytes = inject_scripts(&path, bytes, LIVE, None);
+            files.insert(path, bytes.into());
+        }
+        files.extend(front_end().map(|(path, text)| (format!("{LIVE}/{path}"), Bytes::from_static(text.as_bytes()))));
         Ok(Self(files))
     }
 
@@ -31,40 +36,34 @@ impl Files {
     }
 }
 
-fn collect(folder: &Path, stem: &str, files: &mut BTreeMap<String, Bytes>) -> io::Result<()> {
-    for entry in fs::read_dir(folder)? {
+/// Reads the regular files below a directory, by their relative paths.
+pub fn read_tree(root: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
+    let mut files = BTreeMap::new();
+    for entry in walkdir::WalkDir::new(root).follow_links(true) {
         let entry = entry?;
-        let Ok(name) = entry.file_name().into_string() else { continue };
-        let name = format!("{stem}{name}");
-        if entry.file_type()?.is_dir() {
-            collect(&entry.path(), &format!("{name}/"), files)?;
-        } else {
-            let bytes = fs::read(entry.path())?;
-            let bytes = if is_page(&name) { inject_scripts(&name, bytes) } else { bytes };
-            files.insert(name, bytes.into());
+        let name = entry.path().strip_prefix(root).ok().and_then(Path::to_str);
+        if let Some(name) = name.filter(|_| entry.file_type().is_file()) {
+            files.insert(name.to_owned(), fs::read(entry.path())?);
         }
     }
-    Ok(())
+    Ok(files)
 }
 
-/// Returns whether the file is an HTML page that may contain a chapter.
-pub fn is_page(name: &str) -> bool {
-    name.ends_with(".html") && !PLAIN.contains(&name)
-}
-
-/// Returns the files that turn a book into the workbench, with their paths in the book.
+/// Returns the files that turn a book into the workbench, with their paths in the front end's directory.
 pub fn front_end() -> impl Iterator<Item = (String, &'static str)> {
     let libraries = web_libraries::FILES.iter().chain(&[("LICENSES", web_libraries::LICENCES)]);
-    let libraries = libraries.map(|(path, text)| (format!("live/lib/{path}"), *text));
-    libraries.chain(PAGE.iter().map(|(path, text)| (format!("live/{path}"), *text)))
+    let libraries = libraries.map(|(path, text)| (format!("lib/{path}"), *text));
+    libraries.chain(PAGE.iter().map(|(path, text)| ((*path).to_owned(), *text)))
 }
 
-/// Makes the page with this path in the book load the front end.
-pub fn inject_scripts(path: &str, page: Vec<u8>) -> Vec<u8> {
-    let Ok(text) = std::str::from_utf8(&page) else { return page };
-    let root = format!("./{}", "../".repeat(path.matches('/').count()));
+/// Makes a page of the book load the front end from `directory`, and returns any other file unchanged. Only the online
+/// book has an `edition`.
+pub fn inject_scripts(path: &str, page: Vec<u8>, directory: &str, edition: Option<&str>) -> Vec<u8> {
+    let is_page = path.ends_with(".html") && !PLAIN.contains(&path);
+    let Some(text) = std::str::from_utf8(&page).ok().filter(|_| is_page) else { return page };
+    let root = format!("./{}{directory}/", "../".repeat(path.matches('/').count()));
 
-    let mut head = String::new();
+    let mut head = edition.map(|id| format!(r#"<meta name="swarmlab-edition" content="{id}">"#)).unwrap_or_default();
     if text.contains(r#"<section class="lab-step"#) {
         head += r#"<meta name="swarmlab-steps">"#;
     }
@@ -72,11 +71,9 @@ pub fn inject_scripts(path: &str, page: Vec<u8>) -> Vec<u8> {
         head += &format!(r#"<link rel="stylesheet" href="{root}{sheet}">"#);
     }
 
-    let imports = web_libraries::IMPORT_MAP.replace("\"./", &format!("\"{root}live/lib/"));
+    let imports = web_libraries::IMPORT_MAP.replace("\"./", &format!("\"{root}lib/"));
     head += &format!(r#"<script type="importmap">{imports}</script>"#);
-    head += &format!(
-        r#"<script type="module" src="{root}live/main.js"></script><script src="{root}live/old.js"></script>"#
-    );
+    head += &format!(r#"<script type="module" src="{root}main.js"></script><script src="{root}old.js"></script>"#);
     text.replacen("</head>", &format!("{head}</head>"), 1).into_bytes()
 }
 

@@ -14,8 +14,8 @@
 //! a copy of the board, and each directory renders a part of the page from it: `workbench` the frame, `terminal`, `editor`
 //! and `picture` its panes, `text` the additions to the book's own markup, and `homework` a handout.
 //!
-//! The online book has the same pages, but runs the lab in an emulated machine. `page/machine.js` is the emulator's
-//! driver, and `book/online` builds the image. This program runs inside that machine and talks to the page over a
+//! The online book has the same pages, but runs the lab in an emulated machine. `page/online` runs and saves
+//! it, and `book/online` builds the image. This program runs inside that machine and talks to the page over a
 //! [serial line](serve_line).
 //!
 //! This crate is internal to the `swarmlab` binary and has no stable API.

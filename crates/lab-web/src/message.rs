@@ -22,6 +22,11 @@ pub struct Envelope {
 pub enum ClientMessage {
     /// Reports what the reader is viewing.
     Look(Look),
+    /// Begins a new session on this connection, because another page has taken over the online book's machine. The server
+    /// sends `{"attached":NONCE}`, and then everything that a new connection gets.
+    Attach { nonce: u32 },
+    /// Gives the online book's machine its labs.
+    LoadLabs { base64: String },
     /// Starts a lab.
     Open(Target),
     /// Discards the progress in a chapter, and starts its lab on new nodes.
@@ -43,6 +48,8 @@ pub enum ClientMessage {
     },
     /// Returns the lab to the start of an exercise.
     Reset(StepAddress),
+    /// Rebuilds the lab with the prerequisites of a step.
+    Prepare(StepAddress),
     /// Runs an exercise's solution in a terminal.
     Solve(StepAddress),
     /// Pulls the images that a step lacks, in a terminal.
@@ -66,6 +73,21 @@ pub enum ClientMessage {
     Lint { text: String },
     /// A request from the picture of the cluster.
     Picture(crate::picture_request::PictureRequest),
+
+    /// Sends a GET request to a published port, on one node or through the routing mesh.
+    Fetch { port: u16, node: Option<String>, path: String },
+
+    /// Returns the learner's work.
+    ExportWork,
+    /// Returns the changes to the learner's work since a revision.
+    SyncWork { known: Option<u64> },
+    /// Imports a work file. `yes` allows it to replace work.
+    ImportWork {
+        name: String,
+        text: String,
+        #[serde(default)]
+        yes: bool,
+    },
 
     /// Unpacks a handout's zip, and returns its key.
     Import { name: String, base64: String },

@@ -47,10 +47,6 @@ struct LabView<'a> {
 
 /// Runs the polling loop until `woken` is closed. A message on `woken` triggers a poll immediately.
 pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
-    // Load the open chapter now, before the browser asks for it. The online book resumes an emulated machine from a
-    // snapshot that is taken after this point, so its readers don't have to wait for the chapter to load.
-    drop(app.active());
-
     let mut poller = LabPoller::default();
     let mut revision = 0;
     while woken.recv().is_ok() {
@@ -73,6 +69,10 @@ pub fn run(app: &Arc<AppState>, woken: &Receiver<()>) {
 
 impl LabPoller {
     fn poll(&mut self, app: &Arc<AppState>, pace: &mut Pace) {
+        if app.take_new_book() {
+            self.course = Course::default();
+        }
+
         let (look, actions, is_preparing) = app.position();
         let loaded = ProgressFile::load();
         app.show("trouble", json!(loaded.as_ref().err().map(ToString::to_string)));

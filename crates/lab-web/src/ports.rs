@@ -28,7 +28,9 @@ use lab_cluster::engine::Protocol;
 /// streamed, so their size needs no limit.
 const MAX_REQUESTS: usize = 32;
 /// The timeout for a response's headers.
-const TIMEOUT: Duration = Duration::from_secs(30);
+pub const TIMEOUT: Duration = Duration::from_secs(30);
+/// The maximum size of a response that is shown inside the online book.
+pub const MAX_PREVIEW_MIB: usize = 1;
 
 /// The policy of a response under the book's host name. It must never include `allow-same-origin`.
 const SANDBOX: &str = "sandbox allow-scripts allow-forms";
@@ -71,6 +73,10 @@ pub enum PortError {
     NotPublished(u16),
     #[error("Port {0} is published, but no HTTP server answered on it.")]
     NoAnswer(u16),
+    #[error(
+        "The response from port {0} broke off, didn't end, or is larger than {MAX_PREVIEW_MIB} MiB. Try `curl` on a node."
+    )]
+    Incomplete(u16),
     #[error("The lab's ports already have {MAX_REQUESTS} open requests. Close some of their tabs.")]
     Busy,
 }
@@ -80,7 +86,7 @@ impl PortError {
     pub fn status(&self) -> StatusCode {
         match self {
             Self::NotPublished(_) => StatusCode::NOT_FOUND,
-            Self::NoAnswer(_) => StatusCode::BAD_GATEWAY,
+            Self::NoAnswer(_) | Self::Incomplete(_) => StatusCode::BAD_GATEWAY,
             Self::Busy => StatusCode::SERVICE_UNAVAILABLE,
         }
     }
@@ -118,16 +124,10 @@ impl Ports {
     /// Forwards a request to the lab.
     pub async fn forward(&self, target: Target, mut request: Request<Incoming>) -> Result<Response<Body>, PortError> {
         let permit = Arc::clone(&self.permits).try_acquire_owned().map_err(|_| PortError::Busy)?;
-        let local_port = self.local_port(&target).await.ok_or(PortError::NotPublished(target.port))?;
 
         *request.uri_mut() = target.path.clone();
         filter_headers(request.headers_mut(), &target);
-        let exchange = async {
-            let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, local_port)).await.ok()?;
-            http_connection::send(stream, request).await.ok()
-        };
-        let response = tokio::time::timeout(TIMEOUT, exchange).await.ok().flatten();
-        let mut response = response.ok_or(PortError::NoAnswer(target.port))?;
+        let mut response = send(&self.app, target.port, target.node.as_deref(), request).await?;
 
         filter_headers(response.headers_mut(), &target);
         if let Some(prefix) = &target.prefix {
@@ -141,16 +141,34 @@ impl Ports {
         };
         Ok(response.map(|body| body.map_frame(hold_permit).boxed()))
     }
+}
 
-    /// Returns the port on which the lab's forwarder listens for a target. The proxy connects to nothing else.
-    async fn local_port(&self, target: &Target) -> Option<u16> {
-        let app = Arc::clone(&self.app);
-        let forwards = tokio::task::spawn_blocking(move || app.active().ok()?.cluster().ok()?.forwards().ok()?);
+/// Sends a request to a published port on `node`, or through the routing mesh.
+pub async fn send<B>(
+    app: &Arc<AppState>,
+    port: u16,
+    node: Option<&str>,
+    request: Request<B>,
+) -> Result<Response<Incoming>, PortError>
+where
+    B: hyper::body::Body<Data = Bytes, Error: std::error::Error + Send + Sync> + Send + Unpin + 'static,
+{
+    let local_port = local_port(app, port, node).await.ok_or(PortError::NotPublished(port))?;
+    let exchange = async {
+        let stream = TcpStream::connect((Ipv4Addr::LOCALHOST, local_port)).await.ok()?;
+        http_connection::send(stream, request).await.ok()
+    };
+    tokio::time::timeout(TIMEOUT, exchange).await.ok().flatten().ok_or(PortError::NoAnswer(port))
+}
 
-        let mut ports = forwards.await.ok()??.ports.into_iter().filter(|port| port.protocol == Protocol::Tcp);
-        let forward = ports.find(|port| port.published == target.port && port.node == target.node)?;
-        Some(forward.at.ok()?.port)
-    }
+/// Returns the port on which the lab's forwarder listens for a published one. The proxy connects to nothing else.
+async fn local_port(app: &Arc<AppState>, published: u16, node: Option<&str>) -> Option<u16> {
+    let app = Arc::clone(app);
+    let forwards = tokio::task::spawn_blocking(move || app.active().ok()?.cluster().ok()?.forwards().ok()?);
+
+    let mut ports = forwards.await.ok()??.ports.into_iter().filter(|port| port.protocol == Protocol::Tcp);
+    let forward = ports.find(|port| port.published == published && port.node.as_deref() == node)?;
+    Some(forward.at.ok()?.port)
 }
 
 fn filter_headers(headers: &mut HeaderMap, target: &Target) {

@@ -7,7 +7,7 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::Path;
 
 use nix::libc::{O_NOCTTY, O_NONBLOCK};
-use nix::sys::termios::{BaudRate, SetArg, cfmakeraw, cfsetspeed, tcgetattr, tcsetattr};
+use nix::sys::termios::{BaudRate, ControlFlags, SetArg, cfmakeraw, cfsetspeed, tcgetattr, tcsetattr};
 use tokio::io::Join;
 use tokio::net::unix::pipe::{Receiver, Sender};
 
@@ -19,6 +19,8 @@ pub fn open(device: &Path) -> io::Result<Line> {
     let line = File::options().read(true).write(true).custom_flags(O_NOCTTY | O_NONBLOCK).open(device)?;
     let mut mode = tcgetattr(&line)?;
     cfmakeraw(&mut mode);
+    // Without flow control, a large message would overflow the kernel's buffer.
+    mode.control_flags |= ControlFlags::CRTSCTS;
     cfsetspeed(&mut mode, BaudRate::B115200)?;
     tcsetattr(&line, SetArg::TCSANOW, &mode)?;
     // A tty can be polled like a pipe.

@@ -39,8 +39,8 @@ use lab_runner::listener;
 const MAX_CONNECTIONS: usize = 100;
 /// The timeout for reading a request's headers.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(10);
-/// The maximum size of a message from the browser, in bytes. It is large enough for a handout in Base64.
-const MAX_MESSAGE_BYTES: usize = 8 << 20;
+/// The maximum size of a message from the browser, in bytes. It is large enough for a work file as a JSON string.
+const MAX_MESSAGE_BYTES: usize = 2 * lab_learner::work::MAX_JSON_BYTES;
 /// The interval within which updates are batched.
 const BATCH_INTERVAL: Duration = Duration::from_millis(10);
 /// The interval between pings. Proxies close a connection that stays idle, often after a minute.
@@ -215,7 +215,7 @@ async fn message_loop(
     changes.mark_changed();
     let (mut revision, mut sent) = (0, Sent::new());
     let mut next = Instant::now();
-    let (reply_to, mut replies) = tokio::sync::mpsc::unbounded_channel();
+    let (mut reply_to, mut replies) = tokio::sync::mpsc::unbounded_channel();
     loop {
         tokio::select! {
             biased;
@@ -224,6 +224,14 @@ async fn message_loop(
                     Ok(Envelope { message: ClientMessage::Seen { terminal, at }, .. }) => {
                         app.terminals.acknowledge(&mut sent, terminal, at);
                         send_updates(&mut socket, app, &mut revision, &mut sent).await?;
+                    }
+                    Ok(Envelope { message: ClientMessage::Attach { nonce }, .. }) => {
+                        // Replies to the previous page would be mistaken for replies to this one.
+                        (reply_to, replies) = tokio::sync::mpsc::unbounded_channel();
+                        revision = 0;
+                        sent = Sent::new();
+                        changes.mark_changed();
+                        socket.send(Message::text(serde_json::json!({ "attached": nonce }).to_string())).await?;
                     }
                     Ok(Envelope { message: ClientMessage::Picture(request), .. }) => picture.handle(request),
                     Ok(request) => requests::handle(app, request, &reply_to),

@@ -58,6 +58,8 @@ struct Activity {
     actions: usize,
     /// The number of [`Preparing`] guards.
     preparing: usize,
+    /// Whether the labs were replaced since the poller last asked.
+    has_new_book: bool,
 }
 
 /// While this guard exists, swarmlab itself is changing the lab, and the learner gets no credit for what happens in it.
@@ -151,6 +153,19 @@ impl AppState {
         let active = ActiveLab::open(None)?;
         *cache = Some((open, active.clone()));
         Ok(active)
+    }
+
+    /// Drops what is cached about the labs, because they have been replaced.
+    pub fn forget_book(&self) {
+        *lock(&self.active) = None;
+        lock(&self.activity).has_new_book = true;
+        self.forget("run:");
+        self.wake();
+    }
+
+    /// Returns whether [`Self::forget_book`] was called since the last call.
+    pub fn take_new_book(&self) -> bool {
+        std::mem::take(&mut lock(&self.activity).has_new_book)
     }
 
     /// Makes the poller poll immediately.

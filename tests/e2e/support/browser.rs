@@ -8,10 +8,12 @@ use std::io::{BufRead as _, BufReader};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant};
 
 use futures_util::{SinkExt as _, StreamExt as _};
 use hyper::header::ORIGIN;
+use lab_runner::worker_pool::{Permit, Semaphore, cpu_count};
 use serde_json::{Value, json};
 use tokio::net::TcpStream;
 use tokio::runtime::Runtime;
@@ -23,6 +25,9 @@ use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 
 /// The timeout for one message or condition.
 const TIMEOUT: Duration = Duration::from_secs(60);
+
+/// Unlike a swarm, a browser keeps a CPU busy. More of them at once would only make each one time out.
+static BROWSERS: LazyLock<Semaphore> = LazyLock::new(|| Semaphore::new(cpu_count()));
 
 /// An expression for what the workbench and the last step that was run show.
 const SHOWN: &str = "[...document.querySelectorAll('.wb, .wb-errors, dialog, .wb-failed, .wb-verdict, .wb-hand-in')].map((e) => e.innerText).join(' ')";
@@ -78,13 +83,39 @@ pub struct Browser {
     asked: u64,
     /// Whether "clicks" use the keyboard instead of the mouse.
     pub keyboard_only: bool,
-    profile: tempfile::TempDir,
+    profile: Arc<tempfile::TempDir>,
+    _permit: Permit<'static>,
 }
 
 impl Browser {
     /// Opens a page.
     pub fn open(address: &str) -> Self {
-        let profile = tempfile::tempdir().unwrap();
+        Self::launch(Arc::new(tempfile::tempdir().unwrap()), address)
+    }
+
+    /// Kills the browser, and opens the same page with the same profile.
+    pub fn crash_and_reopen(mut self) -> Self {
+        let address = self.value("location.href");
+        let profile = Arc::clone(&self.profile);
+        drop(self);
+        Self::launch(profile, address.as_str().unwrap())
+    }
+
+    /// Like [`Self::crash_and_reopen`], but the page's origin may then store only this many bytes.
+    pub fn reopen_with_quota(mut self, bytes: u64) -> Self {
+        let origin = self.value("location.origin");
+        let setting = format!("user_pref('dom.quotaManager.temporaryStorage.fixedLimit', {});", bytes / 1024);
+        std::fs::write(self.profile.path().join("user.js"), setting).unwrap();
+
+        let mut browser = self.crash_and_reopen();
+        if !browser.is_firefox {
+            browser.call("Storage.overrideQuotaForOrigin", json!({ "origin": origin, "quotaSize": bytes }));
+        }
+        browser
+    }
+
+    fn launch(profile: Arc<tempfile::TempDir>, address: &str) -> Self {
+        let permit = BROWSERS.acquire();
         let is_firefox = std::env::var("SWARMLAB_BROWSER").is_ok_and(|name| name == "firefox");
         let mut command = if is_firefox { firefox(profile.path()) } else { chromium(profile.path()) };
         command.process_group(0).stdin(Stdio::null()).stdout(Stdio::null()).stderr(Stdio::piped());
@@ -110,6 +141,7 @@ impl Browser {
             asked: 0,
             keyboard_only: false,
             profile,
+            _permit: permit,
         };
 
         let downloads = browser.profile.path().join("Downloads");
@@ -288,7 +320,8 @@ impl Browser {
                     self.call("Input.dispatchMouseEvent", event);
                 }
             }
-            if self.value("window.hit") == true {
+            // If the click loaded another page, the variable is gone.
+            if self.evaluate("window.hit === false || window.hit === null") != Ok(true.into()) {
                 return;
             }
             let instead = self.value("window.missed");

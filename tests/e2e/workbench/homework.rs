@@ -45,7 +45,7 @@ check = [{ kind = "command", run = "cat /root/note", exit = "any", expect = "@wo
 "#;
 
 /// Returns a teacher who has handed the assignment out, and Ada's handout.
-fn hand_out(settings: &str) -> (Account, Vec<u8>) {
+pub fn hand_out(settings: &str) -> (Account, Vec<u8>) {
     let teacher = Account::new(users().pop().unwrap());
     teacher.write("assignment.toml", format!("{settings}{ASSIGNMENT}"));
     teacher.write("secret.txt", "7".repeat(64));
@@ -110,7 +110,10 @@ fn do_homework(keyboard_only: bool) {
     let browser = &mut reader.browser;
     browser.give_file("tea (1).zip", &handout);
     browser.until("location.search.includes('=')");
+    hand_in(browser, &teacher);
+}
 
+pub fn hand_in(browser: &mut Browser, teacher: &Account) {
     browser.click_text("main button", "Replay and pack");
     browser.click_text("main button", "Download tea-ada.zip");
     assert_eq!(browser.value("document.querySelectorAll('.wb-answer[data-outcome=solved]').length"), 2);
@@ -126,7 +129,7 @@ fn do_homework(keyboard_only: bool) {
     );
 }
 
-fn solve_note(browser: &mut Browser) {
+pub fn solve_note(browser: &mut Browser) {
     browser.click_text("#exercise-note button", "Start");
     browser.until("document.activeElement.matches('.xterm *')");
     browser.click_text("#exercise-note button", "Hint");
@@ -141,7 +144,7 @@ fn solve_note(browser: &mut Browser) {
     browser.until_text("#exercise-note .wb-badge", "solved");
 }
 
-fn scale(browser: &mut Browser, replicas: u32) {
+pub fn scale(browser: &mut Browser, replicas: u32) {
     browser.choose_shell("manager1");
     browser.enter_line(&format!("docker service scale -d web={replicas}"));
     browser.until_printed(&format!("scaled to {replicas}"));

@@ -23,6 +23,13 @@ impl Engine for Embedded {
     }
 
     fn lacks(&self, feature: &str) -> Option<String> {
+        // That machine's kernel is built with every feature, and probing it would delay each command.
+        if crate::IN_PAGE {
+            let remedy = "install swarmlab to run it";
+            let image = lab::required_image(feature)?;
+            return Some(format!("this step needs the image {image}, which a browser can't download; {remedy}"));
+        }
+
         if feature == "user-ids" {
             return machine::lacks_user_ids();
         }

@@ -15,8 +15,8 @@ use lab_cluster::engine::{Cluster, EngineError};
 use lab_runner::executor::Snapshot;
 use lab_sandbox::{SandboxError, build_identity, cache_dir, state};
 
-/// The maximum number of cache entries. The oldest entries are deleted first.
-const MAX_ENTRIES: usize = 32;
+/// The maximum number of cache entries. The oldest entries are deleted first. In the online book, they take up memory.
+const MAX_ENTRIES: usize = if lab_cluster::IN_PAGE { 4 } else { 32 };
 /// The maximum age of a usable entry. With an older snapshot, Docker would show creation times that confuse the
 /// learner.
 const MAX_AGE: Duration = Duration::from_secs(7 * 24 * 3600);

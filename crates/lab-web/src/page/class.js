@@ -2,7 +2,8 @@
 
 import { html, nothing } from "lit-html";
 import { perform, request } from "./connection.js";
-import { CHAPTER, IS_HOMEWORK, ROOT, openHandout, pageTarget } from "./lab.js";
+import { CHAPTER, IS_HOMEWORK, openHandout, pageTarget } from "./lab.js";
+import { ROOT } from "./site.js";
 import { state, update } from "./state.js";
 import { button, findAll, message, onSubmit } from "./widgets.js";
 

@@ -1,8 +1,9 @@
-// The connection to the lab, with the protocol of message.rs. way.js provides the transport: a WebSocket, or the serial
-// line of the online book's machine, which starts at the first request.
+// The connection to the lab, with the protocol of message.rs. It's a WebSocket, or the online book's machine, which
+// starts at the first request unless it's resumed.
 
+import { Machine } from "./online/machine.js";
+import { IS_ONLINE } from "./site.js";
 import { ask, state, update } from "./state.js";
-import { isThere, reach } from "./way.js";
 
 /**
  * @typedef {{ do: string } & Record<string, unknown>} Message
@@ -18,7 +19,7 @@ const MAX_BACKOFF_MS = 2000;
 const OUTPUT_HEADER_BYTES = 13;
 export const NOT_CONNECTED = "swarmlab serve isn't responding. Check that it's still running.";
 
-/** @type {WebSocket | null} */
+/** @type {WebSocket | Machine | null} */
 let socket = null;
 /** @type {Listeners} */
 let listeners;
@@ -34,7 +35,7 @@ let hiddenTimer = 0;
  */
 export function connect(given) {
   listeners = given;
-  if (!isThere) {
+  if (IS_ONLINE) {
     return;
   }
 
@@ -49,9 +50,9 @@ export function connect(given) {
   });
 }
 
-/** Closes the connection, which in the online book discards the machine. */
-export function disconnect() {
-  socket?.close();
+/** @returns {Machine | null} The online book's machine, if it's starting or running in this page. */
+export function machine() {
+  return socket instanceof Machine ? socket : null;
 }
 
 /**
@@ -104,7 +105,7 @@ export async function request(message) {
  * @returns {Promise<any>} The result, or undefined if the request failed or was cancelled.
  */
 export async function perform(message) {
-  update({ error: null });
+  update({ error: null, notice: null });
   const { value, error } = await request(message);
   if (error) {
     update({ error });
@@ -112,11 +113,12 @@ export async function perform(message) {
   return value;
 }
 
-function open() {
+/** Connects, unless there is a connection. */
+export function open() {
   if (socket) {
     return;
   }
-  socket = reach();
+  socket = IS_ONLINE ? new Machine(() => pending.size > 0) : openWebSocket();
   let isFirst = true;
 
   socket.onopen = () => {
@@ -124,7 +126,7 @@ function open() {
     listeners.connected();
     pending.forEach(({ message }, id) => send({ ...message, id }));
   };
-  socket.onmessage = ({ data }) => {
+  socket.onmessage = (/** @type {{ data: any }} */ { data }) => {
     if (typeof data !== "string") {
       listeners.printed(decodeOutput(data));
       return;
@@ -133,12 +135,13 @@ function open() {
     isFirst = false;
   };
   socket.onclose = closed;
+}
 
-  // Only the online book's machine reports these.
-  Object.assign(socket, {
-    onprogress: (/** @type {string | null} */ loading) => update({ loading }),
-    onerror: (/** @type {{ reason?: string }} */ { reason }) => reason && update({ error: reason }),
-  });
+/** @returns {WebSocket} */
+function openWebSocket() {
+  const address = new URL("socket", import.meta.url);
+  address.protocol = address.protocol === "https:" ? "wss:" : "ws:";
+  return Object.assign(new WebSocket(address), { binaryType: "arraybuffer" });
 }
 
 /**
@@ -148,7 +151,7 @@ function open() {
 function receive({ reply, ...changes }, board) {
   const entries = Object.entries({ ...board, ...changes }).filter(([, value]) => value !== null);
   const error = state.error === NOT_CONNECTED ? null : state.error;
-  update({ board: Object.fromEntries(entries), connection: "connected", error });
+  update({ board: Object.fromEntries(entries), connection: "connected", loading: null, error });
 
   if (reply && pending.has(reply.id)) {
     pending.get(reply.id)?.resolve(reply);
@@ -174,11 +177,11 @@ function decodeOutput(frame) {
 
 function closed() {
   socket = null;
-  pending.forEach(({ resolve }) => resolve(isThere ? { error: NOT_CONNECTED } : {}));
+  pending.forEach(({ resolve }) => resolve(IS_ONLINE ? {} : { error: NOT_CONNECTED }));
   pending.clear();
 
-  if (!isThere) {
-    update({ board: {}, progress: null, connection: "idle", loading: null });
+  if (IS_ONLINE) {
+    update({ board: { course: state.board.course, handouts: state.board.handouts }, connection: "idle", loading: null });
   } else if (document.hidden) {
     update({ connection: "idle" });
   } else {

@@ -1,13 +1,10 @@
 // Which lab this page is about, and starting and stopping it.
 
-import { disconnect, perform, send } from "./connection.js";
+import { perform, send } from "./connection.js";
 import { ask, state, update } from "./state.js";
-import { isThere } from "./way.js";
 
 /** @import { Exercise, Handout, Target } from "./protocol.js" */
 
-/** The book's root. */
-export const ROOT = new URL("..", import.meta.url);
 export const IS_HOMEWORK = new URLSearchParams(location.search).has("homework");
 /** The lab whose steps are on this page, if any. */
 export const CHAPTER = IS_HOMEWORK ? null : (document.querySelector(".lab-step")?.getAttribute("data-chapter") ?? null);
@@ -75,12 +72,13 @@ export async function startOver() {
   }
 }
 
-export async function stopLab() {
-  if (isThere) {
-    perform({ do: "close" });
-  } else if (await ask("This lab runs inside the page, so stopping it discards its files and your progress.", "Stop lab")) {
-    disconnect();
-  }
+/** Brings the online book's paused machine into this page. */
+export function resumeLab() {
+  perform(position());
+}
+
+export function stopLab() {
+  perform({ do: "close" });
 }
 
 /**
@@ -88,11 +86,15 @@ export async function stopLab() {
  * @param {boolean} [again] Whether to repeat it, because the server is new or has followed another tab.
  */
 export function reportPosition(again = false) {
-  const position = { do: "look", chapter: CHAPTER, step: state.reading, handout: handoutKey() };
-  if (again || JSON.stringify(position) !== reported) {
-    reported = JSON.stringify(position);
-    send(position);
+  if (again || JSON.stringify(position()) !== reported) {
+    reported = JSON.stringify(position());
+    send(position());
   }
+}
+
+/** @returns {import("./connection.js").Message} */
+function position() {
+  return { do: "look", chapter: CHAPTER, step: state.reading, handout: handoutKey() };
 }
 
 /** Keeps the entries of the board that are about this page. */

@@ -4,6 +4,8 @@ import { connect } from "./connection.js";
 import { mountEditor } from "./editor/view.js";
 import { mountHomework } from "./homework/view.js";
 import { keepOwnEntries, reportPosition } from "./lab.js";
+import { mountOnlineBook } from "./online/book.js";
+import { IS_ONLINE } from "./site.js";
 import { onUpdate, update } from "./state.js";
 import { discardScreens, mountTerminals, print } from "./terminal/shells.js";
 import { mountQuiz } from "./text/quiz.js";
@@ -32,6 +34,9 @@ connect({
     reportPosition(true);
   },
 });
+if (IS_ONLINE) {
+  mountOnlineBook();
+}
 
 // old.js warns the reader if this line isn't reached.
 Object.assign(window, { isAlive: true });

@@ -74,6 +74,8 @@
  * @typedef {{ file: string, answers: Answer[], warnings: string[] }} Report
  * @typedef {{ handout: string, revision: string, report: Report | null }} HandIn The report is null during the replay.
  *
+ * @typedef {{ chapters: object, files: object, left_out: string[] }} Work What can be exported (`lab_learner::work`).
+ *
  * @typedef {{
  *   lab?: Lab, activity?: string, progress?: Progress, course?: Course, terminals?: TerminalInfo[], trouble?: string,
  *   picture?: import("./picture/view.js").Picture,

@@ -33,6 +33,12 @@ export const state = {
   loading: null,
   /** @type {string | null} */
   error: null,
+  /** @type {string | null} A message that isn't an error. */
+  notice: null,
+  /** @type {string | null} Why the online book can't save. */
+  storageProblem: null,
+  /** @type {string | null} Why its saved machine isn't running in this page. */
+  pausedBecause: null,
   /** @type {{ text: string, action: string, answer: (agreed: boolean) => void } | null} */
   question: null,
 
@@ -59,6 +65,10 @@ export const state = {
 
   /** @type {import("./class.js").Joining | null} The dialog for a live class. */
   joining: null,
+  /** @type {StorageEstimate | null} The dialog "Your work". */
+  workDialog: null,
+  /** @type {import("./online/preview.js").Preview | null} The dialog for a published port. */
+  preview: null,
 };
 
 /** @type {(() => void)[]} */

@@ -1,9 +1,9 @@
 // What the browser remembers: the layout, unsaved files and quiz results. docs/formats.md lists the entries.
 
-import { isThere } from "./way.js";
+import { IS_ONLINE, ROOT } from "./site.js";
 
 // Books on one host differ in their paths. The path of `swarmlab serve` is its access key, which mustn't be stored.
-const BOOK = isThere ? document.querySelector(".menu-title")?.textContent : new URL("..", import.meta.url).pathname;
+const BOOK = IS_ONLINE ? ROOT.pathname : document.querySelector(".menu-title")?.textContent;
 const PREFIX = `swarmlab/1/${BOOK}/`;
 
 /**

@@ -30,7 +30,7 @@ struct Run {
     stopped: bool,
     /// Whether it ended as it does in the book.
     expected: bool,
-    /// An earlier step that it needs, if it failed and that step isn't done.
+    /// An earlier step that it needs, if that step isn't done.
     before: Option<Value>,
 }
 
@@ -70,7 +70,9 @@ fn run_and_publish(app: &Arc<AppState>, address: &CommandAddress) -> Result<(Act
     let mut run = execute(app, &active, &step, address)?;
     // Stopping a command isn't a failure, just as with Ctrl-C.
     run.expected = run.stopped || step.continue_on_error || run.code == Some(command.exit);
-    if !run.expected {
+
+    // Many commands succeed without their prerequisites, and only print something else.
+    if !run.expected || address.command == 0 {
         run.before =
             active.open_prerequisite(&step).map(|before| json!({ "step": before.id, "number": before.number }));
     }

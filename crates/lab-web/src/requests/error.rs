@@ -47,6 +47,8 @@ pub enum RequestError {
     #[error(transparent)]
     Handout(#[from] HandoutError),
     #[error(transparent)]
+    Port(#[from] crate::ports::PortError),
+    #[error(transparent)]
     Content(#[from] ContentError),
     #[error(transparent)]
     Progress(#[from] ProgressError),

@@ -71,6 +71,12 @@ pub fn reset(app: &Arc<AppState>, StepAddress { target, step }: &StepAddress) ->
     change(app, "Resetting the exercise…", swarmlab("reset").args(target.yes.then_some("--yes")).args(["--", name]))
 }
 
+/// Rebuilds a lab with the prerequisites of a step.
+pub fn prepare(app: &Arc<AppState>, StepAddress { target, step }: &StepAddress) -> Result {
+    let _lifecycle = lock(&app.lifecycle);
+    start(app, target, &[format!("--at={step}")])
+}
+
 /// Runs `swarmlab start` with these options, after stopping any other lab. The caller holds [`AppState::lifecycle`].
 pub fn start(app: &Arc<AppState>, target: &Target, options: &[String]) -> Result {
     let mut command = start_command(app, target, options)?;

@@ -6,8 +6,10 @@ mod error;
 mod exercises;
 mod hand_in;
 mod labs;
+mod preview;
 mod shells;
 mod subcommand;
+mod work;
 
 use std::sync::Arc;
 
@@ -56,6 +58,9 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
         ClientMessage::Import { name, base64 } => return Ok(hand_in::import(app, &name, &base64)?.into()),
         ClientMessage::Download { handout } => return Ok(hand_in::download(app, &handout)?.into()),
         ClientMessage::FindClass { address } => return class::find(&address),
+        ClientMessage::Fetch { port, node, path } => return preview::fetch(app, port, node.as_deref(), &path),
+        ClientMessage::ExportWork => return Ok(json!(work::export()?)),
+        ClientMessage::SyncWork { known } => return work::changes(known),
 
         ClientMessage::Look(look) => app.look_at(look),
         ClientMessage::Open(target) => drop(labs::ensure_running(app, &target)?),
@@ -65,6 +70,9 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
         ClientMessage::Halt(address) => commands::halt(app, &address),
         ClientMessage::Hint { address, count } => exercises::hint(app, &address, count)?,
         ClientMessage::Reset(address) => labs::reset(app, &address)?,
+        ClientMessage::Prepare(address) => labs::prepare(app, &address)?,
+        ClientMessage::LoadLabs { base64 } => work::load_labs(app, &base64)?,
+        ClientMessage::ImportWork { name, text, yes } => work::import(app, &name, &text, yes)?,
         ClientMessage::Solve(address) => shells::solve(app, &address)?,
         ClientMessage::Pull(address) => shells::pull(app, &address)?,
         ClientMessage::Terminal { name, rows, columns } => shells::open(app, &name, (rows, columns)),
@@ -74,7 +82,7 @@ fn carry_out(app: &Arc<AppState>, message: ClientMessage) -> Result<Value> {
         ClientMessage::LeaveClass => class::leave(app)?,
         ClientMessage::Hand { up } => class::set_hand(app, up)?,
         // The connection handles these.
-        ClientMessage::Seen { .. } | ClientMessage::Picture(_) => {}
+        ClientMessage::Attach { .. } | ClientMessage::Seen { .. } | ClientMessage::Picture(_) => {}
     }
     Ok(Value::Null)
 }

@@ -17,7 +17,7 @@ impl Browser {
         self.until(&format!("{button}.matches(':not(.wb-primary)') && {button}.textContent === 'Run'"));
     }
 
-    /// Runs up to `most` steps of a chapter by clicking their buttons. swarmlab solves the exercises.
+    /// Runs the open steps among the first `most` of a chapter by clicking their buttons. swarmlab solves the exercises.
     pub fn work_through(&mut self, most: usize) {
         self.work_through_with(most, |browser, id| {
             browser.click_text(&format!("#{id} button"), "Solve for me");
@@ -27,11 +27,12 @@ impl Browser {
 
     /// Like [`Self::work_through`], but `solve` gets the ID of each exercise's element.
     pub fn work_through_with(&mut self, most: usize, solve: impl Fn(&mut Self, &str)) {
+        self.until("window.isAlive");
         let steps = self.value(
             "[...document.querySelectorAll('.lab-step:not([data-state=optional])')]
-                .map((step) => [step.id, step.querySelectorAll('.wb-run').length])",
+                .map((step) => [step.id, step.querySelectorAll('.wb-run').length, /done|skipped/.test(step.dataset.state)])",
         );
-        for step in steps.as_array().unwrap().iter().take(most) {
+        for step in steps.as_array().unwrap().iter().take(most).filter(|step| step[2] == false) {
             let id = step[0].as_str().unwrap();
             match step[1].as_u64().unwrap() {
                 0 => {

@@ -2,6 +2,7 @@
 
 import { html, nothing } from "lit-html";
 import { unsafeHTML } from "lit-html/directives/unsafe-html.js";
+import { fromBase64, saveFile } from "../bytes.js";
 import { perform } from "../connection.js";
 import { state } from "../state.js";
 import { button, message, onSubmit } from "../widgets.js";
@@ -131,13 +132,7 @@ function submit(handout, { student, ...attempts }) {
  */
 async function download(handout, name) {
   const base64 = await perform({ do: "download", handout: handout.key });
-  if (!base64) {
-    return;
+  if (base64) {
+    saveFile(name, "application/zip", fromBase64(base64));
   }
-
-  const link = document.createElement("a");
-  const bytes = Uint8Array.from(atob(base64), (letter) => letter.charCodeAt(0));
-  link.href = URL.createObjectURL(new Blob([bytes], { type: "application/zip" }));
-  link.download = name;
-  link.click();
 }

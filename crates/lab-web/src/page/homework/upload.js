@@ -1,9 +1,12 @@
-// Opens a handout's zip, which the student chooses or drops on any page.
+// Opens a handout's zip, which the student chooses or drops on any page. Exported work can be dropped too.
 
 import { html } from "lit-html";
-import { perform } from "../connection.js";
-import { ROOT } from "../lab.js";
+import { toBase64 } from "../bytes.js";
+import { machine, perform } from "../connection.js";
+import { IS_HOMEWORK } from "../lab.js";
+import { ROOT } from "../site.js";
 import { update } from "../state.js";
+import { importWork } from "../work/file.js";
 
 /** The server's limit. See homework/library.rs. */
 const MAX_MIB = 5;
@@ -22,7 +25,8 @@ export function acceptDrops() {
     // The editor takes a file that is dropped on it.
     if (event.dataTransfer?.files.length && !event.defaultPrevented) {
       event.preventDefault();
-      upload(event.dataTransfer.files[0]);
+      const [file] = event.dataTransfer.files;
+      (file.name.endsWith(".json") ? importWork : upload)(file);
     }
   });
 }
@@ -64,9 +68,20 @@ async function upload(file) {
     return;
   }
 
-  const base64 = btoa(Array.from(new Uint8Array(content), (byte) => String.fromCharCode(byte)).join(""));
-  const key = await perform({ do: "import", name: file.name, base64 });
+  const key = await perform({ do: "import", name: file.name, base64: toBase64(content) });
   if (key) {
+    await show(key);
+  }
+}
+
+/** @param {string} key */
+async function show(key) {
+  if (IS_HOMEWORK) {
+    // A browser without storage would lose the handout with the page.
+    history.replaceState(null, "", handoutUrl(key));
+    update({ handout: null });
+  } else {
+    await machine()?.autosave?.save();
     location.assign(handoutUrl(key));
   }
 }

@@ -2,12 +2,12 @@
 
 import { html, nothing, render } from "lit-html";
 import { unsafeHTML } from "lit-html/directives/unsafe-html.js";
-import { perform } from "../connection.js";
-import { IS_HOMEWORK, handoutKey, isOpen, openHandout, startLab, targetOf } from "../lab.js";
+import { machine, perform } from "../connection.js";
+import { IS_HOMEWORK, handoutKey, isOpen, openHandout, resumeLab, startLab, targetOf } from "../lab.js";
+import { IS_ONLINE } from "../site.js";
 import { ask, onUpdate, state } from "../state.js";
 import { showTerminal } from "../terminal/shells.js";
 import { checkButton, checkResult, dropStaleVerdict, resetButton, unavailableView, verdictView } from "../text/exercise.js";
-import { isThere } from "../way.js";
 import { button, findAll, message } from "../widgets.js";
 import { handInView } from "./hand-in.js";
 import { acceptDrops, handoutUrl, uploadView } from "./upload.js";
@@ -19,9 +19,6 @@ import { acceptDrops, handoutUrl, uploadView } from "./upload.js";
 const UNAVAILABLE = "This machine can't run this exercise, but it still counts toward your grade.";
 
 export function mountHomework() {
-  if (!isThere) {
-    return;
-  }
   acceptDrops();
   if (!IS_HOMEWORK) {
     return;
@@ -42,8 +39,11 @@ export function mountHomework() {
 /** @returns {View} */
 function emptyView() {
   const { handout } = state;
-  if (!handout && (handoutKey() || !state.board.handouts)) {
-    return html`<h1>Homework</h1><p>Loading…</p>`;
+  if (state.pausedBecause) {
+    return html`<h1>Homework</h1><p>${state.pausedBecause}.</p>${button("Continue here", resumeLab, { primary: true })}`;
+  }
+  if (!handout && (state.loading || !state.board.handouts || (handoutKey() && (!IS_ONLINE || machine())))) {
+    return html`<h1>Homework</h1><p role="status">${state.loading ?? "Loading…"}</p>`;
   }
 
   return html`<h1>Homework</h1>

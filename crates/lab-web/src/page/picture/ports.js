@@ -1,6 +1,8 @@
 // Links to the lab's published ports. The server's ports.rs explains the two kinds of address.
 
 import { html } from "lit-html";
+import { openPreview } from "../online/preview.js";
+import { IS_ONLINE } from "../site.js";
 
 /** @import { Context, Port, Service } from "./types.js" */
 
@@ -12,6 +14,10 @@ import { html } from "lit-html";
 export function portLink({ token }, service, port) {
   const protocol = port.protocol === "tcp" ? "" : `/${port.protocol}`;
   const text = `${port.nodes.length > 0 ? "host" : ""}:${port.published}${protocol}`;
+  if (IS_ONLINE && !protocol) {
+    return html`<button type="button" class="pic-item pic-port" tabindex="-1" aria-label="Open ${service.name} ${text}"
+      @click=${() => openPreview({ port: port.published, node: port.nodes[0], path: "/" })}>${text} ↗</button>`;
+  }
   if (!token || protocol) {
     return html`<span class="pic-port" title=${portWords(port)}>${text}</span>`;
   }

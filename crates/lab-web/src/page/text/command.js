@@ -3,7 +3,7 @@
 import { html, nothing, render } from "lit-html";
 import { perform, send } from "../connection.js";
 import { isReady } from "../lab.js";
-import { state, update } from "../state.js";
+import { ask, state, update } from "../state.js";
 import { button, findAll, iconButton, markPlace, slot } from "../widgets.js";
 import { labStatus } from "../workbench/bar.js";
 import { mode } from "../workbench/layout.js";
@@ -147,8 +147,9 @@ function resultView(command, run, width) {
 
   return html`<div class="wb-result ${run.runs || run.expected ? "" : "wb-failed"}">
     <div class="wb-result-head">
-      <span role="status">${summary(run, hasMoved)}${prerequisiteView(run)}</span>${isWide ? move : nothing}
+      <span role="status">${summary(run, hasMoved)}</span>${isWide ? move : nothing}
     </div>
+    ${prerequisiteView(command, run)}
     ${run.text && !hasMoved ? outputView(run) : nothing}
   </div>`;
 }
@@ -175,11 +176,27 @@ function summary({ runs, expected, stopped, code, text }, hasMoved) {
 }
 
 /**
+ * @param {Command} command
  * @param {Run} run
  * @returns {View}
  */
-function prerequisiteView({ before }) {
-  return before ? html` It builds on <a href="#step-${before.step}">step ${before.number}</a>, which isn't done yet.` : nothing;
+function prerequisiteView(command, { before }) {
+  if (!before || state.progress?.steps[before.step] !== "open") {
+    return nothing;
+  }
+
+  return html`<div class="wb-result-head">
+    <span role="status">It builds on <a href="#step-${before.step}">step ${before.number}</a>, which isn't done yet.</span>
+    ${button("Prepare the lab", () => prepare(command), { primary: true, busy: !isReady() })}
+  </div>`;
+}
+
+/** @param {Command} command */
+async function prepare({ address }) {
+  const warning = "This replaces the cluster with a new one, and runs the steps that this one needs. Those earn no points, but you can return to them.";
+  if ((await ask(warning, "Prepare and run")) && (await perform({ do: "prepare", ...address })) !== undefined) {
+    perform({ do: "run", ...address, command: 0 });
+  }
 }
 
 /**

@@ -3,6 +3,7 @@
 import { html, nothing } from "lit-html";
 import { perform } from "../connection.js";
 import { isOpen } from "../lab.js";
+import { IS_ONLINE } from "../site.js";
 import { ask, state, update } from "../state.js";
 import { button, message } from "../widgets.js";
 import { setLayout, showPane } from "../workbench/layout.js";
@@ -71,7 +72,7 @@ export function checkResult(address, index, isFinished) {
 export function unavailableView(address, headline, { explanation, images }, canPull) {
   const pull = button(`Pull ${images.join(", ")}`, () => runInTerminal("pull", address), { title: "Download to the image cache" });
   return html`<div class="wb-optional">
-    <p>${message([headline, ...explanation].join(" "))}</p>${canPull && images.length ? pull : nothing}
+    <p>${message([headline, ...explanation].join(" "))}</p>${canPull && !IS_ONLINE && images.length ? pull : nothing}
   </div>`;
 }
 

@@ -1,12 +1,15 @@
 // Adds the reader's progress, their homework and their class to the book's sidebar.
 
 import { html, nothing, render } from "lit-html";
-import { IS_HOMEWORK, ROOT } from "../lab.js";
+import { IS_HOMEWORK } from "../lab.js";
+import { IS_ONLINE, ROOT } from "../site.js";
 import { onUpdate, state, update } from "../state.js";
-import { isThere } from "../way.js";
 import { button, findAll, slot } from "../widgets.js";
+import { workButton } from "../work/dialog.js";
 
 /** @import { View } from "../widgets.js" */
+
+const NO_CLASS = "A live class needs a connection to your teacher's computer, which a lab in a browser doesn't have. To join one, see “Installing swarmlab”.";
 
 export function mountSidebar() {
   const links = findAll(".sidebar .chapter a").filter((link) => link instanceof HTMLAnchorElement);
@@ -20,7 +23,7 @@ export function mountSidebar() {
   }
 
   onUpdate(() => {
-    render(isThere ? courseView() : nothing, top);
+    render(courseView(), top);
     chapters.forEach(({ id, slot }) => render(chapterView(id), slot));
   });
 }
@@ -33,12 +36,13 @@ function courseView() {
   const earned = scores.reduce((sum, score) => sum + (score?.earned ?? 0), 0);
 
   return html`<div class="wb-course">
-    <p>${shares.filter((share) => share >= 1).length} of ${scores.length} chapters, ${earned} ${earned === 1 ? "point" : "points"}</p>
+    <p ?hidden=${!scores.length}>${shares.filter((share) => share >= 1).length} of ${scores.length} chapters, ${earned} ${earned === 1 ? "point" : "points"}</p>
     <progress aria-label="Course" max=${scores.length || 1} value=${shares.reduce((sum, share) => sum + share, 0)}></progress>
     ${course?.resume ? resumeView(course.resume) : nothing}
     <div class="wb-actions">
       <a class="wb-button" href=${new URL("?homework", ROOT)}>Homework</a>
-      ${button(joined ? "Your class" : "Join a class", () => update({ joining: {} }))}
+      ${button(joined ? "Your class" : "Join a class", () => update(IS_ONLINE ? { notice: NO_CLASS } : { joining: {} }))}
+      ${workButton()}
     </div>
   </div>`;
 }

@@ -2,9 +2,9 @@
 
 import { html, nothing, render } from "lit-html";
 import { send } from "../connection.js";
-import { CHAPTER, ROOT } from "../lab.js";
+import { CHAPTER } from "../lab.js";
+import { ROOT } from "../site.js";
 import { ask, onUpdate, state, update } from "../state.js";
-import { isThere } from "../way.js";
 import { button, findAll, message, slot } from "../widgets.js";
 import { columnWidth, mountCommand, renderCommand, runOf } from "./command.js";
 import { checkButton, checkResult, dropStaleVerdict, resetButton, runInTerminal, unavailableView, verdictView } from "./exercise.js";
@@ -88,7 +88,7 @@ function renderStep(step, width) {
     section.classList.add("lab-revealed");
   }
   render(html`<span class="wb-badge" role="status">${BADGES[standing]}</span>`, step.badgeSlot);
-  render(isOptional ? unavailableView(address, progress.headline, progress.optional[address.step], isThere && progress.canPull) : nothing, step.noticeSlot);
+  render(isOptional ? unavailableView(address, progress.headline, progress.optional[address.step], progress.canPull) : nothing, step.noticeSlot);
   render(endingView(address.step), step.endingSlot);
 
   step.commands.forEach((command) => renderCommand(command, width));

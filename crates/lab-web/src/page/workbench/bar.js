@@ -3,9 +3,11 @@
 import { html, nothing } from "lit-html";
 import { handButton } from "../class.js";
 import { NOT_CONNECTED } from "../connection.js";
-import { CHAPTER, isOpen, openHandout, pageTarget, startLab, startOver, stopLab } from "../lab.js";
+import { CHAPTER, isOpen, openHandout, pageTarget, resumeLab, startLab, startOver, stopLab } from "../lab.js";
+import { IS_ONLINE } from "../site.js";
 import { state } from "../state.js";
 import { button, findAll, iconButton } from "../widgets.js";
+import { workButton } from "../work/dialog.js";
 import { hideWorkbench } from "./layout.js";
 
 /** @import { View } from "../widgets.js" */
@@ -19,7 +21,7 @@ export function labStatus() {
   if (state.loading || lab?.state === "preparing") {
     return { kind: "preparing", text: state.loading ?? activity ?? "Preparing the lab…" };
   }
-  return lab?.state === "on" ? { kind: "on", text: `Running: ${lab.title}` } : { kind: "off", text: "No lab is running" };
+  return lab?.state === "on" ? { kind: "on", text: `Running: ${lab.title}` } : { kind: "off", text: state.pausedBecause ?? "No lab is running" };
 }
 
 /** @returns {View} */
@@ -27,16 +29,24 @@ export function barView() {
   const { kind, text } = labStatus();
   const runsOtherLab = kind === "on" && Boolean(CHAPTER || openHandout()) && !isOpen(pageTarget());
   const canStartOver = CHAPTER && !runsOtherLab && (kind === "on" || state.progress?.finished);
-  const power = kind === "on"
-    ? button("Stop lab", stopLab)
-    : button("Start lab", () => startLab(pageTarget()), { primary: true, busy: kind !== "off" });
 
   return html`<div class="wb-bar">
     <span class="wb-status" data-kind=${kind} role="status">${text}</span>
     ${runsOtherLab ? button("Switch to this page's lab", () => startLab(pageTarget()), { primary: true }) : scoreView()}
     ${handButton()} ${canStartOver ? button("Start over", startOver, { busy: kind === "preparing" }) : nothing}
-    ${power} ${iconButton("hide", "Hide the workbench", hide)}
+    ${IS_ONLINE ? workButton() : nothing} ${powerButton(kind)} ${iconButton("hide", "Hide the workbench", hide)}
   </div>`;
+}
+
+/**
+ * @param {ReturnType<typeof labStatus>["kind"]} kind
+ * @returns {View}
+ */
+function powerButton(kind) {
+  if (state.pausedBecause) {
+    return button("Continue here", resumeLab, { primary: true });
+  }
+  return kind === "on" ? button("Stop lab", stopLab) : button("Start lab", () => startLab(pageTarget()), { primary: true, busy: kind !== "off" });
 }
 
 /** @returns {View} */

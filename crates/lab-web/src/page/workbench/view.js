@@ -4,12 +4,14 @@ import { html, nothing, render } from "lit-html";
 import { classDialog } from "../class.js";
 import { send } from "../connection.js";
 import { editorView } from "../editor/view.js";
+import { previewDialog } from "../online/preview.js";
 import { pictureView } from "../picture/view.js";
 import { onUpdate, state, update } from "../state.js";
 import { offerCommand, showTerminal } from "../terminal/shells.js";
 import { terminalsView } from "../terminal/view.js";
 import { wideOutputView } from "../text/command.js";
 import { button, findAll, iconButton, markPlace, message, slot, tabs } from "../widgets.js";
+import { workDialog } from "../work/dialog.js";
 import { barView, labStatus } from "./bar.js";
 import { NARROW, isVisible, maximizeButton, mode, showPane, showText, splitter } from "./layout.js";
 
@@ -100,6 +102,7 @@ function workbenchView() {
 
   return html`<aside class="wb" aria-label="Workbench" ?hidden=${mode() === "closed"}>
       ${splitter("width", "Width of the workbench")} ${barView()}
+      <p class="wb-unsaved" role="alert" ?hidden=${!state.storageProblem}>${state.storageProblem}</p>
       <div class="wb-panes">
         <div class="wb-pane wb-upper" style="flex-basis: ${state.layout[height]}%" ?hidden=${!isVisible(upper)}>
           <div class="wb-head">
@@ -118,6 +121,8 @@ function workbenchView() {
     ${launcherView()}
     <div class="wb-errors" role="alert">${errorsView()}</div>
     <dialog class="wb-dialog" aria-label="Live class" @cancel=${() => update({ joining: null })}>${classDialog()}</dialog>
+    <dialog class="wb-dialog" aria-label="Your work" @cancel=${() => update({ workDialog: null })}>${workDialog()}</dialog>
+    <dialog class="wb-dialog wb-preview" aria-label="Published port" @cancel=${() => update({ preview: null })}>${previewDialog()}</dialog>
     <dialog class="wb-dialog" aria-label="Confirm" @cancel=${() => state.question?.answer(false)}>${questionView()}</dialog>`;
 }
 
@@ -152,13 +157,14 @@ function launcherView() {
 
 /** @returns {View} */
 function errorsView() {
-  const text = state.error ?? state.board.trouble;
+  const problem = state.error ?? state.board.trouble;
+  const text = problem ?? state.notice;
   if (!text) {
     return nothing;
   }
-  return html`<div class="wb-error">
+  return html`<div class="wb-error ${problem ? "" : "wb-notice"}">
     <p tabindex="0">${message(text)}</p>
-    ${state.error ? iconButton("close", "Dismiss", () => update({ error: null })) : nothing}
+    ${text === state.board.trouble ? nothing : iconButton("close", "Dismiss", () => update({ error: null, notice: null }))}
   </div>`;
 }
 

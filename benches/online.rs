@@ -1,0 +1,102 @@
+//! `SWARMLAB_MACHINE=$(book/online/make) cargo bench --bench online [CHAPTER...]`: clicks through chapters in Chromium, in the
+//! online book and with `swarmlab serve`. The default chapters are 2, 5 and 9.
+
+#[allow(dead_code, unused_imports, clippy::unwrap_used)]
+#[path = "../tests/e2e/support"]
+mod support {
+    pub mod browser;
+    pub mod site;
+    mod wait;
+    use wait::eventually;
+}
+mod common;
+
+use std::io::{BufRead, BufReader};
+use std::path::Path;
+use std::process::{Command, Stdio};
+use std::time::Instant;
+
+use common::report::{Figure, Goal, RUNS, is_bench_run, report};
+use common::{BenchResult, SWARMLAB};
+use support::browser::Browser;
+use support::site::Site;
+
+fn swarmlab(home: &Path, args: &[&str]) -> Command {
+    let mut command = Command::new(&*SWARMLAB);
+    command.args(args).current_dir(home).env("XDG_STATE_HOME", home).env("SWARMLAB_STATE_DIR", home.join("labs"));
+    command
+}
+
+fn seconds(action: impl FnOnce()) -> f64 {
+    let began = Instant::now();
+    action();
+    began.elapsed().as_secs_f64()
+}
+
+/// Returns the seconds until the lab runs, and those for its steps.
+fn click_through(browser: &mut Browser) -> (f64, f64) {
+    browser.click_text(".wb-bar button", "Start lab");
+    let start = seconds(|| browser.until_text(".wb-status", "Running:"));
+    (start, seconds(|| browser.work_through(usize::MAX)))
+}
+
+fn installed(home: &Path, chapter: &str) -> BenchResult<f64> {
+    let mut server = swarmlab(home, &["serve", chapter, "--port", "0"]).stdout(Stdio::piped()).spawn()?;
+    let mut lines = BufReader::new(server.stdout.take().ok_or("no pipe")?).lines().map_while(Result::ok);
+    let address = lines.find(|line| line.contains("http://")).ok_or("`serve` printed no address")?;
+
+    // The browser panics on a timeout, and the lab has to stop then too.
+    let measured = std::thread::spawn(move || click_through(&mut Browser::open(address.trim()))).join();
+    server.kill()?;
+    server.wait()?;
+    swarmlab(home, &["stop", "--discard"]).output()?;
+    Ok(measured.map_err(|_| "the browser failed")?.1)
+}
+
+fn measure(home: &Path, site: &Site, chapter: &str) -> BenchResult<Vec<Figure>> {
+    let native = installed(home, chapter)?;
+    let mut browser = Browser::open(&format!("{}chapter-{chapter}.html", site.address));
+    let (start, steps) = click_through(&mut browser);
+
+    let saves = browser.value("performance.getEntriesByName('save').map((save) => save.duration)");
+    let stored = browser.value("navigator.storage.estimate().then(({ usage }) => [usage / 1e6])");
+    let mut resume = || {
+        browser.reload();
+        browser.until_text(".wb-status", "Running:");
+    };
+    let resumes = (0..RUNS).map(|_| seconds(&mut resume)).collect();
+
+    Ok(vec![
+        Figure::new("first start", "s", vec![start]),
+        Figure::new("steps, online", "s", vec![steps]),
+        Figure::new("steps, installed", "s", vec![native]),
+        Figure::new("online / installed", "x", vec![steps / native]).goal(Goal::AtMost(2.0)),
+        Figure::new("reload until the lab runs", "s", resumes).goal(Goal::AtMost(3.0)),
+        Figure::new("pause for a save", "ms", serde_json::from_value(saves)?).goal(Goal::AtMost(100.0)),
+        Figure::new("browser storage", "MB", serde_json::from_value(stored)?),
+    ])
+}
+
+fn main() -> BenchResult<()> {
+    if !is_bench_run() {
+        return Ok(());
+    }
+    let mut chapters: Vec<String> = std::env::args().filter(|arg| arg.parse::<u32>().is_ok()).collect();
+    if chapters.is_empty() {
+        chapters = ["2", "5", "9"].map(str::to_owned).into();
+    }
+
+    let home = tempfile::tempdir()?;
+    let machine =
+        std::env::var("SWARMLAB_MACHINE").map_err(|_| "set SWARMLAB_MACHINE to the output of book/online/make")?;
+    if !swarmlab(home.path(), &["book", "build", "--dest", "site", "--online", &machine]).status()?.success() {
+        return Err("the online book couldn't be built".into());
+    }
+
+    let site = Site::serve(&home.path().join("site"));
+    for chapter in chapters {
+        let figures = measure(home.path(), &site, &chapter)?;
+        report(&format!("The online book, chapter {chapter}"), &format!("online-{chapter}.json"), &figures, &[])?;
+    }
+    Ok(())
+}

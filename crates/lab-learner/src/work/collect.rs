@@ -1,0 +1,167 @@
+//! Gathers a learner's work from their progress file, their labs' disks and their handouts.
+
+use std::collections::BTreeMap;
+use std::io::Read;
+use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+use std::{fs, io};
+
+use nix::libc::{O_NOFOLLOW, O_NONBLOCK};
+use walkdir::WalkDir;
+
+use super::{Chapter, FORMAT, File, HANDOUTS, HOMES, MAX_FILES, Work, is_valid_path};
+use crate::progress_file::{ProgressFile, cluster_name};
+use lab_runner::content::Content;
+use lab_runner::error::CliError;
+use lab_sandbox::disks::DiskStore;
+
+const MAX_FILE_MIB: u64 = 4;
+const MAX_TOTAL_MIB: u64 = 12;
+/// The maximum length of [`Work::left_out`].
+const MAX_LISTED: usize = 20;
+/// Files that belong to one cluster or one machine, or that hold credentials for registries.
+const IGNORED: [&str; 6] = [".bash_history", ".bashrc", ".cache", ".docker", ".git", ".swarmlab"];
+
+/// Why a file isn't included.
+#[derive(Debug, thiserror::Error)]
+enum Omission {
+    #[error("it's larger than {MAX_FILE_MIB} MiB")]
+    TooLarge,
+    #[error("your work is limited to {MAX_FILES} files and {MAX_TOTAL_MIB} MiB")]
+    Full,
+    #[error("it isn't a regular file")]
+    Special,
+    #[error("its name is too long, or isn't plain text")]
+    Name,
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+#[derive(Default)]
+struct Collector {
+    /// The size and location of each file that was found, by its path in the work.
+    found: BTreeMap<String, (u64, PathBuf)>,
+    left_out: Vec<String>,
+}
+
+impl Work {
+    /// Gathers this user's work. Labs may be running or stopped.
+    pub fn collect() -> Result<Self, CliError> {
+        let progress_file = ProgressFile::load()?;
+        let disks = DiskStore::open().map_err(CliError::other)?;
+        let mut collector = Collector::default();
+
+        let mut chapters = BTreeMap::new();
+        for id in progress_file.known_chapters() {
+            let (steps, last_step) = progress_file.chapter(id);
+            chapters.insert(id.to_owned(), Chapter { steps, last_step });
+            for (node, directory) in entries(&disks.dir_of(&cluster_name(id)).join("nodes")) {
+                collector.walk(&directory.join("home"), &format!("{HOMES}/{id}/{node}"));
+            }
+        }
+        collector.walk(&ProgressFile::imported_dir()?, HOMES);
+        for (name, directory) in handouts(&progress_file)? {
+            collector.walk(&directory, &format!("{HANDOUTS}/{name}"));
+        }
+
+        let last = progress_file.last().filter(|last| !last.labs.as_deref().is_some_and(Content::is_handout));
+        Ok(Self {
+            format_version: FORMAT.version,
+            chapters,
+            last_chapter: last.map(|last| last.chapter.clone()),
+            files: collector.read_files(),
+            left_out: collector.left_out,
+        })
+    }
+}
+
+impl Collector {
+    /// Finds the files below `root`, which needn't exist.
+    fn walk(&mut self, root: &Path, prefix: &str) {
+        let name_of = |path: &Path| format!("{prefix}/{}", path.strip_prefix(root).unwrap_or(path).display());
+        let walk = WalkDir::new(root).follow_root_links(false).min_depth(1).into_iter();
+
+        for entry in walk.filter_entry(|entry| IGNORED.iter().all(|name| entry.file_name() != *name)) {
+            match entry.and_then(|entry| Ok((entry.metadata()?, entry.into_path()))) {
+                Ok((metadata, _)) if metadata.is_dir() => {}
+                Ok((metadata, path)) if metadata.is_file() => {
+                    self.found.insert(name_of(&path), (metadata.len(), path));
+                }
+                Ok((_, path)) => self.omit(&name_of(&path), &Omission::Special),
+                Err(error) => self.omit(&name_of(error.path().unwrap_or(root)), &Omission::Io(error.into())),
+            }
+        }
+    }
+
+    /// Reads homework first, and then the smallest files, so that bulky data can't displace what the learner wrote.
+    fn read_files(&mut self) -> BTreeMap<String, File> {
+        let mut found = Vec::from_iter(std::mem::take(&mut self.found));
+        found.sort_by_key(|(name, (size, _))| (!name.starts_with(HANDOUTS), *size));
+
+        let mut files = BTreeMap::new();
+        let mut room = MAX_TOTAL_MIB << 20;
+        for (name, (size, path)) in found {
+            let file = if size > MAX_FILE_MIB << 20 {
+                Err(Omission::TooLarge)
+            } else if size > room || files.len() == MAX_FILES {
+                Err(Omission::Full)
+            } else {
+                read(&name, &path)
+            };
+
+            match file {
+                Ok(file) => {
+                    room = room.saturating_sub(file.content.len() as u64);
+                    files.insert(name, file);
+                }
+                Err(omission) => self.omit(&name, &omission),
+            }
+        }
+        files
+    }
+
+    fn omit(&mut self, name: &str, omission: &Omission) {
+        let is_gone = matches!(omission, Omission::Io(error) if error.kind() == io::ErrorKind::NotFound);
+        if !is_gone && self.left_out.len() < MAX_LISTED {
+            self.left_out.push(format!("{}: {omission}", name.escape_debug()));
+        }
+    }
+}
+
+fn read(name: &str, path: &Path) -> Result<File, Omission> {
+    if !is_valid_path(name) {
+        return Err(Omission::Name);
+    }
+
+    // A running node may have replaced the file with a link or a pipe.
+    let file = fs::File::options().read(true).custom_flags(O_NOFOLLOW | O_NONBLOCK).open(path)?;
+    let metadata = file.metadata()?;
+    let mut content = Vec::with_capacity(metadata.len().min(MAX_FILE_MIB << 20) as usize);
+    file.take(MAX_FILE_MIB << 20).read_to_end(&mut content)?;
+    Ok(File::new(metadata.mode(), content))
+}
+
+/// Returns the handouts that were dropped on a page or imported, and those from which a lab was opened last.
+fn handouts(progress_file: &ProgressFile) -> Result<BTreeMap<String, PathBuf>, CliError> {
+    let library = ProgressFile::handouts_dir()?;
+    let mut handouts = entries(&library.canonicalize().unwrap_or(library));
+
+    for directory in progress_file.known_chapters().into_iter().filter_map(|id| progress_file.origin(id)) {
+        if handouts.values().all(|known| known != directory) {
+            let mut name = directory.file_name().unwrap_or_default().to_string_lossy().into_owned();
+            while handouts.contains_key(&name) {
+                name += "-copy";
+            }
+            handouts.insert(name, directory.to_owned());
+        }
+    }
+
+    handouts.retain(|_, directory| Content::is_handout(directory));
+    Ok(handouts)
+}
+
+/// Lists a directory, which needn't exist, by name.
+pub(super) fn entries(directory: &Path) -> BTreeMap<String, PathBuf> {
+    let entries = fs::read_dir(directory).into_iter().flatten().flatten();
+    entries.map(|entry| (entry.file_name().to_string_lossy().into_owned(), entry.path())).collect()
+}

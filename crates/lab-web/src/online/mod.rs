@@ -1,0 +1,51 @@
+//! Builds the online book. It has the same pages as `swarmlab serve`, with an emulated machine instead of a server, so
+//! any static file host can serve it. `docs/online-book.md` describes the files.
+
+pub(crate) mod labs;
+mod machine;
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::{fs, io};
+
+use serde_json::json;
+
+use crate::files;
+use lab_runner::digest;
+pub use machine::{Machine, MachineError};
+
+/// Files, by their relative paths.
+type Tree = BTreeMap<String, Vec<u8>>;
+
+/// Turns a built book into the online book. `source` is the directory that has its `book/` and `labs/`.
+pub fn publish(book: &Path, source: &Path, machine: &Machine) -> io::Result<()> {
+    let front_end: Tree = files::front_end().map(|(path, text)| (path, text.into())).collect();
+    let live = format!("live-{}", hash(&front_end));
+    let mut site: Tree = front_end.into_iter().map(|(path, bytes)| (format!("{live}/{path}"), bytes)).collect();
+    let scripts: Vec<String> = site.keys().filter(|path| path.ends_with("js")).cloned().collect();
+
+    let labs = labs::select(source)?;
+    let labs_file = format!("labs-{}.bin", hash(&labs));
+    site.insert(labs_file.clone(), labs::pack(&labs)?);
+    site.extend(machine.files.iter().map(|(path, bytes)| (format!("{}/{path}", machine::DIRECTORY), bytes.clone())));
+
+    // A service worker controls only the directory that it's in.
+    site.insert("service-worker.js".into(), format!("import \"./{live}/online/worker.js\";\n").into());
+    site.extend(files::read_tree(book)?);
+
+    let id = hash(&site);
+    let edition = json!({ "id": id, "labs": labs_file, "machine": machine.manifest, "scripts": scripts });
+    site.insert("edition.json".into(), edition.to_string().into());
+
+    for (name, bytes) in site {
+        let path = book.join(&name);
+        path.parent().map_or(Ok(()), fs::create_dir_all)?;
+        fs::write(path, files::inject_scripts(&name, bytes, &live, Some(&id)))?;
+    }
+    Ok(())
+}
+
+fn hash(tree: &Tree) -> String {
+    let parts: Vec<&[u8]> = tree.iter().flat_map(|(path, bytes)| [path.as_bytes(), bytes]).collect();
+    digest::key(&parts)[..12].to_owned()
+}
