@@ -46,7 +46,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
         ("swarm-agent", &["swarm-types"]),
         ("lab-programs", &[]),
         ("http-connection", &[]),
-        ("registry-client", &["http-connection"]),
+        ("registry-client", &["http-connection", "known-server"]),
         (
             "engine-api",
             &[

@@ -1,6 +1,6 @@
-//! Sends one HTTP request on a new connection, directly or through a proxy, with a timeout on every step.
-//! Authentication and redirects are handled in `repository`.
+//! Sends HTTP requests over a pool of connections. Authentication and redirects are handled in `repository`.
 
+use std::error::Error as _;
 use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -13,20 +13,23 @@ use http::{HeaderMap, HeaderValue, Method, Response, StatusCode, Uri};
 use http_body_util::combinators::UnsyncBoxBody;
 use http_body_util::{BodyExt, Full, Limited, StreamBody};
 use hyper::body::{Frame, Incoming};
+use hyper_util::client::legacy;
 use hyper_util::client::proxy::matcher::Intercept;
-use hyper_util::rt::TokioIo;
-use rustls::pki_types::ServerName;
-use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite};
-use tokio::net::TcpStream;
+use hyper_util::rt::TokioExecutor;
+use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::time::timeout;
-use tokio_rustls::TlsConnector;
 
+use crate::connector::{ConnectError, Connector, is_https};
 use crate::error::{Error, Result};
+use crate::proxy::Proxies;
 use crate::retry::Retries;
-use crate::server::{Server, is_public};
+use crate::server::Server;
 
-/// The timeout for each of DNS lookup, TCP connect and TLS handshake.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
+/// How long an idle connection may be reused, as in Docker.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
+/// How often a request is sent again if its connection closes before the response. A server may close an idle connection
+/// at any moment, and no registry request does harm when it's repeated.
+const MAX_RESENDS: u32 = 2;
 /// How long to wait for a response to start, and then for each further piece of it.
 pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// The minimum upload rate in bytes per second. Slower uploads time out.
@@ -72,191 +75,115 @@ impl Request {
     }
 }
 
-trait Socket: AsyncRead + AsyncWrite + Unpin + Send {}
-impl<S: AsyncRead + AsyncWrite + Unpin + Send> Socket for S {}
+type OutgoingBody = UnsyncBoxBody<Bytes, io::Error>;
 
-/// Sends a request with the server's TLS and proxy settings, and repeats it while the response says to try again.
-pub(crate) async fn exchange(request: &Request, server: &Server) -> Result<Response<Incoming>> {
-    let mut retries = Retries::default();
-    loop {
-        let response = exchange_once(request, server).await?;
-        let Some(delay) = retries.after(response.status(), response.headers(), SystemTime::now()) else {
-            return Ok(response);
-        };
-        drop(response);
-        tokio::time::sleep(delay).await;
+/// An HTTP client with one registry's TLS and proxy settings.
+pub(crate) struct Client {
+    pool: legacy::Client<Connector, OutgoingBody>,
+    proxies: Proxies,
+}
+
+impl Client {
+    pub fn new(server: &Server) -> Self {
+        let connector = Connector(server.clone());
+        let pool = legacy::Client::builder(TokioExecutor::new()).pool_idle_timeout(IDLE_TIMEOUT).build(connector);
+        Self { pool, proxies: server.proxies.clone() }
     }
-}
 
-pub(crate) async fn exchange_once(request: &Request, server: &Server) -> Result<Response<Incoming>> {
-    let Some(proxy) = server.proxies.for_request(&request.uri) else {
-        let socket = Box::new(connect(request, &request.uri, server.public_only).await?);
-        return send_over(request, secure(request, &request.uri, socket, server).await?, None).await;
-    };
-    // The proxy resolves names, so only its own rules can keep a name from leading to a private address.
-    let host = host(&request.uri);
-    if server.public_only && (host == "localhost" || host.parse().is_ok_and(|address| !is_public(address))) {
-        return Err(request.failed(format_args!("refusing to connect to {host}, which isn't a public address")));
-    }
-    let socket = connect_to_proxy(request, &proxy, server).await.map_err(|error| match error {
-        Error::Failed { why, .. } => request.failed(format_args!("proxyconnect tcp: {why}")),
-        other => other,
-    })?;
-    if is_https(&request.uri) {
-        let socket = tunnel(request, &proxy, socket).await?;
-        return send_over(request, secure(request, &request.uri, socket, server).await?, None).await;
-    }
-    let response = send_over(request, socket, Some(&proxy)).await?;
-    match response.status() {
-        StatusCode::PROXY_AUTHENTICATION_REQUIRED => Err(refused_by_proxy(request, &proxy, response.status())),
-        _ => Ok(response),
-    }
-}
-
-pub(crate) fn is_https(uri: &Uri) -> bool {
-    uri.scheme_str() == Some("https")
-}
-
-/// Returns the host, without an IPv6 address's brackets.
-fn host(uri: &Uri) -> &str {
-    uri.host().unwrap_or_default().trim_matches(['[', ']'])
-}
-
-fn port(uri: &Uri) -> u16 {
-    uri.port_u16().unwrap_or(if is_https(uri) { 443 } else { 80 })
-}
-
-/// Starts TLS on a connection to `peer`, if its scheme is `https`.
-async fn secure(request: &Request, peer: &Uri, socket: Box<dyn Socket>, server: &Server) -> Result<Box<dyn Socket>> {
-    if !is_https(peer) {
-        return Ok(socket);
-    }
-    let name = ServerName::try_from(host(peer).to_owned()).map_err(|error| request.failed(error))?;
-    let socket = timeout(CONNECT_TIMEOUT, TlsConnector::from(Arc::clone(&server.tls)).connect(name, socket)).await;
-    let socket = socket.map_err(|_| request.failed("TLS handshake timeout"))?;
-    Ok(Box::new(socket.map_err(|error| request.failed(describe_tls_error(&error, server.has_roots)))?))
-}
-
-async fn connect_to_proxy(request: &Request, proxy: &Intercept, server: &Server) -> Result<Box<dyn Socket>> {
-    if let Some(scheme) = proxy.uri().scheme_str().filter(|scheme| !["http", "https"].contains(scheme)) {
-        return Err(request.failed(format_args!("{scheme} proxies are not supported; use an HTTP proxy")));
-    }
-    secure(request, proxy.uri(), Box::new(connect(request, proxy.uri(), false).await?), server).await
-}
-
-/// Asks the proxy for a tunnel to the request's host. The proxy resolves the name.
-async fn tunnel(request: &Request, proxy: &Intercept, socket: Box<dyn Socket>) -> Result<Box<dyn Socket>> {
-    let target = format!("{}:{}", request.uri.host().unwrap_or_default(), port(&request.uri));
-    let connect = http::Request::connect(&target).header(HOST, &target).body(String::new());
-    let mut connect = connect.map_err(|error| request.failed(error))?;
-    connect.headers_mut().extend(proxy.basic_auth().map(|login| (PROXY_AUTHORIZATION, login.clone())));
-    let broken = |error| request.failed(format_args!("proxyconnect tcp: {error}"));
-    let response = timeout(READ_TIMEOUT, http_connection::send(socket, connect)).await;
-    let response = response.map_err(|_| request.failed("timeout awaiting the proxy's response"))?.map_err(broken)?;
-    if !response.status().is_success() {
-        return Err(refused_by_proxy(request, proxy, response.status()));
-    }
-    Ok(Box::new(TokioIo::new(hyper::upgrade::on(response).await.map_err(broken)?)))
-}
-
-fn refused_by_proxy(request: &Request, proxy: &Intercept, status: StatusCode) -> Error {
-    let advice = match status {
-        StatusCode::PROXY_AUTHENTICATION_REQUIRED | StatusCode::UNAUTHORIZED => {
-            "check the user and password in the proxy's URL (http://USER:PASSWORD@HOST:PORT)"
+    /// Sends a request, and repeats it while the response says to try again.
+    pub async fn exchange(&self, request: &Request) -> Result<Response<Incoming>> {
+        let mut retries = Retries::default();
+        loop {
+            let response = self.exchange_once(request).await?;
+            let Some(delay) = retries.after(response.status(), response.headers(), SystemTime::now()) else {
+                return Ok(response);
+            };
+            drop(response);
+            tokio::time::sleep(delay).await;
         }
-        _ => "if this host doesn't need the proxy, add it to NO_PROXY",
-    };
-    let name = format!("{}:{}", proxy.uri().host().unwrap_or_default(), port(proxy.uri()));
-    request.failed(format_args!("the proxy {name} responded with {status}; {advice}"))
-}
-
-/// Describes a TLS error. The common causes get their own messages: a private registry that only serves HTTP, and a
-/// machine without CA certificates.
-fn describe_tls_error(error: &io::Error, has_roots: bool) -> String {
-    let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<rustls::Error>());
-    match cause {
-        Some(rustls::Error::InvalidMessage(_)) => "http: server gave HTTP response to HTTPS client".into(),
-        Some(rustls::Error::InvalidCertificate(_)) if !has_roots => {
-            "tls: this machine has no trusted CA certificates (on Debian, run `apt-get install ca-certificates`)".into()
-        }
-        _ => format!("tls: {error}"),
     }
-}
 
-async fn connect(request: &Request, peer: &Uri, public_only: bool) -> Result<TcpStream> {
-    let (host, port) = (host(peer), port(peer));
-    let found = timeout(CONNECT_TIMEOUT, tokio::net::lookup_host((host, port))).await;
-    let no_such_host = || request.failed(format_args!("dial tcp: lookup {host}: no such host"));
-    let addresses: Vec<_> = found.map_err(|_| no_such_host())?.map_err(|_| no_such_host())?.collect();
-    let mut last = no_such_host();
-    for address in addresses {
-        if public_only && !is_public(address.ip()) {
-            last =
-                request.failed(format_args!("refusing to connect to {}, which isn't a public address", address.ip()));
-            continue;
+    /// Returns the first response to a request, whatever its status.
+    pub async fn exchange_once(&self, request: &Request) -> Result<Response<Incoming>> {
+        // A tunneled request is read by the registry, which must not see the proxy's credentials.
+        let proxy = self.proxies.for_request(&request.uri).filter(|_| !is_https(&request.uri));
+        let limit = READ_TIMEOUT + Duration::from_secs(request.body.length() / MIN_UPLOAD_RATE);
+
+        let response = timeout(limit, self.send(request, proxy.as_ref())).await;
+        let response = response.map_err(|_| request.failed("timeout awaiting response headers"))??;
+
+        match proxy.filter(|_| response.status() == StatusCode::PROXY_AUTHENTICATION_REQUIRED) {
+            Some(proxy) => Err(request.failed(ConnectError::refused_by(&proxy, response.status()))),
+            None => Ok(response),
         }
-        match timeout(CONNECT_TIMEOUT, TcpStream::connect(address)).await {
-            Ok(Ok(socket)) => {
-                let _ = socket.set_nodelay(true);
-                return Ok(socket);
+    }
+
+    async fn send(&self, request: &Request, proxy: Option<&Intercept>) -> Result<Response<Incoming>> {
+        let mut resends = 0;
+        loop {
+            let outgoing = outgoing(request, proxy).await?;
+            match self.pool.request(outgoing).await {
+                Ok(response) => return Ok(response),
+                Err(error) if !error.is_connect() && resends < MAX_RESENDS => resends += 1,
+                Err(error) => return Err(request.failed(describe(&error))),
             }
-            Ok(Err(error)) => {
-                // Match Go's wording: lowercase, and without the error number.
-                let why = error.to_string().to_lowercase();
-                let why = why.split(" (os error").next().unwrap_or_default();
-                last = request.failed(format_args!("dial tcp {address}: connect: {why}"));
-            }
-            Err(_) => last = request.failed(format_args!("dial tcp {address}: i/o timeout")),
         }
     }
-    Err(last)
 }
 
-/// Sends the request on an open connection, either to its host or to `proxy`.
-async fn send_over(
-    request: &Request,
-    socket: Box<dyn Socket>,
-    proxy: Option<&Intercept>,
-) -> Result<Response<Incoming>> {
-    let broken = |error: hyper::Error| {
-        use std::error::Error;
-        let cause = error.source().map_or(String::new(), |cause| format!(": {cause}"));
-        request.failed(format_args!("{error}{cause}"))
-    };
-    let target = match proxy {
-        Some(_) => request.uri.to_string(),
-        None => request.uri.path_and_query().map_or("/", |target| target.as_str()).to_owned(),
-    };
-    let mut sent = http::Request::builder().method(&request.method).uri(target);
-    sent = sent.header(HOST, request.uri.authority().map_or("", |authority| authority.as_str()));
-    sent = sent.header(USER_AGENT, concat!("swarmlab/", env!("CARGO_PKG_VERSION")));
-    let length = match &request.body {
-        Body::Nothing => 0,
-        Body::Bytes(bytes) => bytes.len() as u64,
-        Body::File(_, length, _) => *length,
-    };
-    let body = match &request.body {
-        Body::Nothing => full(Bytes::new()),
-        Body::Bytes(bytes) => full(bytes.clone()),
-        Body::File(path, length, progress) => {
-            let file = tokio::fs::File::open(path).await;
-            let file = file.map_err(|error| Error::Here(format!("failed to open the file to upload: {error}")))?;
-            StreamBody::new(file_chunks(file.take(*length), progress.clone()).map(|piece| piece.map(Frame::data)))
-                .boxed_unsync()
-        }
-    };
+/// Describes an error by its causes, because the pool's own message only names a stage.
+fn describe(error: &legacy::Error) -> String {
+    let cause = error.source().unwrap_or(error);
+    match cause.source() {
+        Some(detail) => format!("{cause}: {detail}"),
+        None => cause.to_string(),
+    }
+}
+
+/// Builds the message for one attempt, which goes to the request's host or to `proxy`.
+async fn outgoing(request: &Request, proxy: Option<&Intercept>) -> Result<http::Request<OutgoingBody>> {
+    let body = request.body.open().await?;
+    let length = request.body.length();
+
+    let mut head = http::Request::builder().method(&request.method).uri(&request.uri);
+    head = head.header(HOST, request.uri.authority().map_or("", |authority| authority.as_str()));
+    head = head.header(USER_AGENT, concat!("swarmlab/", env!("CARGO_PKG_VERSION")));
     if length > 0 || matches!(request.method, Method::POST | Method::PUT | Method::PATCH) {
-        sent = sent.header(CONTENT_LENGTH, HeaderValue::from(length));
+        head = head.header(CONTENT_LENGTH, HeaderValue::from(length));
     }
-    let mut sent = sent.body(body).map_err(|error| request.failed(error))?;
-    sent.headers_mut().extend(request.headers.clone());
-    sent.headers_mut().extend(proxy.and_then(Intercept::basic_auth).map(|login| (PROXY_AUTHORIZATION, login.clone())));
-    let response_timeout = READ_TIMEOUT + Duration::from_secs(length / MIN_UPLOAD_RATE);
-    let response = timeout(response_timeout, http_connection::send(socket, sent)).await;
-    response.map_err(|_| request.failed("timeout awaiting response headers"))?.map_err(broken)
+    if let Some(login) = proxy.and_then(Intercept::basic_auth) {
+        head = head.header(PROXY_AUTHORIZATION, login);
+    }
+
+    let mut message = head.body(body).map_err(|error| request.failed(error))?;
+    message.headers_mut().extend(request.headers.clone());
+    Ok(message)
 }
 
-fn full(bytes: Bytes) -> UnsyncBoxBody<Bytes, io::Error> {
+impl Body {
+    fn length(&self) -> u64 {
+        match self {
+            Self::Nothing => 0,
+            Self::Bytes(bytes) => bytes.len() as u64,
+            Self::File(_, length, _) => *length,
+        }
+    }
+
+    async fn open(&self) -> Result<OutgoingBody> {
+        match self {
+            Self::Nothing => Ok(full(Bytes::new())),
+            Self::Bytes(bytes) => Ok(full(bytes.clone())),
+            Self::File(path, length, progress) => {
+                let file = tokio::fs::File::open(path).await;
+                let file = file.map_err(|error| Error::Here(format!("failed to open the file to upload: {error}")))?;
+                let chunks = file_chunks(file.take(*length), progress.clone());
+                Ok(StreamBody::new(chunks.map(|chunk| chunk.map(Frame::data))).boxed_unsync())
+            }
+        }
+    }
+}
+
+fn full(bytes: Bytes) -> OutgoingBody {
     Full::new(bytes).map_err(|never| match never {}).boxed_unsync()
 }
 

@@ -16,10 +16,12 @@ use crate::error::{Error, Result};
 use crate::manifest::Descriptor;
 use crate::repository::Repository;
 
-/// How many attempts in a row may make no progress before the download fails.
-const MAX_ATTEMPTS: u32 = 4;
-/// The base delay between attempts. It is multiplied by the attempt number.
-const RETRY_DELAY: Duration = Duration::from_millis(250);
+/// How many attempts in a row may make no progress before the download fails, as in Docker.
+const MAX_ATTEMPTS: u32 = 5;
+/// The delay after a response that broke off.
+const RESUME_DELAY: Duration = Duration::from_millis(250);
+/// The first delay after an attempt that got no response. It doubles, so a download outlasts 15 seconds without a network.
+const OUTAGE_DELAY: Duration = Duration::from_secs(1);
 
 impl Repository {
     /// Downloads a blob to a new file. `progress` is called with the number of bytes received so far.
@@ -30,22 +32,29 @@ impl Repository {
     /// On failure, the file is incomplete and the caller must remove it.
     pub async fn blob(&self, blob: &Descriptor, to: &Path, progress: &ProgressFn) -> Result<()> {
         let file = File::create_new(to).map_err(|error| local_error(blob, &error))?;
-        let mut part = Part { blob, file, hash: Sha256::new(), received: 0 };
-        let (mut failures, mut max_received) = (0, 0);
+        let mut part = Part { blob, file, hash: Sha256::new(), received: 0, got_response: false };
+        let mut attempts = 0;
+        let mut max_received = 0;
+
         while let Err(error) = part.fetch_rest(self, progress).await {
-            match error {
-                // Keep retrying as long as each attempt makes progress.
-                Error::Failed { .. } if part.received > max_received => (failures, max_received) = (0, part.received),
-                Error::Failed { .. } if failures + 1 < MAX_ATTEMPTS && max_received > 0 => failures += 1,
+            // Progress starts the count again, so a large layer survives any number of breaks.
+            attempts = if part.received > max_received { 1 } else { attempts + 1 };
+            max_received = max_received.max(part.received);
+
+            let delay = match error {
+                _ if attempts == MAX_ATTEMPTS => return Err(error),
+                Error::Failed { .. } if part.got_response => RESUME_DELAY,
+                Error::Failed { .. } => OUTAGE_DELAY * (1 << (attempts - 1)),
                 // The registry has nothing past this offset, so the data received so far may be wrong. Start over.
-                Error::Refused { status: 416, .. } if failures + 1 < MAX_ATTEMPTS && part.received > 0 => {
-                    failures += 1;
+                Error::Refused { status: 416, .. } if part.received > 0 => {
                     part.restart()?;
+                    RESUME_DELAY
                 }
-                error => return Err(error),
-            }
-            tokio::time::sleep(RETRY_DELAY * (failures + 1)).await;
+                _ => return Err(error),
+            };
+            tokio::time::sleep(delay).await;
         }
+
         match format!("sha256:{}", hex::encode(part.hash.finalize())) == blob.digest {
             true => Ok(()),
             false => Err(Error::Damaged(format!("filesystem layer verification failed for digest {}", blob.digest))),
@@ -62,6 +71,8 @@ struct Part<'a> {
     file: File,
     hash: Sha256,
     received: u64,
+    /// Whether the last attempt got as far as the body.
+    got_response: bool,
 }
 
 impl Part<'_> {
@@ -78,7 +89,11 @@ impl Part<'_> {
             let range = format!("bytes={}-", self.received).try_into().map_err(|error| request.failed(error))?;
             request.headers.insert(RANGE, range);
         }
-        let (request, response) = repository.send_checked(request).await?;
+
+        let sent = repository.send_checked(request).await;
+        self.got_response = sent.is_ok();
+        let (request, response) = sent?;
+
         if self.received > 0 && response.status() != StatusCode::PARTIAL_CONTENT {
             self.restart()?;
         }

@@ -7,6 +7,8 @@
 //! Image formats, image storage and progress display are outside the scope of this crate.
 
 mod connection;
+mod connector;
+mod dial;
 mod download;
 mod error;
 mod login;
@@ -15,6 +17,7 @@ mod proxy;
 mod repository;
 mod retry;
 mod server;
+mod tls;
 
 pub use connection::ProgressFn;
 pub use error::{Error, Result};

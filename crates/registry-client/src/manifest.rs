@@ -106,20 +106,47 @@ impl Manifest {
     }
 }
 
-/// Selects the image for a platform from an index. An empty variant matches any variant.
+/// Selects the image for a platform from an index. The CPU variant is the wanted one, or else the nearest older one.
+///
+/// An empty variant means the architecture's baseline. If the index has only newer ones, it means the oldest of them.
 ///
 /// # Errors
 /// Fails if no image matches.
 pub fn choose<'a>(index: &'a [Descriptor], wanted: &Platform) -> Result<&'a Descriptor> {
-    let fits = |descriptor: &&Descriptor| {
-        descriptor.platform.as_ref().is_some_and(|platform| {
-            (&platform.os, &platform.architecture) == (&wanted.os, &wanted.architecture)
-                && (wanted.variant.is_empty() || platform.variant.is_empty() || platform.variant == wanted.variant)
-        })
-    };
-    index.iter().find(fits).ok_or_else(|| Error::Refused {
+    let candidates = index.iter().filter_map(|image| Some((image, image.platform.as_ref()?.distance_from(wanted)?)));
+    let nearest = candidates.min_by_key(|(_, distance)| *distance);
+
+    nearest.map(|(image, _)| image).ok_or_else(|| Error::Refused {
         status: 404,
         code: String::new(),
         message: format!("no matching manifest for {}/{} in the manifest list entries", wanted.os, wanted.architecture),
     })
+}
+
+impl Platform {
+    /// Ranks an image's platform, lowest first, or returns `None` if it doesn't fit.
+    fn distance_from(&self, wanted: &Self) -> Option<u32> {
+        if self.os != wanted.os || self.architecture != wanted.architecture {
+            return None;
+        }
+
+        match (self.level(), wanted.level()) {
+            _ if self.variant == wanted.variant => Some(0),
+            (Some(own), Some(limit)) if own <= limit => Some(limit - own),
+            // A newer level is greater than the distance to any older one.
+            (own, _) => (wanted.variant.is_empty() || self.variant.is_empty()).then_some(own.unwrap_or(u32::MAX)),
+        }
+    }
+
+    /// Returns a number that orders variants of the form `vMAJOR[.MINOR]`.
+    fn level(&self) -> Option<u32> {
+        let version = match (self.architecture.as_str(), self.variant.as_str()) {
+            ("arm64", "") => "8",
+            ("arm", "") => "7",
+            (_, "") => "1",
+            (_, variant) => variant.trim_start_matches('v'),
+        };
+        let (major, minor) = version.split_once('.').unwrap_or((version, "0"));
+        Some(u16::from_be_bytes([major.parse().ok()?, minor.parse().ok()?]).into())
+    }
 }

@@ -11,7 +11,8 @@ use hyper::body::Incoming;
 use serde::Deserialize;
 use url::Url;
 
-use crate::connection::{Body, ProgressFn, Request, exchange, exchange_once, is_https, read_body};
+use crate::connection::{Body, Client, ProgressFn, Request, read_body};
+use crate::connector::is_https;
 use crate::error::{Error, Result};
 use crate::login::{Challenge, Login, lacks_scope};
 use crate::manifest::{ACCEPTED, Descriptor, Manifest, digest_of};
@@ -30,6 +31,7 @@ const MAX_TAG_PAGES: usize = 100;
 /// A client for one repository, with optional credentials.
 pub struct Repository {
     server: Server,
+    client: Client,
     name: String,
     login: Option<Login>,
     /// The cached `Authorization` header from the last challenge.
@@ -39,13 +41,13 @@ pub struct Repository {
 impl Repository {
     /// Creates a client for a repository path such as `team/app`. This sends no request.
     pub fn new(server: Server, name: &str, login: Option<Login>) -> Self {
-        Self { server, name: name.to_owned(), login, authorization: Mutex::default() }
+        Self { client: Client::new(&server), server, name: name.to_owned(), login, authorization: Mutex::default() }
     }
 
     /// Checks that the registry responds. A response that asks for authentication counts as success.
     pub async fn reach(&self) -> Result<()> {
         let request = self.request(Method::GET, "/v2/")?;
-        exchange_once(&request, &self.server).await.map(drop)
+        self.client.exchange_once(&request).await.map(drop)
     }
 
     /// Checks that the registry accepts the credentials.
@@ -227,7 +229,7 @@ impl Repository {
             if let Some(cached) = cached {
                 request.headers.insert(AUTHORIZATION, cached);
             }
-            let response = exchange(request, &self.server).await?;
+            let response = self.client.exchange(request).await?;
             let status = response.status();
             if status == StatusCode::UNAUTHORIZED && is_registry && !logged_in {
                 logged_in = true;
@@ -285,7 +287,7 @@ impl Repository {
         if let Some(login) = self.login.as_ref().filter(|login| login.identity_token().is_none()) {
             token_request.headers.insert(AUTHORIZATION, secret(login.basic())?);
         }
-        let response = exchange(&token_request, &self.server).await?;
+        let response = self.client.exchange(&token_request).await?;
         if !response.status().is_success() {
             return Err(response_error(&token_request, response).await);
         }

@@ -5,8 +5,8 @@ use std::time::{Duration, SystemTime};
 use http::header::RETRY_AFTER;
 use http::{HeaderMap, StatusCode};
 
-/// The maximum number of retries per request.
-const MAX_RETRIES: u32 = 3;
+/// The maximum number of retries per request. Docker also makes five attempts at a layer.
+const MAX_RETRIES: u32 = 4;
 /// The delay before the first retry, unless the server names one. It doubles with each retry.
 const FIRST_DELAY: Duration = Duration::from_millis(250);
 /// The maximum total delay per request. Docker Hub's pull limit resets after hours, so it is reported immediately.
@@ -55,11 +55,11 @@ mod tests {
 
     #[test]
     fn retries_back_off_and_obey_the_server_within_a_minute() {
-        assert_eq!(delays(503, None), [250, 500, 1000]);
-        assert_eq!(delays(429, Some("soon")), [250, 500, 1000]);
+        assert_eq!(delays(503, None), [250, 500, 1000, 2000]);
+        assert_eq!(delays(429, Some("soon")), [250, 500, 1000, 2000]);
         assert_eq!(delays(429, Some("25")), [25_000, 25_000]);
         assert_eq!(delays(429, Some("Thu, 01 Jan 2026 12:00:40 GMT")), [40_000]);
-        assert_eq!(delays(429, Some("Wed, 31 Dec 2025 12:00:00 GMT")), [0, 0, 0]);
+        assert_eq!(delays(429, Some("Wed, 31 Dec 2025 12:00:00 GMT")), [0, 0, 0, 0]);
         for (status, retry_after) in [(429, "21600"), (503, "18446744073709551615"), (404, "1"), (501, "1"), (200, "1")]
         {
             assert!(delays(status, Some(retry_after)).is_empty(), "{status}, {retry_after}");

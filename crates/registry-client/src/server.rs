@@ -3,13 +3,16 @@
 use std::net::IpAddr;
 use std::sync::Arc;
 
+use http::Uri;
 use http::uri::Authority;
-use rustls::pki_types::CertificateDer;
+use rustls::ClientConfig;
 use rustls::pki_types::pem::PemObject;
-use rustls::{ClientConfig, RootCertStore};
+use rustls::pki_types::{CertificateDer, PrivateKeyDer};
+use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use crate::error::{Error, Result};
 use crate::proxy::Proxies;
+use crate::tls::TrustStore;
 
 /// The TLS settings for a registry.
 #[derive(Debug, Clone, Default)]
@@ -26,9 +29,11 @@ pub struct Server {
     /// `HOST` or `HOST:PORT`, as in image names.
     pub(crate) authority: String,
     /// Whether to use plain HTTP.
-    plain: bool,
+    pub(crate) plain: bool,
     /// TLS may be needed even for a plain HTTP registry, because the registry can redirect to an HTTPS URL.
-    pub(crate) tls: Arc<ClientConfig>,
+    tls: Arc<ClientConfig>,
+    /// Whether the registry's own host may present any certificate.
+    pub(crate) insecure: bool,
     /// Whether any CA certificate is trusted. If not, the server's certificate isn't to blame for being rejected.
     pub(crate) has_roots: bool,
     pub(crate) proxies: Proxies,
@@ -41,18 +46,16 @@ impl Server {
     /// # Errors
     /// Fails if TLS can't be configured.
     pub fn new(name: &str, trust: &Trust) -> Result<Self> {
-        let mut roots = RootCertStore::empty();
-        for pem in &trust.roots {
-            roots.add_parsable_certificates(CertificateDer::pem_slice_iter(pem).flatten());
-        }
-        let config = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
-            .with_safe_default_protocol_versions()
-            .map_err(|reason| Error::Here(format!("Get \"https://{name}/v2/\": tls: {reason}")))?;
+        let store = TrustStore::new(&trust.roots);
+        let has_roots = !store.is_empty();
+        let config =
+            store.into_config().map_err(|reason| Error::Here(format!("Get \"https://{name}/v2/\": tls: {reason}")))?;
         Ok(Self {
             authority: name.to_owned(),
             plain: trust.plain,
-            has_roots: !roots.is_empty(),
-            tls: Arc::new(config.with_root_certificates(roots).with_no_client_auth()),
+            has_roots,
+            tls: Arc::new(config),
+            insecure: false,
             proxies: Proxies::default(),
             public_only: false,
         })
@@ -69,6 +72,38 @@ impl Server {
     #[must_use]
     pub fn public_only(self) -> Self {
         Self { public_only: true, ..self }
+    }
+
+    /// Presents a client certificate to servers that ask for one. Both arguments are PEM.
+    ///
+    /// # Errors
+    /// Fails if either is invalid, or if the key isn't the certificate's.
+    pub fn with_client_certificate(mut self, chain: &[u8], key: &[u8]) -> Result<Self> {
+        let chain = CertificateDer::pem_slice_iter(chain).flatten().collect();
+        let key = PrivateKeyDer::from_pem_slice(key)
+            .map_err(|_| Error::Here("the key isn't a private key in PEM format".into()))?;
+        let identity = CertifiedKey::from_der(chain, key, self.tls.crypto_provider())
+            .map_err(|error| Error::Here(format!("invalid client certificate: {error}")))?;
+
+        Arc::make_mut(&mut self.tls).client_auth_cert_resolver = Arc::new(SingleCertAndKey::from(identity));
+        Ok(self)
+    }
+
+    /// Accepts any certificate from the registry's own host, as Docker does for an insecure registry. Other hosts, such
+    /// as the targets of redirects, are still verified.
+    #[must_use]
+    pub fn insecure(self) -> Self {
+        Self { insecure: true, ..self }
+    }
+
+    /// Returns the TLS settings for a connection to `peer`.
+    pub(crate) fn tls_for(&self, peer: &Uri) -> Arc<ClientConfig> {
+        let mut config = self.tls.clone();
+        if self.insecure && self.authority.parse::<Authority>().is_ok_and(|own| peer.host() == Some(own.host())) {
+            let verifier = known_server::anyone(config.crypto_provider().clone());
+            Arc::make_mut(&mut config).dangerous().set_certificate_verifier(verifier);
+        }
+        config
     }
 
     /// Returns whether a URL's authority is this server's. Either may omit the default port.

@@ -63,7 +63,9 @@ fn issue_token(mut stream: TcpStream, identity: &Identity) {
     let secret = header("authorization: Basic ").map(|login| STANDARD.decode(login).unwrap());
     let secret = secret.or_else(|| values("refresh_token").next().map(|token| token.as_bytes().to_vec()));
     if secret.as_deref().is_some_and(|secret| secret != b"ann:secret" && secret != b"r3fresh") {
-        return stream.write_all(b"HTTP/1.1 401 Unauthorized\r\nContent-Length: 0\r\n\r\n").unwrap();
+        return stream
+            .write_all(b"HTTP/1.1 401 Unauthorized\r\nConnection: close\r\nContent-Length: 0\r\n\r\n")
+            .unwrap();
     }
     let grant = |scope: &str| {
         let name = scope.split(':').nth(1).unwrap();
@@ -86,7 +88,7 @@ fn issue_token(mut stream: TcpStream, identity: &Identity) {
         EcdsaKeyPair::from_pkcs8(&ECDSA_P256_SHA256_FIXED_SIGNING, &identity.signing_key.serialize_der(), &random);
     let signature = URL_SAFE_NO_PAD.encode(key.unwrap().sign(&random, signed.as_bytes()).unwrap());
     let body = json!({ "access_token": format!("{signed}.{signature}") }).to_string();
-    write!(stream, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
+    write!(stream, "HTTP/1.1 200 OK\r\nConnection: close\r\nContent-Length: {}\r\n\r\n{body}", body.len()).unwrap();
 }
 
 struct Registry {

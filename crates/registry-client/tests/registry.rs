@@ -15,14 +15,17 @@ type Seen = Arc<Mutex<Vec<String>>>;
 
 /// Starts a mock registry that responds to each request with the raw bytes that `answer` returns. The bytes may be a
 /// truncated response.
-fn registry(answer: impl Fn(&str, &str) -> Vec<u8> + Send + 'static) -> (String, Seen) {
+fn registry(answer: impl Fn(&str, &str) -> Vec<u8> + Send + Sync + 'static) -> (String, Seen) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let (name, seen) = (listener.local_addr().unwrap().to_string(), Seen::default());
     let log = seen.clone();
     std::thread::spawn(move || {
-        for stream in listener.incoming().flatten() {
-            let _ = serve(stream, &answer, &log);
-        }
+        // The client's pool may hold a connection on which it sends nothing.
+        std::thread::scope(|scope| {
+            for stream in listener.incoming().flatten() {
+                scope.spawn(|| serve(stream, &answer, &log));
+            }
+        });
     });
     (name, seen)
 }
