@@ -23,6 +23,9 @@ use crate::mounts::{Reach, Tree, restrict};
 use crate::plan::{Paths, Plan};
 use crate::privilege::Privilege;
 
+/// The maximum number of dangling symlinks that are followed to create one directory. This matches the kernel's limit.
+const MAX_DANGLING_LINKS: usize = 40;
+
 /// Enters a new mount namespace and mounts the overlay at `dir/rootfs`. The mount goes away with the shim and the
 /// container, so it never has to be unmounted.
 pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {
@@ -151,7 +154,12 @@ impl Root {
     }
 
     /// Creates a directory and its parents. Symlinks are resolved as if this `Root` directory were `/`.
+    /// As in Docker, the target of a dangling symlink is created too.
     pub(crate) fn mkdir_all(&self, path: &str, mode: u32) -> Result<OwnedFd> {
+        self.mkdir_through_links(path, mode, &mut 0)
+    }
+
+    fn mkdir_through_links(&self, path: &str, mode: u32, links: &mut usize) -> Result<OwnedFd> {
         let mut so_far = String::new();
         let mut dir = self
             .open_at(".", OFlag::O_PATH | OFlag::O_DIRECTORY)
@@ -162,9 +170,16 @@ impl Root {
             let flags = OFlag::O_PATH | OFlag::O_DIRECTORY;
             dir = match self.open_at(&so_far, flags) {
                 Ok(d) => d,
-                Err(Errno::ENOENT) => mkdirat(dir.as_fd(), part, Mode::from_bits_truncate(mode))
-                    .and_then(|()| self.open_at(&so_far, flags))
-                    .context(|| format!("failed to create {so_far} in the container"))?,
+                Err(Errno::ENOENT) => match readlinkat(&dir, part) {
+                    Ok(target) if *links < MAX_DANGLING_LINKS => {
+                        *links += 1;
+                        let target = Path::new(&so_far).with_file_name(target);
+                        self.mkdir_through_links(&target.to_string_lossy(), mode, links)?
+                    }
+                    _ => mkdirat(dir.as_fd(), part, Mode::from_bits_truncate(mode))
+                        .and_then(|()| self.open_at(&so_far, flags))
+                        .context(|| format!("failed to create {so_far} in the container"))?,
+                },
                 Err(e) => return Err(e).context(|| format!("failed to enter {so_far} in the container")),
             };
         }
@@ -393,5 +408,19 @@ mod tests {
         let root = Root::open(d.path()).unwrap();
         root.mkdir_all("/up/made/here", 0o755).unwrap();
         assert!(d.path().join("made/here").is_dir());
+    }
+
+    #[test]
+    fn a_mount_point_below_dangling_links_creates_their_targets() {
+        let dir = tempfile::tempdir().unwrap();
+        fs::create_dir(dir.path().join("var")).unwrap();
+        for (link, target) in [("var/run", "../run"), ("run", "/state/run"), ("loop", "missing/../loop")] {
+            std::os::unix::fs::symlink(target, dir.path().join(link)).unwrap();
+        }
+
+        let root = Root::open(dir.path()).unwrap();
+        root.mount_point("/var/run/app/socket", false).unwrap();
+        assert!(dir.path().join("state/run/app/socket").is_file());
+        assert!(root.mount_point("/loop/app", true).is_err());
     }
 }

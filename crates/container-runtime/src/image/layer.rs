@@ -18,6 +18,7 @@ use nix::unistd::{Gid, Uid, UnlinkatFlags, fchownat, linkat, symlinkat, unlinkat
 
 use super::archive::Limits;
 use super::framing::Recorder;
+use super::lenient::{self, Gap};
 use crate::confined;
 use crate::error::{Context, Error, Result};
 use crate::privilege::Privilege;
@@ -103,13 +104,23 @@ impl<'a> Unpacker<'a> {
 
     fn all(mut self, tar: impl Read, limits: &Limits) -> Result<u64> {
         let bad = |e: std::io::Error| Error::invalid(format!("invalid layer: {e}"));
-        let mut archive = tar::Archive::new(tar);
+        let gap = Gap::default();
+        let mut archive = tar::Archive::new(gap.filling(tar));
+        let mut absent_bytes = 0_u64;
+
         for (n, entry) in archive.entries().map_err(bad)?.enumerate() {
             if n >= limits.layer_entries {
                 return Err(Error::invalid(format!("a layer has more than {} entries", limits.layer_entries)));
             }
-            self.entry(&mut entry.map_err(bad)?)?;
+            let mut entry = entry.map_err(bad)?;
+            self.entry(&mut entry)?;
+
+            absent_bytes = absent_bytes.saturating_add(gap.after(&entry));
+            if absent_bytes > self.max_bytes {
+                return Err(Error::invalid(format!("the entries of a layer claim more than {} bytes", self.max_bytes)));
+            }
         }
+
         self.directory_times();
         // Consume the trailing padding, which is part of the archive but not of any entry.
         std::io::copy(&mut archive.into_inner(), &mut std::io::sink()).map_err(bad)?;
@@ -120,6 +131,13 @@ impl<'a> Unpacker<'a> {
         match &self.purpose {
             Purpose::Layer(_) => None,
             Purpose::Files(options) => Some(options),
+        }
+    }
+
+    fn path(&self, raw: &[u8]) -> Result<String> {
+        match self.purpose {
+            Purpose::Layer(_) => clean(&lenient::collapse(raw)),
+            Purpose::Files(_) => clean(raw),
         }
     }
 
@@ -142,8 +160,12 @@ impl<'a> Unpacker<'a> {
 
     fn entry<R: Read>(&mut self, e: &mut tar::Entry<'_, R>) -> Result<()> {
         let bad = |err: std::io::Error| Error::invalid(format!("invalid layer: {err}"));
-        let raw = e.path_bytes().into_owned();
-        let path = clean(&raw)?;
+        let kind = lenient::kind(e);
+        if kind == tar::EntryType::XGlobalHeader {
+            return Ok(());
+        }
+
+        let path = self.path(&e.path_bytes())?;
         let is_root_entry = path.is_empty();
         let path = self.placed(path);
         if is_root_entry {
@@ -173,8 +195,8 @@ impl<'a> Unpacker<'a> {
             return mknodat(parent.as_fd(), hidden, SFlag::S_IFCHR, Mode::empty(), 0)
                 .context(|| format!("failed to create the whiteout {path}"));
         }
-        let kind = e.header().entry_type();
-        let mode = Mode::from_bits_truncate(e.header().mode().map_err(bad)? & 0o7777);
+        let mode = lenient::number(&e.header().as_old().mode, e.header().mode()).map_err(bad)?;
+        let mode = Mode::from_bits_truncate(mode & 0o7777);
         if kind == tar::EntryType::Directory {
             // A directory may appear twice, or after its contents. Any other kind of file at its path is replaced.
             match mkdirat(parent.as_fd(), name, Mode::S_IRWXU) {
@@ -232,7 +254,7 @@ impl<'a> Unpacker<'a> {
                 symlinkat(target.as_c_str(), parent.as_fd(), name).context(what)?;
             }
             tar::EntryType::Link => {
-                let target = self.placed(clean(&e.link_name_bytes().unwrap_or_default())?);
+                let target = self.placed(self.path(&e.link_name_bytes().unwrap_or_default())?);
                 let (tdir, tname) = target.rsplit_once('/').unwrap_or((".", &target));
                 let from = self.at(tdir, OFlag::O_PATH | OFlag::O_DIRECTORY).map_err(|err| {
                     Error::invalid(format!("invalid layer: cannot hard-link {path} to {target}: {err}"))
@@ -307,10 +329,12 @@ impl<'a> Unpacker<'a> {
         let parent = self.at(dir, OFlag::O_RDONLY | OFlag::O_DIRECTORY).context(|| format!("failed to enter {dir}"))?;
         let what = || format!("failed to set the attributes of {path}");
         if self.privilege.has_users() {
-            let id = |r: std::io::Result<u64>| r.map_err(|e| Error::invalid(format!("invalid layer: {e}")));
+            let id = |field: &[u8], parsed: std::io::Result<u64>| {
+                lenient::number(field, parsed).map_err(|e| Error::invalid(format!("invalid layer: {e}")))
+            };
             let (uid, gid) = match self.options().and_then(|options| options.owner) {
                 Some(owner) => owner,
-                None => (id(h.uid())? as u32, id(h.gid())? as u32),
+                None => (id(&h.as_old().uid, h.uid())? as u32, id(&h.as_old().gid, h.gid())? as u32),
             };
             fchownat(
                 parent.as_fd(),

@@ -20,6 +20,7 @@ mod hashing;
 mod image_config;
 mod import;
 mod layer;
+mod lenient;
 mod load;
 mod platform;
 mod remove;
