@@ -2,6 +2,8 @@
 #![allow(clippy::unwrap_used)]
 #![cfg(target_arch = "x86_64")]
 
+mod bad_pulls;
+
 use std::fs;
 use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt;

@@ -51,7 +51,7 @@ fn an_image_that_one_node_has_pushed_runs_on_all_of_them() {
 
     // A missing image is reported as the task's error.
     c.ok("manager1 service create -d --name none --no-resolve-image 127.0.0.1:5000/nosuch:1");
-    let error = "No such image: 127.0.0.1:5000/nosuch:1";
+    let error = "No such image: 127.0.0.1:5000/nosuch:1: ";
     c.until("manager1 service ps none --no-trunc --format {{.Error}}", |out| out.contains(error));
 }
 

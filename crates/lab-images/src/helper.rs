@@ -14,6 +14,8 @@ use serde::{Deserialize, Serialize};
 
 /// The hidden subcommand.
 pub const MODE: &str = "image-helper";
+/// The exit code that blames the archive rather than this machine.
+const INVALID_INPUT: u8 = 3;
 
 /// What the helper does. `layers` is the cache's directory of layers.
 #[derive(Serialize, Deserialize)]
@@ -52,6 +54,7 @@ impl Job {
         match String::from_utf8_lossy(&output.stderr).trim() {
             _ if output.status.success() => Ok(output.stdout),
             "" => Err(failed(format_args!("the process that handles layers failed ({})", output.status))),
+            why if output.status.code() == Some(INVALID_INPUT.into()) => Err(Error::new(Kind::InvalidArgument, why)),
             why => Err(failed(why)),
         }
     }
@@ -106,5 +109,8 @@ pub fn main(args: &[OsString]) -> ExitCode {
     };
     // Directories that a layer doesn't list get their mode from the umask.
     nix::sys::stat::umask(Mode::from_bits_truncate(0o022));
-    job.perform().inspect_err(|error| eprintln!("{error}")).map_or(ExitCode::FAILURE, |()| ExitCode::SUCCESS)
+    let Err(error) = job.perform() else { return ExitCode::SUCCESS };
+
+    eprintln!("{error}");
+    if error.kind == Kind::InvalidArgument { ExitCode::from(INVALID_INPUT) } else { ExitCode::FAILURE }
 }

@@ -6,7 +6,10 @@ use std::process::Stdio;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
-use container_engine::registry::{Description, Failure, Progress, Remote, blocking, is_builtin, read_platform, short};
+use container_engine::registry::{
+    Cause, Description, Failure, Progress, PullError, RecentFailures, Remote, blocking, is_builtin, read_platform,
+    short,
+};
 use container_runtime::{Error, Kind};
 use futures_util::{StreamExt, TryStreamExt, stream};
 use image_reference::ImageReference;
@@ -15,12 +18,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::cache::Cache;
 use crate::cleanup::too_large;
-use crate::helper::Job;
+use crate::helper::{Job, failed};
 use crate::lock::Locks;
 use crate::settings::Settings;
 use crate::{io_error, now};
 
-type Result<T> = std::result::Result<T, Failure>;
+type Result<T, E = PullError> = std::result::Result<T, E>;
 
 /// How many layers of an image are downloaded at once, as in Docker.
 const PARALLEL_LAYERS: usize = 3;
@@ -73,6 +76,10 @@ pub struct Puller {
     access: Option<Access>,
     /// The time and reason of each registry's last slow failure.
     outages: Mutex<BTreeMap<String, (Instant, String)>>,
+    /// The images whose documents a registry has just failed to provide.
+    failed_lookups: RecentFailures,
+    /// The same for their layers.
+    failed_downloads: RecentFailures,
 }
 
 /// An image in the cache. Its layers stay there at least as long as this value exists.
@@ -87,7 +94,13 @@ pub struct Pulled {
 impl Puller {
     /// Creates a puller for the user's own commands. It always asks the registry, and reports a failure to do so.
     pub fn for_user(cache: Cache) -> Self {
-        Self { cache, access: None, outages: Mutex::default() }
+        Self {
+            cache,
+            access: None,
+            outages: Mutex::default(),
+            failed_lookups: RecentFailures::default(),
+            failed_downloads: RecentFailures::default(),
+        }
     }
 
     /// Creates a puller for a lab's nodes.
@@ -132,9 +145,9 @@ impl Puller {
     ///
     /// # Errors
     /// Fails if neither the cache nor the registry has the image.
-    pub async fn describe(&self, image: &ImageReference, login: Option<&Login>) -> Result<Description> {
+    pub async fn describe(&self, image: &ImageReference, login: Option<&Login>) -> Result<Description, Failure> {
         let image = self.pin(image)?;
-        self.resolve(&image, login).await.map_err(|failure| self.advise(&image, failure))
+        self.resolve(&image, login).await.map_err(|error| self.advise(&image, error))
     }
 
     /// Returns the documents of a cached image, without contacting its registry.
@@ -161,12 +174,15 @@ impl Puller {
             let known = image.digest.as_deref().or(index.recent_answer(image, now()).filter(|_| for_node));
             match known.and_then(|digest| self.cache.description(digest)) {
                 Some(description) => Ok(description),
-                None => self.ask_registry(&remote, image, login, cached.is_some() && for_node).await,
+                None => {
+                    let ask = self.ask_registry(&remote, image, login, cached.is_some() && for_node);
+                    unless_just_refused(&self.failed_lookups, image, login, ask).await
+                }
             }
         };
         match (ask.await, cached.clone()) {
             // A node without credentials may use a private image that the user has put in the cache.
-            (Err(failure), Some(cached)) if for_node && (failure.is_unavailable || login.is_none()) => Ok(cached),
+            (Err(error), Some(cached)) if for_node && (error.failure.is_unavailable || login.is_none()) => Ok(cached),
             (answer, _) => answer,
         }
     }
@@ -182,8 +198,8 @@ impl Puller {
         let ask = |repository: Repository| async move {
             // Only a request for the manifest itself counts toward Docker Hub's limit.
             if let Some(tag) = image.tag.as_ref().filter(|_| image.digest.is_none()) {
-                match repository.digest_of(tag).await.map_err(|error| Failure::of(error, image)) {
-                    Err(failure) if failure.is_unavailable => return Err(failure),
+                match repository.digest_of(tag).await.map_err(|error| PullError::of(error, image)) {
+                    Err(error) if error.failure.is_unavailable => return Err(error),
                     Ok(Some(digest)) => {
                         if let Some(known) = self.cache.description(&digest) {
                             return Ok(known);
@@ -193,13 +209,13 @@ impl Puller {
                     _ => {}
                 }
             }
-            let description = Description::fetch(&repository, image, platform).await?;
-            description.check(image, platform)?;
-            self.cache.store_description(&description)?;
+            let description = Description::download(&repository, image, platform).await?;
+            description.check(image, platform).map_err(|error| PullError::new(Cause::Registry, error))?;
+            self.cache.store_description(&description).map_err(storage)?;
             Ok(description)
         };
         let (began, limit) = (Instant::now(), if has_fallback { REVALIDATION_TIMEOUT } else { Duration::MAX });
-        let answer = tokio::time::timeout(limit, remote.first(image, login, ask)).await;
+        let answer = tokio::time::timeout(limit, remote.try_each(image, login, ask)).await;
         // After a timeout, the cached image counts as the answer, so that the nodes in the queue don't each wait. The registry
         // may only be slow, so that isn't an outage.
         let answer = match answer {
@@ -207,11 +223,14 @@ impl Puller {
             Err(_) => Ok(self.cached(image)?.ok_or_else(|| unavailable("the registry isn't responding".into()))?),
         };
         match &answer {
-            Ok(description) if image.digest.is_none() => self.cache.edit(|index| {
-                index.answered(image, &description.manifest.digest, now());
-                Ok(())
-            })?,
-            Err(failure) if failure.is_unavailable && began.elapsed() > REVALIDATION_TIMEOUT => {
+            Ok(description) if image.digest.is_none() => self
+                .cache
+                .edit(|index| {
+                    index.answered(image, &description.manifest.digest, now());
+                    Ok(())
+                })
+                .map_err(storage)?,
+            Err(PullError { failure, .. }) if failure.is_unavailable && began.elapsed() > REVALIDATION_TIMEOUT => {
                 let outage = (Instant::now(), failure.error.message.clone());
                 self.outages.lock().unwrap_or_else(PoisonError::into_inner).insert(image.domain.clone(), outage);
             }
@@ -224,7 +243,12 @@ impl Puller {
     ///
     /// # Errors
     /// After a failure, the cache has no new name.
-    pub async fn pull(&self, image: &ImageReference, login: Option<&Login>, progress: &Progress) -> Result<Pulled> {
+    pub async fn pull(
+        &self,
+        image: &ImageReference,
+        login: Option<&Login>,
+        progress: &Progress,
+    ) -> Result<Pulled, Failure> {
         let pinned = self.pin(image)?;
         let pull = async {
             let description = self.resolve(&pinned, login).await?;
@@ -234,15 +258,15 @@ impl Puller {
             let (held, layers) = (lease.clone(), description.layers.clone());
             blocking(move || layers.iter().try_for_each(|(_, diff_id)| held.share(diff_id))).await?;
             let downloaded = self.fetch_layers(&pinned, login, &description, progress).await?;
-            self.cache.add(&pinned, &description, false)?;
+            self.cache.add(&pinned, &description, false).map_err(storage)?;
             Ok(Pulled { description, downloaded, _lease: lease })
         };
-        pull.await.map_err(|failure: Failure| {
+        pull.await.map_err(|error: PullError| {
             // The layers of a broken download are kept for the next attempt.
-            if !failure.is_unavailable {
+            if !error.failure.is_unavailable {
                 let _ = self.cache.sweep();
             }
-            self.advise(&pinned, failure)
+            self.advise(&pinned, error)
         })
     }
 
@@ -256,7 +280,7 @@ impl Puller {
     ) -> Result<bool> {
         let (layers, mut seen, mut missing) = (self.cache.layers()?, BTreeSet::new(), Vec::new());
         for layer @ (blob, diff_id) in description.layers.iter().filter(|(_, diff_id)| seen.insert(diff_id)) {
-            self.cache.restore_owners(diff_id)?;
+            self.cache.restore_owners(diff_id).map_err(storage)?;
             let exists = layers.get(diff_id).is_some();
             progress.step(&short(&blob.digest), if exists { "Already exists" } else { "Pulling fs layer" }).await;
             missing.extend((!exists).then_some(layer));
@@ -270,18 +294,22 @@ impl Puller {
         }
         let missing = &missing;
         let fetch_all = |repository: Repository| async move {
+            // A layer is retried for a while, which would be wasted on a mirror that is down.
+            repository.reach().await.map_err(|error| PullError::of(error, image))?;
+
             let fetches = missing.iter().map(|layer| self.fetch_layer(&repository, image, layer, limit, progress));
             stream::iter(fetches).buffer_unordered(PARALLEL_LAYERS).try_collect::<()>().await
         };
-        let fetched = async { self.remote(&image.domain)?.first(image, login, fetch_all).await }.await;
-        fetched.map_err(|mut failure| {
+        let fetch = async { self.remote(&image.domain)?.try_each(image, login, fetch_all).await };
+        let fetched = unless_just_refused(&self.failed_downloads, image, login, fetch).await;
+        fetched.map_err(|mut error| {
             let [with_owners, _] = self.cache.all_layers();
             let is_unreadable = |diff_id| with_owners.get(diff_id).is_some() && layers.get(diff_id).is_none();
             if missing.iter().any(|(_, diff_id)| is_unreadable(diff_id)) {
-                failure.error.message +=
+                error.failure.error.message +=
                     ". The cached copy needs subordinate user IDs, which you no longer have; see `swarmlab doctor`";
             }
-            failure
+            error
         })?;
         self.cache.make_room(limit, [description])?;
         Ok(true)
@@ -301,9 +329,9 @@ impl Puller {
             turn = self.lock(format!("download {diff_id}")).await?;
         }
         if self.cache.layers()?.get(diff_id).is_none() {
-            let scratch = self.cache.scratch()?;
+            let scratch = self.cache.scratch().map_err(storage)?;
             let (path, bar) = (scratch.path.join("blob"), progress.bar(&name, "Downloading", blob.size));
-            repository.blob(blob, &path, &bar).await.map_err(|error| Failure::of(error, image))?;
+            repository.blob(blob, &path, &bar).await.map_err(|error| PullError::of(error, image))?;
             progress.step(&name, "Extracting").await;
             let (layers, diff_id) = (self.cache.layers_dir(), diff_id.clone());
             let extracted = blocking(move || {
@@ -313,9 +341,10 @@ impl Puller {
                 drop((turn, scratch));
                 result
             });
-            let explain =
-                |error: Error| Error::new(error.kind, format!("failed to extract layer {}: {error}", blob.digest));
-            extracted.await.map_err(explain)?;
+            extracted.await.map_err(|error| {
+                let cause = if error.kind == Kind::InvalidArgument { Cause::Registry } else { Cause::Storage };
+                PullError::new(cause, failed(format_args!("failed to extract layer {}: {error}", blob.digest)))
+            })?;
         }
         progress.step(&name, "Pull complete").await;
         Ok(())
@@ -327,29 +356,51 @@ impl Puller {
     }
 
     /// Adds what the user can do about a failure.
-    fn advise(&self, image: &ImageReference, mut failure: Failure) -> Failure {
-        let (name, why) = (image.familiar(), failure.error.message.clone());
-        if why.contains("No space left on device") || why.contains("quota exceeded") {
-            let dir = self.cache.dir.display();
-            failure.error.message =
-                format!("{why}. Free some space for {dir}, for example with `swarmlab image prune --all`");
-        } else if why.starts_with("unauthorized") {
-            failure.error.message =
-                format!("{why}. To pull {name}, check your user name and password with `docker login`");
-        } else if failure.is_unavailable {
-            let when = if why.contains("toomanyrequests") { "the rate limit has expired" } else { "you are online" };
-            let pull = if self.access.is_some() {
-                format!("run `swarmlab image pull {name}` outside the lab")
-            } else {
-                "try again".into()
-            };
-            failure.error.message = format!(
-                "{name} can't be downloaded: {why}. When {when}, {pull}. If you are offline, get the image as a file \
-                 and run `swarmlab image load FILE`"
-            );
-        }
+    fn advise(&self, image: &ImageReference, error: PullError) -> Failure {
+        let PullError { mut failure, cause, .. } = error;
+        let name = image.familiar();
+        let why = &failure.error.message;
+
+        failure.error.message = match cause {
+            Cause::Storage => {
+                let dir = self.cache.dir.display();
+                format!("{why}. Check that there is space for {dir}; `swarmlab image prune --all` frees some")
+            }
+            Cause::Credentials => {
+                format!("{why}. To pull {name}, check your user name and password with `docker login`")
+            }
+            _ if failure.is_unavailable => {
+                let when = if cause == Cause::RateLimit { "the rate limit has expired" } else { "you are online" };
+                let pull = match self.access {
+                    Some(_) => format!("run `swarmlab image pull {name}` outside the lab"),
+                    None => "try again".into(),
+                };
+                format!(
+                    "{name} can't be downloaded: {why}. When {when}, {pull}. If you are offline, get the image as a file \
+                     and run `swarmlab image load FILE`"
+                )
+            }
+            _ => return failure,
+        };
         failure
     }
+}
+
+/// Sends `request`, unless the registry has just refused the same one. Failures on this side aren't remembered, so
+/// fixing the network or the settings takes effect immediately.
+async fn unless_just_refused<T>(
+    recent: &RecentFailures,
+    image: &ImageReference,
+    login: Option<&Login>,
+    request: impl Future<Output = Result<T>>,
+) -> Result<T> {
+    recent.check(image, login, Instant::now())?;
+
+    request.await.inspect_err(|error| {
+        if matches!(error.cause, Cause::Credentials | Cause::RateLimit | Cause::Registry) {
+            recent.record(image, login, error, Instant::now());
+        }
+    })
 }
 
 impl Cache {
@@ -369,6 +420,10 @@ impl Cache {
     }
 }
 
-fn unavailable(why: String) -> Failure {
-    Failure { error: Error::new(Kind::NotFound, why), is_unavailable: true }
+fn unavailable(why: String) -> PullError {
+    Failure { error: Error::new(Kind::NotFound, why), is_unavailable: true }.into()
+}
+
+fn storage(error: Error) -> PullError {
+    PullError::new(Cause::Storage, error)
 }

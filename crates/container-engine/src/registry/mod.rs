@@ -5,6 +5,7 @@
 //! [`Outside`].
 
 mod description;
+mod failure;
 pub mod gateway;
 mod progress;
 mod pull;
@@ -21,9 +22,10 @@ use registry_client::{Document, Login, Manifest, Platform, Repository};
 use serde::{Deserialize, Serialize};
 
 pub use description::{Description, read_platform};
+pub use failure::{Cause, Failure, PullError, RecentFailures};
 use gateway::{Gateway, Request};
 pub use progress::Progress;
-pub use remote::{Failure, Remote, split_url};
+pub use remote::{Remote, split_url};
 
 use super::Engine;
 
@@ -69,6 +71,8 @@ pub struct Registries {
     outside: Outside,
     /// The latest failed lookups of outside images, by name.
     failures: Mutex<VecDeque<(String, String)>>,
+    /// The tasks' failed pulls, on a node without a gateway.
+    task_failures: RecentFailures,
     /// A lock per image. Concurrent pulls of the same image run one after another, so that the later pull can reuse the
     /// downloaded layers.
     pulls: Mutex<BTreeMap<String, Weak<tokio::sync::Mutex<()>>>>,

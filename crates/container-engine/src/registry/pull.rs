@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::fs::File;
+use std::time::Instant;
 
 use container_runtime::image::{Blob, ImageImport, SharedLayers};
 use container_runtime::{Error, Kind, Result};
@@ -9,7 +10,9 @@ use image_reference::ImageReference;
 use registry_client::{Descriptor, Login, Platform, Repository};
 
 use super::gateway::{Gateway, Request};
-use super::{DOCKER_HUB, Description, Failure, Progress, Route, blocking, no_access, read_platform, short, wanted};
+use super::{
+    DOCKER_HUB, Description, Failure, Outside, Progress, Route, blocking, no_access, read_platform, short, wanted,
+};
 use crate::Engine;
 
 type Pulled = std::result::Result<(), Failure>;
@@ -83,13 +86,37 @@ impl Engine {
     /// A failed pull is only logged, because the node may already have the image. If the node doesn't have it, creating
     /// the container fails later.
     pub async fn pull_for_task(&self, image: &str, login: Option<Login>) {
-        let Ok(image) = ImageReference::tagged(image) else { return };
+        let _ = self.try_pull_for_task(image, login).await;
+    }
+
+    /// Like [`pull_for_task`](Self::pull_for_task), but also returns the failure.
+    ///
+    /// # Errors
+    /// As for [`pull`](Self::pull). The task can still run if the node has the image.
+    pub async fn try_pull_for_task(&self, image: &str, login: Option<Login>) -> Result<()> {
+        let image = ImageReference::tagged(image)?;
         if super::is_builtin(&image) || (image.digest.is_some() && self.has_image(&image)) {
-            return;
+            return Ok(());
         }
-        if let Err(error) = self.pull(&image, login, "", &Progress::default()).await {
+
+        // A service's tasks arrive together, and each must see the failure of the one before it.
+        let registries = self.registries();
+        let queue = registries.pull_lock(format!("tasks of {image}"));
+        let _turn = queue.lock().await;
+        registries
+            .task_failures
+            .check(&image, login.as_ref(), Instant::now())
+            .map_err(|recent| recent.failure.error)?;
+
+        let pulled = self.pull(&image, login.clone(), "", &Progress::default()).await;
+        if let Err(error) = &pulled {
             tracing::warn!(image = image.familiar(), "failed to pull a task's image: {error}");
+            // A gateway remembers for all of a lab's nodes, and the registries inside a lab have no rate limits.
+            if !matches!(registries.outside, Outside::Gateway(_)) {
+                registries.task_failures.record(&image, login.as_ref(), &error.clone().into(), Instant::now());
+            }
         }
+        pulled
     }
 
     fn has_image(&self, image: &ImageReference) -> bool {

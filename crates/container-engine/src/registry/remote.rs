@@ -4,7 +4,7 @@ use container_runtime::{Error, Host, Kind, Result};
 use image_reference::ImageReference;
 use registry_client::{Document, Login, Platform, Proxies, Repository, Server, choose};
 
-use super::{DOCKER_HUB, Description, blocking, failed, trust, wanted};
+use super::{Cause, DOCKER_HUB, Description, Failure, PullError, blocking, failed, trust, wanted};
 
 /// The server behind the name `docker.io`.
 const DOCKER_HUB_SERVER: &str = "registry-1.docker.io";
@@ -25,39 +25,6 @@ pub struct Remote {
     pub host: Option<Host>,
 }
 
-/// Why a registry didn't provide an image.
-#[derive(Debug, Clone, serde::Serialize, serde::Deserialize)]
-pub struct Failure {
-    /// The error to report.
-    pub error: Error,
-    /// Whether there was no answer about the image, because the registry is unreachable, overloaded or off limits.
-    pub is_unavailable: bool,
-}
-
-impl From<Error> for Failure {
-    fn from(error: Error) -> Self {
-        Self { error, is_unavailable: false }
-    }
-}
-
-impl Failure {
-    /// Converts a registry error, using Docker's messages for missing or inaccessible images.
-    pub fn of(error: registry_client::Error, image: &ImageReference) -> Self {
-        use registry_client::Error::{Failed, Refused};
-        let is_unavailable = matches!(error, Failed { .. } | Refused { status: 429 | 500.., .. });
-        let message = match if let Refused { code, .. } = &error { code.as_str() } else { "" } {
-            "MANIFEST_UNKNOWN" => format!("manifest for {} not found", image.familiar()),
-            "NAME_UNKNOWN" => format!("repository {} not found", image.familiar_name()),
-            "DENIED" => format!(
-                "pull access denied for {}, repository does not exist or may require 'docker login'",
-                image.familiar_name()
-            ),
-            _ => return Self { error: failed(error), is_unavailable },
-        };
-        Error::new(Kind::NotFound, format!("{message}: {error}")).into()
-    }
-}
-
 impl Remote {
     /// Calls `work` for each repository that may have the image, until it succeeds.
     ///
@@ -72,14 +39,34 @@ impl Remote {
     where
         F: Future<Output = std::result::Result<T, Failure>>,
     {
+        self.try_each(image, login, work).await
+    }
+
+    /// Like [`first`](Self::first), for any error type, such as [`PullError`].
+    ///
+    /// # Errors
+    /// As for [`first`](Self::first).
+    pub async fn try_each<T, E, F>(
+        &self,
+        image: &ImageReference,
+        login: Option<&Login>,
+        work: impl Fn(Repository) -> F,
+    ) -> std::result::Result<T, E>
+    where
+        E: From<Error> + Into<Failure>,
+        F: Future<Output = std::result::Result<T, E>>,
+    {
         let (mirrors, origin) = self.servers(&image.domain).await?;
         let open = |server| Repository::new(server, &image.path, login.cloned());
+
         for mirror in mirrors {
-            match work(open(mirror)).await {
+            match work(open(mirror)).await.map_err(Into::<Failure>::into) {
                 Ok(found) => return Ok(found),
                 Err(failure) => tracing::info!(image = image.familiar(), "a mirror failed: {}", failure.error),
             }
         }
+
+        let origin = origin.prefer_tls().await;
         work(open(origin)).await
     }
 
@@ -103,14 +90,18 @@ impl Remote {
     /// Checks that a registry accepts the credentials.
     ///
     /// # Errors
-    /// A rejection has the same message as in `docker login`.
+    /// A rejection has the kind [`Kind::Forbidden`], and the same message as in `docker login`.
     pub async fn try_login(&self, registry: &str, login: Login) -> Result<()> {
-        Repository::new(self.origin(registry).await?, "", Some(login)).try_login().await.map_err(failed)
+        let repository = Repository::new(self.origin(registry).await?, "", Some(login));
+        repository.try_login().await.map_err(|error| match error {
+            registry_client::Error::Refused { .. } => Error::new(Kind::Forbidden, error.to_string()),
+            _ => failed(error),
+        })
     }
 
     /// Returns the server for a registry's name.
     pub(super) async fn origin(&self, domain: &str) -> Result<Server> {
-        Ok(self.servers(domain).await?.1)
+        Ok(self.servers(domain).await?.1.prefer_tls().await)
     }
 
     /// Returns a registry's mirrors, and the registry itself.
@@ -140,9 +131,9 @@ impl Remote {
     }
 
     fn server(&self, name: &str, plain: Option<bool>) -> Result<Server> {
-        let trust = trust::of(name, &self.insecure, plain, self.host)?;
+        let server = trust::server(name, &self.insecure, plain, self.host)?;
         let proxies = Proxies::from_variables(|name| std::env::var(name).ok());
-        Ok(Server::new(name, &trust).map_err(failed)?.through(proxies))
+        Ok(server.through(proxies))
     }
 }
 
@@ -171,18 +162,31 @@ impl Description {
         image: &ImageReference,
         platform: &Platform,
     ) -> std::result::Result<Description, Failure> {
-        let refused = |error| Failure::of(error, image);
+        Ok(Self::download(repository, image, platform).await?)
+    }
+
+    /// Like [`fetch`](Self::fetch), but an error has its cause.
+    ///
+    /// # Errors
+    /// The errors match Docker's.
+    pub async fn download(
+        repository: &Repository,
+        image: &ImageReference,
+        platform: &Platform,
+    ) -> std::result::Result<Description, PullError> {
+        let refused = |error| PullError::of(error, image);
         let mut documents = vec![repository.manifest(wanted(image)).await.map_err(refused)?];
-        if let Document::Index(all) = documents[0].read().map_err(failed)? {
-            let chosen = choose(&all, platform).map_err(failed)?;
+        if let Document::Index(all) = documents[0].read().map_err(refused)? {
+            let chosen = choose(&all, platform).map_err(refused)?;
             documents.push(repository.manifest(&chosen.digest).await.map_err(refused)?);
         }
-        let config = match documents[documents.len() - 1].read().map_err(failed)? {
+        let config = match documents[documents.len() - 1].read().map_err(refused)? {
             Document::Image { config, .. } => repository.document(&config).await.map_err(refused)?,
             Document::Index(_) => Vec::new(),
         };
         let texts = documents.into_iter().map(|manifest| manifest.bytes).chain([config]).map(String::from_utf8);
         let texts = texts.collect::<std::result::Result<_, _>>();
-        Ok(Description::new(texts.map_err(|_| Error::new(Kind::Internal, "the image configuration is not UTF-8"))?)?)
+        let texts = texts.map_err(|_| Error::new(Kind::Internal, "the image configuration is not UTF-8"));
+        texts.and_then(Description::new).map_err(|error| PullError::new(Cause::Registry, error))
     }
 }

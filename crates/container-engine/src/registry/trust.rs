@@ -1,9 +1,9 @@
 //! Determines the TLS settings for a registry.
 //!
-//! Trusted CA certificates come from `/etc/docker/certs.d` and from the system's CA bundle, which `SSL_CERT_FILE`
-//! replaces. Insecure registries are listed in the daemon's options and in `/etc/docker/daemon.json`. These files are read
-//! from the filesystem that the node's users see. Those users can't restart the daemon to apply an edit, so the files are
-//! read again on every use.
+//! Trusted certificates come from `/etc/docker/certs.d`, from the system's bundle, which `SSL_CERT_FILE` replaces, and from
+//! `/etc/ssl/certs`, which `SSL_CERT_DIR` replaces. `certs.d` may also hold a client certificate. Insecure registries are
+//! listed in the daemon's options and in `/etc/docker/daemon.json`. These files are read on every use, from the filesystem
+//! that the node's users see, so an edit needs no restart.
 
 use std::fs::OpenOptions;
 use std::io::Read;
@@ -13,9 +13,11 @@ use std::path::{Path, PathBuf};
 
 use container_runtime::{Error, Host, Kind, Result, on_host};
 use nix::libc::O_NONBLOCK;
-use registry_client::Trust;
+use registry_client::{Server, Trust};
 use serde::Deserialize;
 use swarm_types::Cidr;
+
+use super::failed;
 
 /// The locations of the system's CA bundle on common distributions. The first one that exists is used.
 const SYSTEM_CA_BUNDLES: [&str; 4] = [
@@ -24,11 +26,14 @@ const SYSTEM_CA_BUNDLES: [&str; 4] = [
     "/etc/ssl/ca-bundle.pem",
     "/etc/ssl/cert.pem",
 ];
+const SYSTEM_CA_DIR: &str = "/etc/ssl/certs";
 const CERTS_DIR: &str = "/etc/docker/certs.d";
 const SETTINGS: &str = "/etc/docker/daemon.json";
 /// The maximum size of one file in bytes, and the maximum number of certificate files per registry.
 const MAX_FILE_BYTES: u64 = 4 << 20;
 const MAX_CERT_FILES: usize = 16;
+/// The maximum number of entries that are read from a directory of certificates.
+const MAX_DIR_ENTRIES: usize = 1024;
 
 /// The fields of `daemon.json` that are used here.
 #[derive(Deserialize, Default)]
@@ -44,26 +49,86 @@ pub(super) fn mirrors(host: Option<Host>) -> Result<Vec<String>> {
     Ok(parse_settings(&settings.unwrap_or_default())?.registry_mirrors)
 }
 
-/// Loads the trust settings for a registry. `plain` is given if a URL has already chosen between HTTP and HTTPS. This
-/// function blocks.
-pub(super) fn of(registry: &str, insecure: &[String], plain: Option<bool>, host: Option<Host>) -> Result<Trust> {
-    let bundle = std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty()).map(PathBuf::from);
-    let (registry_roots, machine, settings) = on_host(host, || {
-        let machine = match &bundle {
-            Some(path) => read(path),
-            None => SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path))),
-        };
-        (read_registry_roots(&Path::new(CERTS_DIR).join(registry)), machine, read(Path::new(SETTINGS)))
-    })?;
-    let settings = parse_settings(&settings.unwrap_or_default())?;
-    let insecure = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
-    // If `certs.d` has certificates for this registry, always use TLS.
-    let plain = plain.unwrap_or(registry_roots.is_none() && (Trust::by_name(registry).plain || insecure));
-    if let Some(path) = bundle.filter(|_| machine.is_none() && !plain) {
-        let why = format!("cannot read the CA certificates in {}; correct or unset SSL_CERT_FILE", path.display());
-        return Err(Error::new(Kind::Internal, why));
+/// Returns a registry's server with its TLS settings. `plain` is given if a URL has already chosen between HTTP and HTTPS.
+/// This function blocks.
+pub(super) fn server(registry: &str, insecure: &[String], plain: Option<bool>, host: Option<Host>) -> Result<Server> {
+    on_host(host, || configure(registry, insecure, plain))?
+}
+
+fn configure(registry: &str, insecure: &[String], plain: Option<bool>) -> Result<Server> {
+    let settings = parse_settings(&read(Path::new(SETTINGS)).unwrap_or_default())?;
+    let own_files = list(&Path::new(CERTS_DIR).join(registry));
+    let mut roots: Vec<_> = with_extension(&own_files, "crt").filter_map(|path| read(path)).collect();
+
+    let is_listed = is_insecure(registry, insecure) || is_insecure(registry, &settings.insecure_registries);
+    // If `certs.d` has certificates for this registry, always verify it.
+    let insecure = match plain {
+        _ if !roots.is_empty() => false,
+        Some(plain) => is_listed && !plain,
+        None => is_listed || Trust::by_name(registry).plain,
+    };
+    let plain = plain.unwrap_or(insecure);
+
+    match system_roots() {
+        Ok(system) => roots.extend(system),
+        Err(_) if plain => {}
+        Err(error) => return Err(error),
     }
-    Ok(Trust { roots: registry_roots.into_iter().flatten().chain(machine).collect(), plain })
+
+    let server = Server::new(registry, &Trust { roots, plain }).map_err(failed)?;
+    add_client_certificate(if insecure { server.insecure() } else { server }, &own_files)
+}
+
+/// Reads the certificates that the machine trusts.
+fn system_roots() -> Result<Vec<Vec<u8>>> {
+    let variable = |name| std::env::var_os(name).filter(|value| !value.is_empty());
+    let bundle = match variable("SSL_CERT_FILE").map(PathBuf::from) {
+        Some(path) => Some(read(&path).ok_or_else(|| {
+            let why = format!("cannot read the CA certificates in {}; correct or unset SSL_CERT_FILE", path.display());
+            Error::new(Kind::Internal, why)
+        })?),
+        None => SYSTEM_CA_BUNDLES.iter().find_map(|path| read(Path::new(path))),
+    };
+
+    let files: Vec<PathBuf> = match variable("SSL_CERT_DIR") {
+        Some(folders) => std::env::split_paths(&folders).flat_map(|folder| list(&folder)).collect(),
+        // The hundreds of links in this directory only repeat the system's bundle.
+        None => {
+            let is_bundle = |path: &Path| SYSTEM_CA_BUNDLES.iter().any(|bundle| path == Path::new(bundle));
+            list(Path::new(SYSTEM_CA_DIR)).into_iter().filter(|path| !path.is_symlink() && !is_bundle(path)).collect()
+        }
+    };
+
+    let mut roots = Vec::from_iter(bundle);
+    let mut total_bytes = 0;
+    for pem in files.iter().filter_map(|path| read(path)) {
+        total_bytes += pem.len() as u64;
+        if total_bytes > MAX_FILE_BYTES {
+            break;
+        }
+        roots.push(pem);
+    }
+    Ok(roots)
+}
+
+/// Uses the first `NAME.cert` among a registry's files, with its `NAME.key`.
+fn add_client_certificate(server: Server, files: &[PathBuf]) -> Result<Server> {
+    let Some(certificate) = with_extension(files, "cert").next() else { return Ok(server) };
+    let key = certificate.with_extension("key");
+    if !files.contains(&key) {
+        let why = format!(
+            "missing key {} for client certificate {}. CA certificates must use the extension .crt",
+            key.display(),
+            certificate.display()
+        );
+        return Err(Error::new(Kind::InvalidArgument, why));
+    }
+
+    // The key is often readable only by Docker's daemon, and the registry may not insist on it.
+    let (Some(chain), Some(key)) = (read(certificate), read(&key)) else { return Ok(server) };
+    server
+        .with_client_certificate(&chain, &key)
+        .map_err(|error| Error::new(Kind::InvalidArgument, format!("{}: {error}", certificate.display())))
 }
 
 /// Parses `daemon.json`. As in Docker, it may be empty or start with a byte order mark.
@@ -75,12 +140,16 @@ fn parse_settings(text: &[u8]) -> Result<Settings> {
     serde_json::from_slice(text).map_err(|error| Error::new(Kind::Internal, format!("{SETTINGS} is invalid: {error}")))
 }
 
-/// Reads the `*.crt` files from a registry's directory in `certs.d`.
-fn read_registry_roots(folder: &Path) -> Option<Vec<Vec<u8>>> {
-    let files = std::fs::read_dir(folder).ok()?.flatten().map(|file| file.path());
-    let files: Vec<PathBuf> =
-        files.filter(|path| path.extension().is_some_and(|end| end == "crt")).take(MAX_CERT_FILES).collect();
-    (!files.is_empty()).then(|| files.iter().filter_map(|path| read(path)).collect())
+/// Lists a directory in order of name. A missing one is empty.
+fn list(folder: &Path) -> Vec<PathBuf> {
+    let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
+    let mut files: Vec<PathBuf> = entries.take(MAX_DIR_ENTRIES).map(|entry| entry.path()).collect();
+    files.sort();
+    files
+}
+
+fn with_extension<'a>(files: &'a [PathBuf], extension: &'a str) -> impl Iterator<Item = &'a PathBuf> {
+    files.iter().filter(move |path| path.extension().is_some_and(|end| end == extension)).take(MAX_CERT_FILES)
 }
 
 fn read(path: &Path) -> Option<Vec<u8>> {

@@ -72,9 +72,7 @@ pub(crate) async fn log_in(mut call: Call) -> Result {
     let login = Login { user: text("username"), password: text("password") };
     match call.api.engine.try_login(&server, login).await {
         Ok(()) => Ok(reply::json(json!({"IdentityToken": "", "Status": "Login Succeeded"}))),
-        Err(error) if error.message.starts_with("login attempt") => {
-            Err(ApiError::new(StatusCode::UNAUTHORIZED, error.message))
-        }
+        Err(error) if error.kind == Kind::Forbidden => Err(ApiError::new(StatusCode::UNAUTHORIZED, error.message)),
         Err(error) => Err(error.into()),
     }
 }

@@ -154,5 +154,11 @@ fn brief(step: &Step) -> Step {
     for rule in brief.checks.iter_mut().filter_map(|check| check.eventually.as_mut()) {
         rule.stable_for = rule.stable_for.min(MAX_STABLE_FOR);
     }
+
+    // The book of 0.1.0 waits for a task's error to be exactly this, but the error now continues with the pull's reason.
+    let mut recordings = brief.commands.iter().filter_map(|command| command.recording.as_ref());
+    if !brief.checks.is_empty() && recordings.any(|recording| recording.text.starts_with("\"No such image: ")) {
+        brief.settle = None;
+    }
     brief
 }

@@ -103,9 +103,13 @@ impl EngineTasks {
         }
         let image = &task.spec.container.image;
         let login = task.spec.container.registry_login.as_ref();
-        self.engine.pull_for_task(image, login.and_then(|login| Login::from_header(&login.0))).await;
-        let found = self.engine.runtime().images().resolve(image);
-        let own_image = found.map_err(|_| refused(format!("No such image: {}", familiar(image))))?.machine_userland;
+        let pulled = self.engine.try_pull_for_task(image, login.and_then(|login| Login::from_header(&login.0))).await;
+        let own_image = match (self.engine.runtime().images().resolve(image), pulled) {
+            (Ok(found), _) => found.machine_userland,
+            // Docker 28 reports only the first half, and 29.7 only the second. Checks look for either.
+            (Err(_), Err(why)) => return Err(refused(format!("No such image: {}: {why}", familiar(image)))),
+            (Err(_), Ok(())) => return Err(refused(format!("No such image: {}", familiar(image)))),
+        };
         let networks = task_networks(task, &inputs.networks).map_err(refused)?;
         let context = TaskContext::of(task, &self.hostname, ARCHITECTURE);
         let wanted = bridges::of(task, inputs);
