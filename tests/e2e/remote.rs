@@ -2,6 +2,8 @@
 //! remove them afterwards.
 #![allow(clippy::unwrap_used)]
 
+mod skipping;
+
 use std::process::{Command, Output, Stdio};
 
 use nix::sys::signal::{Signal, kill};
@@ -108,6 +110,6 @@ fn untrusted_chapter_can_only_access_its_own_remote_objects() {
     let labs = home.display().to_string();
     let mut command = c.user.command(&["run", "chapter-7", "--engine", "remote", "--format", "plain", "--labs", &labs]);
     let done = command.env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display())).output().unwrap();
-    assert!(done.status.success(), "{}", text(&done));
+    assert!(done.status.success() && text(&done).contains("1 of 1 step passed"), "{}", text(&done));
     assert_eq!(names(&c), "kept");
 }

@@ -408,6 +408,15 @@ fn lacks_image(engine: &str, feature: &str) -> Option<String> {
 pub struct ExternalSwarm {
     /// Whether the swarm has the same number of nodes as the lab expects, with the same names.
     pub same_machines: bool,
+    /// Whether the lab's own steps create a swarm, and so expect machines that aren't in one.
+    pub lab_forms_swarm: bool,
+}
+
+impl ExternalSwarm {
+    /// Returns whether a lab may read this Engine API path, which may have a query.
+    pub fn may_read(path: &str) -> bool {
+        remote::may_read(path)
+    }
 }
 
 /// A running cluster. Dropping it shuts down a foreground cluster and leaves a detached one running.
@@ -421,6 +430,11 @@ pub trait Cluster: Send + Sync {
     /// Returns information about the swarm if it is external, meaning that the lab didn't create it. In that case
     /// [`nodes`](Self::nodes) lists only the node in which the lab's commands run.
     fn external_swarm(&self) -> Option<ExternalSwarm> {
+        None
+    }
+
+    /// Returns why an external swarm forbade a request of the lab's commands, if it has since the last call.
+    fn take_refusal(&self) -> Option<String> {
         None
     }
 

@@ -113,6 +113,10 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     let boot_ms = millis(began.elapsed());
     let lacks = |feature: &str| engine.lacks(feature);
     let mut executor = Executor::new(&*cluster, &lacks);
+    if cluster.external_swarm().is_some() {
+        listen(Event::Forecast { runnable: executor.count_runnable(&selected), total: selected.len() });
+    }
+
     let steps = run_steps(&mut executor, &selected, &mut |event| {
         let has_run = matches!(event, Event::StepDone(step) if step.status != Status::Skip);
         listen(event);

@@ -48,6 +48,13 @@ pub enum Event<'a> {
     Boot(Progress),
     /// The cluster failed to boot.
     BootFailed(&'a EngineError),
+    /// How much of the chapter an external swarm can run. It is sent before the first step.
+    Forecast {
+        /// The number of steps that aren't known to be skipped.
+        runnable: usize,
+        /// The number of steps that were asked for.
+        total: usize,
+    },
     /// A step is starting.
     Step(&'a Step),
     /// A command is starting. The fields are the node and the command line.
@@ -100,6 +107,8 @@ pub struct Executor<'a> {
     fails_fast: bool,
     /// One result for each retry after a transient Docker error, kept until it's added to a report.
     retries: Vec<CheckResult>,
+    /// Why an external swarm forbade a request of the last command, if it did.
+    refusal: Option<String>,
     began: Instant,
 }
 
@@ -116,6 +125,7 @@ impl<'a> Executor<'a> {
             grades: false,
             fails_fast: false,
             retries: Vec::new(),
+            refusal: None,
             began: Instant::now(),
         }
     }
@@ -154,8 +164,7 @@ impl<'a> Executor<'a> {
     /// Runs a demo's commands or an exercise's solution, and then the step's checks.
     pub fn step(&mut self, step: &Step, listen: &mut Listener<'_>) -> StepReport {
         let began = Instant::now();
-        let remote_skip = || self.cluster.external_swarm().and_then(|swarm| reach::remote_skip_reason(step, swarm));
-        if let Some(reason) = self.skip_reason(&step.skip, &step.requires).or_else(remote_skip) {
+        if let Some(reason) = self.why_skipped(step) {
             return StepReport::new(step, Status::Skip, Some(reason));
         }
         let mut report = StepReport::new(step, Status::Pass, None);
@@ -165,6 +174,7 @@ impl<'a> Executor<'a> {
             Err(error) => report.reason = Some(error.to_string()),
         }
         report.status = match &report.reason {
+            Some(_) if report.status == Status::Skip => Status::Skip,
             Some(_) => Status::Error,
             None => Status::of_all(report.checks.iter().map(|c| c.status)),
         };
@@ -172,7 +182,8 @@ impl<'a> Executor<'a> {
         report
     }
 
-    /// Runs the commands of a step. Returns `false` if one failed and the rest were skipped.
+    /// Runs the commands of a step. Returns `false` if one failed and the rest were skipped. If it failed because an
+    /// external swarm forbids what it does, the report is marked as skipped.
     fn run_commands(
         &mut self,
         step: &Step,
@@ -196,6 +207,19 @@ impl<'a> Executor<'a> {
             let settle = step.settle.filter(|_| number == last);
             let (done, timed_out, compared) = self.until_settled(step, command, settle, listen)?;
             listen(Event::CommandDone(&done));
+
+            let differs = compared.as_ref().is_some_and(|result| result.status != Status::Pass);
+            let passed_so_far = report.checks.iter().all(|check| check.status == Status::Pass);
+            if let Some(refusal) = self.refusal.take()
+                && (done.exit != command.exit || differs)
+                && passed_so_far
+            {
+                report.commands.push(done);
+                report.status = Status::Skip;
+                report.reason = Some(refusal);
+                return Ok(false);
+            }
+
             for retry in std::mem::take(&mut self.retries) {
                 self.add_check(
                     CheckReport::implied(&format!("{}/retry-{number}", step.id), "retry", RETRIED, retry),
@@ -251,14 +275,16 @@ impl<'a> Executor<'a> {
         loop {
             listen(Event::Command(&command.node, &self.line_to_run(command)));
             let checks_passed = unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
+            self.cluster.take_refusal();
             let (done, timed_out) = self.command(command, step.timeout)?;
+            self.refusal = self.cluster.take_refusal();
             let Some(compared) = lab::judge_recording(command, step.recording, &done.output) else {
                 return Ok((done, timed_out, None));
             };
             if done.exit == command.exit || !self.fails_fast || convergence::in_progress(self.cluster, step).is_some() {
                 quiet_since = Instant::now();
             }
-            if checks_passed || quiet_since.elapsed() >= lab::PROPAGATION {
+            if checks_passed || self.refusal.is_some() || quiet_since.elapsed() >= lab::PROPAGATION {
                 return Ok((done, timed_out, Some(compared)));
             }
             match watch.observe(self.began.elapsed(), compared) {
@@ -379,9 +405,16 @@ impl<'a> Executor<'a> {
         if let Some(reason) = self.skip_reason(&check.skip, &check.requires) {
             return CheckResult::skipped(check, &reason);
         }
+
+        self.cluster.take_refusal();
         let observed = observer.observe(check);
         lab_cluster::interrupt::hold_if_stopping();
-        lab::judge(check, &observed)
+
+        let result = lab::judge(check, &observed);
+        match self.cluster.take_refusal() {
+            Some(refusal) if result.status != Status::Pass => CheckResult::skipped(check, &refusal),
+            _ => result,
+        }
     }
 
     /// Returns the first check that fails in a single observation. For a verdict, use [`judge`](Self::judge).
@@ -398,6 +431,22 @@ impl<'a> Executor<'a> {
         checks
             .into_iter()
             .find(|check| !matches!(self.observe_with(observer, check).status, Status::Pass | Status::Skip))
+    }
+
+    /// Counts the steps that can run and whose prerequisites can. `steps` must be in chapter order.
+    fn count_runnable(&self, steps: &[&Step]) -> usize {
+        let mut runnable = Vec::new();
+        for step in steps {
+            if self.why_skipped(step).is_none() && step.needs.iter().all(|need| runnable.contains(&need)) {
+                runnable.push(&step.id);
+            }
+        }
+        runnable.len()
+    }
+
+    fn why_skipped(&self, step: &Step) -> Option<String> {
+        self.skip_reason(&step.skip, &step.requires)
+            .or_else(|| reach::remote_skip_reason(step, self.cluster.external_swarm()?))
     }
 
     fn skip_reason(&self, skip: &BTreeMap<String, String>, requires: &[String]) -> Option<String> {

@@ -74,7 +74,8 @@ impl<'c> Observer<'c> {
 
     fn object(&self, check: &Check, object: Object<'_>) -> Result<Observation, Observation> {
         let manager = self.manager(&check.node);
-        let responses = object.sources().iter().map(|path| self.get(manager, path)).collect::<Result<Vec<_>, _>>()?;
+        let fetch = |path| if object.depends_on(check, path) { self.get(manager, path) } else { Ok(Value::Null) };
+        let responses = object.sources().iter().copied().map(fetch).collect::<Result<Vec<_>, _>>()?;
         if let Some(tasks) = object.tasks_to_follow(check, &responses) {
             self.followed.borrow_mut().insert(check.id.clone(), tasks);
         }

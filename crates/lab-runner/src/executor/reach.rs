@@ -1,9 +1,9 @@
 //! Decides which steps can run on a remote swarm, where only one manager's API is accessible.
 //!
-//! Steps that can't run there are skipped with a reason. The decision is based on text matching, which can miss such a
-//! step. In that case, an author can set `skip = { remote = "..." }` on the step or on a single check.
+//! Steps that can't run there are skipped with a reason. This module predicts them from their text, which doesn't show what
+//! a script or stack file does. The executor skips such a step once the proxy has forbidden one of its requests.
 
-use lab::{Check, CheckKind, LAB_NODE, Location, Step};
+use lab::{Check, CheckKind, LAB_NODE, Location, Object, Step};
 
 use lab_cluster::engine::ExternalSwarm;
 
@@ -14,7 +14,7 @@ const SWARM_COMMANDS: [&str; 8] = ["service", "network", "secret", "config", "st
 const NODE_COMMANDS: [&str; 4] = ["node update", "node rm", "node promote", "node demote"];
 
 /// Programs that use the network of the machine they run on.
-const NETWORK_TOOLS: [&str; 5] = ["netview", "curl", "wget", "ping", "tcpdump"];
+const NETWORK_TOOLS: [&str; 9] = ["netview", "curl", "wget", "ping", "tcpdump", "nc", "dig", "nslookup", "ssh"];
 
 /// Text that indicates that a step depends on the number or names of the nodes.
 const NODE_REFERENCES: [&str; 10] = [
@@ -35,6 +35,10 @@ const NODE_PREFIXES: [&str; 2] = ["manager", "worker"];
 
 /// Returns the reason why `step` can't run on a remote swarm, or `None` if it can.
 pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
+    if swarm.lab_forms_swarm {
+        return Some("this chapter creates its own swarm, but a remote swarm's machines are already in one".to_owned());
+    }
+
     let commands = step.commands_to_run().iter().map(|command| (command.node.as_str(), command.line.as_str()));
     let check_commands = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));
     for (node, line) in commands.chain(check_commands) {
@@ -53,8 +57,7 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
                 "`docker {command}` needs access to a node, but only a manager's API is accessible on a remote swarm"
             ));
         }
-        let mut programs = line.split(['|', ';', '&', '(', '\n']).filter_map(|part| part.split_whitespace().next());
-        if let Some(program) = programs.find(|program| NETWORK_TOOLS.contains(program)) {
+        if let Some(program) = network_tool(line) {
             return Some(format!(
                 "`{program}` needs access to a node's network, but only a manager's API is accessible on a remote swarm"
             ));
@@ -63,6 +66,12 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
             return Some("the step's containers would store files on machines that don't belong to the lab".to_owned());
         }
     }
+
+    let mut checks = step.checks.iter().filter(|check| !check.skip.contains_key("remote") && check.requires.is_empty());
+    if let Some(reason) = checks.find_map(forbidden_observation) {
+        return Some(reason);
+    }
+
     let inspects_containers = |check: &Check| match &check.kind {
         CheckKind::Api { .. } | CheckKind::Command { .. } | CheckKind::File { source: Location::Node, .. } => false,
         CheckKind::Http { .. } | CheckKind::Dns { .. } | CheckKind::File { .. } => true,
@@ -77,6 +86,37 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         "the step depends on the number or names of the lab's nodes, but the remote swarm has different nodes"
             .to_owned()
     })
+}
+
+/// Returns why the proxy would refuse the requests of an API check.
+fn forbidden_observation(check: &Check) -> Option<String> {
+    let paths = match (Object::of(check), &check.kind) {
+        (Some(object), _) if object.tries_health_check(check) => {
+            return Some(
+                "the step tries a health check in a container, which a lab can't do on a remote swarm".to_owned(),
+            );
+        }
+        (Some(object), _) => object.sources().iter().copied().filter(|path| object.depends_on(check, path)).collect(),
+        (None, CheckKind::Api { path, .. }) => vec![path.as_str()],
+        (None, _) => Vec::new(),
+    };
+
+    let path = paths.into_iter().find(|path| !ExternalSwarm::may_read(path))?;
+    Some(format!("the step's checks read {path}, which a lab can't do on a remote swarm"))
+}
+
+/// Returns the first network tool that `line` runs on the node itself. The arguments of `docker` are for a container.
+fn network_tool(line: &str) -> Option<&'static str> {
+    let line = line.replace("\\\n", " ");
+    let mut is_quoted = false;
+    let commands = line.split(|c| {
+        is_quoted ^= c == '\'';
+        !is_quoted && "|;&(`\n".contains(c)
+    });
+
+    let is_separator = |c: char| c.is_whitespace() || "|;&('\"".contains(c);
+    let mut words = commands.flat_map(|command| command.split(is_separator).take_while(|word| *word != "docker"));
+    words.find_map(|word| NETWORK_TOOLS.into_iter().find(|tool| *tool == word))
 }
 
 fn line_of(check: &Check) -> &str {
@@ -121,13 +161,27 @@ mod tests {
     use super::*;
 
     #[test]
+    fn a_network_tool_counts_wherever_the_node_itself_runs_it() {
+        for line in ["for w in 1 2; do curl worker$w; done", "timeout 2 sh -c 'curl web'", "docker info && ! curl web"]
+        {
+            assert_eq!(network_tool(line), Some("curl"), "{line}");
+        }
+        for line in
+            ["docker service create tools sh -c 'sleep 1; curl web'", "docker service create tools \\\n ping web"]
+        {
+            assert_eq!(network_tool(line), None, "{line}");
+        }
+    }
+
+    #[test]
     fn remote_swarm_runs_only_the_steps_that_need_no_node_access() {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../");
         let read = |path: &str| std::fs::read_to_string(format!("{root}{path}")).unwrap();
         let (chapter, file) = ("book/src/chapter-3.md", "labs/chapter-3/lab.toml");
         let lab = lab::parse(chapter, &read(chapter), file, &read(file)).unwrap();
-        let skip_reason =
-            |id: &str, same_machines| remote_skip_reason(lab.step(id).unwrap(), ExternalSwarm { same_machines });
+        let skip_reason = |id: &str, same_machines| {
+            remote_skip_reason(lab.step(id).unwrap(), ExternalSwarm { same_machines, lab_forms_swarm: false })
+        };
         for id in ["create", "ls", "inspect", "logs", "scale", "restart-never", "tidy"] {
             assert_eq!(skip_reason(id, false), None, "{id}");
         }

@@ -115,6 +115,9 @@ impl Live {
             Event::Boot(progress) => self.boot(progress),
             // The chapter's summary shows the error.
             Event::BootFailed(_) => {}
+            Event::Forecast { runnable, total } => {
+                self.line(&format!("  This swarm can run {runnable} of {}.", count(*total, "step")));
+            }
             Event::Step(step) => {
                 let title = self.paint(&step.title, "1");
                 let kind = if step.kind == lab::StepKind::Exercise { ", exercise" } else { "" };

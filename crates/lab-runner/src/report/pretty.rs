@@ -80,7 +80,7 @@ impl Pretty {
                 let heading = self.live.heading(lab);
                 self.wrapped("", &heading);
             }
-            Event::Boot(_) | Event::BootFailed(_) => self.live.event(event),
+            Event::Boot(_) | Event::BootFailed(_) | Event::Forecast { .. } => self.live.event(event),
             Event::Step(step) => {
                 self.number += 1;
                 self.unannounced = Some((*step).clone());

@@ -55,6 +55,17 @@ impl<'c> Object<'c> {
         }
     }
 
+    /// Returns whether the result of `check` may depend on one of the [`sources`](Self::sources). If not, null can stand in for
+    /// its response.
+    pub fn depends_on(&self, check: &Check, source: &str) -> bool {
+        source != "/swarm" || check.expects("certificate_days") || check.expects("autolock")
+    }
+
+    /// Returns whether `check` runs the health check in one of the service's containers.
+    pub fn tries_health_check(&self, check: &Check) -> bool {
+        check.expects("health_check") || check.expects("bad_release")
+    }
+
     /// Describes the object. `responses` are the JSON bodies of [`sources`](Self::sources), in that order.
     pub fn observe(&self, responses: &[Value]) -> Observation {
         self.observe_with(responses, HealthCheck::Untried)
@@ -85,7 +96,7 @@ impl<'c> Object<'c> {
 
     /// Returns the task whose health check must be tried for `check`, if any, and the name of its node.
     pub fn task_to_try<'r>(&self, check: &Check, responses: &'r [Value]) -> Option<(&'r Value, &'r str)> {
-        if !check.expects("health_check") && !check.expects("bad_release") {
+        if !self.tries_health_check(check) {
             return None;
         }
 

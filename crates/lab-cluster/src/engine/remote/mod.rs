@@ -77,11 +77,6 @@ impl Engine for Remote {
                     .into(),
             ));
         }
-        if !spec.form_swarm {
-            return Err(EngineError::Spec(
-                "this chapter can't run on a remote swarm, because its steps create a new swarm".into(),
-            ));
-        }
         let swarm = find()?;
         let (external, loaded_images) = wait(prepare_swarm(&swarm, spec))?;
         let only = ClusterSpec { managers: 1, workers: 0, plain: 0, settings: Default::default(), ..spec.clone() };
@@ -89,10 +84,16 @@ impl Engine for Remote {
         let outside = sandbox.socket("manager1")?;
         let inside = outside.with_file_name(state::INSIDE).join("docker.sock");
         let run = format!("{}-{:08x}", spec.name, tag());
-        let proxy = Proxy::open(swarm, run, loaded_images, &[&outside, &inside])
+        let proxy = Proxy::open(swarm, run, loaded_images, &outside, &inside)
             .map_err(|error| EngineError::Spec(format!("couldn't open a socket for the lab's commands: {error}")))?;
         Ok(Box::new(RemoteCluster { proxy, sandbox, external }))
     }
+}
+
+/// See [`ExternalSwarm::may_read`].
+pub(super) fn may_read(target: &str) -> bool {
+    let path = target.split('?').next().unwrap_or_default();
+    rules::classify("GET", docker_api::ApiVersion::split_path(path).1).is_some()
 }
 
 /// Returns a random number that distinguishes lab runs on different machines, even if they have the same PID.
@@ -139,7 +140,8 @@ async fn prepare_swarm(swarm: &Upstream, spec: &ClusterSpec) -> Result<(External
     let names = nodes.iter().filter_map(|node| node["Description"]["Hostname"].as_str());
     let names: BTreeSet<String> = names.map(str::to_owned).collect();
     let wanted: BTreeSet<String> = spec.nodes().into_iter().map(|node| node.name).collect();
-    Ok((ExternalSwarm { same_machines: names == wanted && nodes.len() == wanted.len() }, loaded_images))
+    let same_machines = names == wanted && nodes.len() == wanted.len();
+    Ok((ExternalSwarm { same_machines, lab_forms_swarm: !spec.form_swarm }, loaded_images))
 }
 
 /// A remote swarm that a lab is using.
@@ -168,6 +170,10 @@ impl Cluster for RemoteCluster {
 
     fn external_swarm(&self) -> Option<ExternalSwarm> {
         Some(self.external)
+    }
+
+    fn take_refusal(&self) -> Option<String> {
+        self.proxy.take_refusal()
     }
 
     fn socket(&self, node: &str) -> Result<PathBuf, EngineError> {

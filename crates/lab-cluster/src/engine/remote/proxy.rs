@@ -43,6 +43,15 @@ pub struct Proxy {
     label: String,
     /// The running proxy, or `None` once it is closed.
     open: Mutex<Option<Open>>,
+    state: Arc<State>,
+}
+
+/// The sender of a request.
+#[derive(Clone, Copy, PartialEq)]
+enum Client {
+    /// swarmlab itself, whose background requests say nothing about the current step.
+    Runner,
+    Command,
 }
 
 struct Open {
@@ -59,35 +68,50 @@ struct State {
     loaded_images: bool,
     /// A lock that is held while an object is being created, so that the cleanup doesn't miss the new object.
     creating: tokio::sync::Mutex<()>,
+    /// Why the last forbidden request of a command was refused.
+    refusal: Mutex<Option<String>>,
 }
 
 impl Proxy {
-    /// Starts the proxy on `sockets`. If `loaded_images` is set, the cleanup also removes the lab images.
-    pub fn open(swarm: Upstream, run: String, loaded_images: bool, sockets: &[&Path]) -> io::Result<Self> {
+    /// Starts the proxy on two sockets: `runner` for swarmlab itself, and `commands` for the lab's commands.
+    /// If `loaded_images` is set, the cleanup also removes the lab images.
+    pub fn open(swarm: Upstream, run: String, loaded_images: bool, runner: &Path, commands: &Path) -> io::Result<Self> {
         let mut listeners = Vec::new();
-        for path in sockets {
+        for (path, client) in [(runner, Client::Runner), (commands, Client::Command)] {
             let listener = std::os::unix::net::UnixListener::bind(path)?;
             listener.set_nonblocking(true)?;
             // The lab's processes run as other users, so the socket must be accessible to them. The parent directory's
             // permissions keep everyone else out.
             std::fs::set_permissions(path, std::fs::Permissions::from_mode(0o666))?;
-            listeners.push(listener);
+            listeners.push((listener, client));
         }
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let label = format!("{LABEL}={run}");
-        let state = Arc::new(State { swarm, run, loaded_images, creating: tokio::sync::Mutex::default() });
+        let state = Arc::new(State {
+            swarm,
+            run,
+            loaded_images,
+            creating: tokio::sync::Mutex::default(),
+            refusal: Mutex::default(),
+        });
+        let shared = state.clone();
         let (stop, stopped) = oneshot::channel::<()>();
         let keep = async move {
-            for listener in listeners {
+            for (listener, client) in listeners {
                 let listener = UnixListener::from_std(listener).map_err(RemoteError::Listen)?;
-                tokio::spawn(serve(listener, state.clone()));
+                tokio::spawn(serve(listener, client, state.clone()));
             }
             let _ = stopped.await;
             let _creating = state.creating.lock().await;
             state.remove_all().await
         };
         let thread = std::thread::Builder::new().name("gate".into()).spawn(move || runtime.block_on(keep))?;
-        Ok(Self { label, open: Mutex::new(Some(Open { stop, thread })) })
+        Ok(Self { label, open: Mutex::new(Some(Open { stop, thread })), state: shared })
+    }
+
+    /// Returns why a command's request was forbidden, if one has been since the last call.
+    pub fn take_refusal(&self) -> Option<String> {
+        self.state.refusal.lock().unwrap_or_else(PoisonError::into_inner).take()
     }
 
     /// Stops the proxy and removes the objects that this run created.
@@ -113,7 +137,7 @@ impl Drop for Proxy {
     }
 }
 
-async fn serve(listener: UnixListener, state: Arc<State>) {
+async fn serve(listener: UnixListener, client: Client, state: Arc<State>) {
     let permits = Arc::new(Semaphore::new(MAX_CONNECTIONS));
     loop {
         let Ok(permit) = permits.clone().acquire_owned().await else { return };
@@ -126,7 +150,7 @@ async fn serve(listener: UnixListener, state: Arc<State>) {
         tokio::spawn(async move {
             let service = hyper::service::service_fn(move |request| {
                 let state = state.clone();
-                async move { Ok::<_, std::convert::Infallible>(state.respond(request).await) }
+                async move { Ok::<_, std::convert::Infallible>(state.respond(request, client).await) }
             });
             let _ = hyper::server::conn::http1::Builder::new().serve_connection(TokioIo::new(stream), service).await;
             drop(permit);
@@ -152,8 +176,13 @@ fn unknown(kind: Kind, name: &str) -> Refusal {
 }
 
 impl State {
-    async fn respond(self: Arc<Self>, request: Request<Incoming>) -> Response<Body> {
-        let response = self.route(request).await;
+    async fn respond(self: Arc<Self>, request: Request<Incoming>, client: Client) -> Response<Body> {
+        let response = self.clone().route(request).await;
+        if let Err((StatusCode::FORBIDDEN, message)) = &response
+            && client == Client::Command
+        {
+            *self.refusal.lock().unwrap_or_else(PoisonError::into_inner) = Some(message.clone());
+        }
         response.unwrap_or_else(|(status, message)| text(status, &json!({ "message": message })))
     }
 
