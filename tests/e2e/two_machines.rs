@@ -2,6 +2,8 @@
 //! this machine's file system. The test needs root.
 #![allow(clippy::unwrap_used)]
 
+mod laptop_networks;
+
 use std::io::{BufRead, BufReader};
 use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};

@@ -1,8 +1,12 @@
 //! Runs this machine itself as a node, for `swarmlab node`. This module checks for conflicts with other container
 //! engines, starts the daemon through [`own_machine`], and cleans up after the daemon exits.
 
+mod firewall;
+mod sysctls;
+
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, ErrorKind, Write};
+use std::net::{IpAddr, UdpSocket};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt, chown};
 use std::os::unix::net::{SocketAddr, UnixListener, UnixStream};
@@ -14,9 +18,11 @@ use nix::unistd::{Gid, Group};
 
 use crate::engine::api::{self, ApiError};
 use crate::engine::{EngineError, log_tail};
+use firewall::Exceptions;
 use lab_images::Outside;
 use lab_sandbox::own_machine::{self, Groups};
 use lab_sandbox::state;
+use sysctls::Sysctls;
 
 /// The socket of Docker Engine.
 const DOCKER_SOCKET: &str = "/var/run/docker.sock";
@@ -134,6 +140,14 @@ impl LocalNode {
         });
         let daemon = daemon(state_dir, &config.to_string(), &log)
             .map_err(io_error("cannot write to the node's state directory"))?;
+
+        let sysctls_file = state_dir.join("sysctls.json");
+        let sysctls = Sysctls::save(&sysctls_file).map_err(io_error("cannot save the machine's network settings"))?;
+        let exceptions = Exceptions::add();
+        for note in &exceptions.notes {
+            eprintln!("swarmlab: {note}");
+        }
+
         let mut started = false;
         let result = own_machine::run(daemon, &mut || {
             started = true;
@@ -145,15 +159,38 @@ impl LocalNode {
                     socket.display()
                 );
             }
+            self.warn_about_lost_address();
             on_ready();
         });
+
+        drop(exceptions);
         if let Err(error) = node_daemon::clear_network(state_dir) {
             eprintln!("swarmlab: cannot remove all of the node's network configuration: {error}");
         }
+        if let Err(error) = sysctls.restore(&sysctls_file) {
+            eprintln!("swarmlab: cannot restore the network settings listed in {}: {error}", sysctls_file.display());
+        }
         let _ = fs::remove_file(socket);
+
         match result.map_err(EngineError::from)? {
             0 => Ok(()),
             code => Err(NodeError::Exited { started, code, tail: log_tail(&log), log }),
+        }
+    }
+
+    /// Warns if the node advertises an address that the machine doesn't have, as after a move to another network.
+    fn warn_about_lost_address(&self) {
+        let info = api::call(&self.socket, "GET", "/info", None, API_TIMEOUT).unwrap_or_default();
+        let advertised = info["Swarm"]["NodeAddr"].as_str().and_then(|address| address.parse::<IpAddr>().ok());
+
+        if let Some(address) = advertised
+            && UdpSocket::bind((address, 0)).is_err_and(|error| error.kind() == ErrorKind::AddrNotAvailable)
+        {
+            eprintln!(
+                "swarmlab: this node advertises {address}, but this machine doesn't have that address. If it has changed, \
+                 leave the swarm and join it again. On the only manager, run `docker swarm init --force-new-cluster \
+                 --advertise-addr ADDRESS` instead, and join the other nodes again"
+            );
         }
     }
 

@@ -103,7 +103,9 @@ pub(super) enum Turn {
 
 impl ActiveNode {
     /// Starts a node from the identity stored on its disk.
-    pub fn restore(context: Context, identity: Identity) -> Result<Self, StorageError> {
+    pub fn restore(context: Context, mut identity: Identity) -> Result<Self, StorageError> {
+        identity.refresh_address();
+
         let unusable = |reason: String| StorageError::Unusable { path: context.dir.clone(), reason };
         let credentials = identity.credentials().map_err(|error| unusable(error.to_string()))?;
         let role = credentials.facts.peer.role;

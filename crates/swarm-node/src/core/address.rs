@@ -1,7 +1,7 @@
 //! Parsing of user-supplied addresses: `ip`, `ip:port`, `interface`, `interface:port` or an empty string.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 
 use nix::ifaddrs::getifaddrs;
 use nix::net::if_::InterfaceFlags;
@@ -86,6 +86,19 @@ pub(super) fn system_addr() -> Result<IpAddr, NodeError> {
              interfaces ({a} on {one} and {b} on {two}) - specify one with --advertise-addr"
         ))),
     }
+}
+
+/// Returns whether one of this machine's interfaces has the address.
+pub(super) fn is_local(address: IpAddr) -> bool {
+    interfaces().values().any(|addresses| addresses.contains(&address))
+}
+
+/// Returns the address from which this machine would reach `peer`. No packet is sent.
+pub(super) fn source_addr(peer: SocketAddr) -> Option<IpAddr> {
+    let any = if peer.is_ipv4() { IpAddr::V4(Ipv4Addr::UNSPECIFIED) } else { IpAddr::V6(Ipv6Addr::UNSPECIFIED) };
+    let socket = UdpSocket::bind((any, 0)).ok()?;
+    socket.connect(peer).ok()?;
+    Some(socket.local_addr().ok()?.ip())
 }
 
 /// Parses a manager's address, adding the default port if there is none.

@@ -38,6 +38,7 @@ impl ActiveNode {
         let mut identity = self.identity.clone();
         identity.listen_addr = addresses.listen;
         identity.advertise_addr = addresses.advertise;
+        identity.address_was_detected = false;
         identity.data_path = addresses.data_path;
         identity.raft.clone_from(&spec.raft);
         identity.managers = vec![ManagerPeer { node_id: identity.node, addr: addresses.advertise.to_string() }];

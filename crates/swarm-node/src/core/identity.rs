@@ -6,6 +6,7 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use swarm_types::{ManagerPeer, NodeId, RaftSpec, SecretBytes, SecretString, Version};
 
+use super::address::{is_local, source_addr};
 use crate::ca::{CaError, Credentials};
 use crate::storage::{CheckedFile, Repair, SealKey, StorageError};
 
@@ -35,6 +36,9 @@ pub(super) struct Identity {
     pub raft: RaftSpec,
     pub listen_addr: SocketAddr,
     pub advertise_addr: SocketAddr,
+    /// Whether `advertise_addr` came from the route to a manager, rather than from the user.
+    #[serde(default)]
+    pub address_was_detected: bool,
     /// The address for overlay network traffic. `None` means the advertise address.
     #[serde(default)]
     pub data_path: Option<IpAddr>,
@@ -74,6 +78,7 @@ impl Identity {
             raft: RaftSpec::default(),
             listen_addr,
             advertise_addr,
+            address_was_detected: false,
             data_path: None,
             managers,
             sealed: None,
@@ -136,6 +141,21 @@ impl Identity {
         let content = SealKey::new(&unlock_key)?.open(ASSOCIATED_DATA, &self.sealed.as_ref()?.0)?;
         let (key, raft_key) = serde_json::from_slice(&content).ok()?;
         Some(Self { key, raft_key, sealed: None, unlock_key: Some(unlock_key), ..self.clone() })
+    }
+
+    /// Detects the node's address again if the machine no longer has it, as Docker does when it starts. An address
+    /// that the user chose stays, because it may be that of a NAT router.
+    pub fn refresh_address(&mut self) {
+        let old = self.advertise_addr.ip();
+        if !self.address_was_detected || is_local(old) {
+            return;
+        }
+
+        let mut others = self.managers.iter().filter(|manager| manager.node_id != self.node);
+        if let Some(new) = others.find_map(|manager| source_addr(manager.addr.parse().ok()?)) {
+            tracing::info!("this node's address has changed from {old} to {new}");
+            self.advertise_addr.set_ip(new);
+        }
     }
 
     /// Returns the node's TLS credentials.

@@ -44,6 +44,7 @@ pub(crate) struct Entered {
     key: SecretString,
     listen: SocketAddr,
     advertise: SocketAddr,
+    address_was_detected: bool,
     data_path: Option<IpAddr>,
     manager_addr: String,
 }
@@ -274,7 +275,7 @@ fn first_state(context: &Context, options: &InitOptions, addresses: Addresses) -
 
 /// Builds the identity of a newly admitted node.
 fn identity_of(entered: Entered) -> Result<Identity, NodeError> {
-    let Entered { issued, key, listen, advertise, data_path, manager_addr } = entered;
+    let Entered { issued, key, listen, advertise, address_was_detected, data_path, manager_addr } = entered;
     let mut managers = issued.managers;
     if managers.is_empty() {
         managers.push(ManagerPeer { node_id: random_id(), addr: manager_addr });
@@ -282,6 +283,7 @@ fn identity_of(entered: Entered) -> Result<Identity, NodeError> {
     let secrets = (issued.certificate, key, issued.root);
     let mut identity = Identity::new(issued.node, secrets, (listen, advertise), managers).map_err(internal)?;
     identity.data_path = data_path;
+    identity.address_was_detected = address_was_detected;
     Ok(identity)
 }
 
@@ -291,6 +293,7 @@ async fn obtain_certificate(
     manager_addr: String,
     (listen, advertise, data_path): (SocketAddr, Option<SocketAddr>, Option<IpAddr>),
 ) -> Result<Entered, NodeError> {
+    let address_was_detected = advertise.is_none();
     let advertise = match advertise {
         Some(addr) => addr,
         None => {
@@ -300,7 +303,7 @@ async fn obtain_certificate(
     };
     let new = NewKey::create().map_err(internal)?;
     let issued = certificate_by_token(&manager_addr, &options.token, digest, new.request, options.availability).await?;
-    Ok(Entered { issued, key: new.key, listen, advertise, data_path, manager_addr })
+    Ok(Entered { issued, key: new.key, listen, advertise, address_was_detected, data_path, manager_addr })
 }
 
 fn new_cluster(id: ClusterId, options: &InitOptions, root: &Root) -> Result<Cluster, NodeError> {
