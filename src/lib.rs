@@ -10,6 +10,9 @@
 #[macro_use]
 extern crate lab_runner;
 
+// The binary uses it, but has no tests of its own.
+#[cfg(test)]
+mod allocator;
 mod commands;
 
 /// The book and the labs, embedded by `build.rs`.

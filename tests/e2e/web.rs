@@ -94,8 +94,14 @@ fn a_chapter_is_finished_offline_after_a_crash() {
     assert!(first <= 18_000_000, "{first} bytes");
 
     // A shell's variables survive only if the same processes continue.
-    shell(&mut browser, "tea=oolong; echo set:$?", "set:0");
+    shell(&mut browser, "tea=oolong; read before _ </proc/uptime; echo set:$?", "set:0");
     browser.reload();
+    let clock = "read a _ </proc/uptime; until read b _ </proc/uptime; [ $a != $b ] || ((++n > 3000)); do :; done";
+    shell(
+        &mut browser,
+        &format!("{clock}; echo ticks:$((${{b/.}} > ${{a/.}} && ${{a/.}} > ${{before/.}}))"),
+        "ticks:1",
+    );
     shell(&mut browser, "echo first:$tea; tea=sencha", "first:oolong");
     browser.go(&publisher.url("glossary.html"));
     browser.until_text(".wb-chapter-score", "12/");

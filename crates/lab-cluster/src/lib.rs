@@ -23,7 +23,4 @@ pub mod trial;
 pub mod tunnel;
 
 pub use container_runtime::is_default_name;
-
-/// Whether this build is for the online book's emulated machine. Every reader downloads that build, so it has neither a
-/// book of its own nor the commands for teachers and authors.
-pub const IN_PAGE: bool = option_env!("SWARMLAB_IN_PAGE").is_some();
+pub use lab_images::IN_PAGE;

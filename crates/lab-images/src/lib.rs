@@ -28,6 +28,10 @@ pub use pull::{Access, Puller, Source};
 pub use registry_client::Login;
 pub use settings::is_offline;
 
+/// Whether this build is for the online book's emulated machine. Every reader downloads that build, so it has neither a
+/// book of its own nor the commands for teachers and authors.
+pub const IN_PAGE: bool = option_env!("SWARMLAB_IN_PAGE").is_some();
+
 /// Returns a function that wraps an I/O error with the operation and its file.
 fn io_error<'a, E: Display>(verb: &'a str, path: &'a Path) -> impl Fn(E) -> Error + 'a {
     move |error| Error::new(Kind::Internal, format!("couldn't {verb} {}: {error}", path.display()))

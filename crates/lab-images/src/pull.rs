@@ -369,6 +369,11 @@ impl Puller {
             Cause::Credentials => {
                 format!("{why}. To pull {name}, check your user name and password with `docker login`")
             }
+            _ if failure.is_unavailable && crate::IN_PAGE => {
+                format!(
+                    "{name} can't be downloaded in a browser. Use one that `docker images` lists, or install swarmlab"
+                )
+            }
             _ if failure.is_unavailable => {
                 let when = if cause == Cause::RateLimit { "the rate limit has expired" } else { "you are online" };
                 let pull = match self.access {

@@ -39,8 +39,16 @@ impl Files {
 /// Reads the regular files below a directory, by their relative paths.
 pub fn read_tree(root: &Path) -> io::Result<BTreeMap<String, Vec<u8>>> {
     let mut files = BTreeMap::new();
-    for entry in walkdir::WalkDir::new(root).follow_links(true) {
+    for entry in walkdir::WalkDir::new(root) {
         let entry = entry?;
+        // Following a link could publish a file from anywhere on this machine.
+        if entry.file_type().is_symlink() && entry.depth() > 0 {
+            return Err(io::Error::other(format!(
+                "{} is a symbolic link; replace it with a copy",
+                entry.path().display()
+            )));
+        }
+
         let name = entry.path().strip_prefix(root).ok().and_then(Path::to_str);
         if let Some(name) = name.filter(|_| entry.file_type().is_file()) {
             files.insert(name.to_owned(), fs::read(entry.path())?);

@@ -109,8 +109,9 @@ export class Autosave {
     }
   }
 
-  /** Like `save`, for a page that is being hidden or closed. */
+  /** Like `save`, for a page that is being hidden or closed. Containers may have written something that no one saw. */
   saveAtOnce() {
+    this.#schedule();
     const saved = this.save();
     flush();
     return saved;

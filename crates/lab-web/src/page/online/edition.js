@@ -64,7 +64,7 @@ async function lookUpEdition() {
   const cache = await openCache();
   /** @type {Edition | undefined} */
   const stored = await (await cache?.match(DESCRIPTION))?.json();
-  const signal = stored && AbortSignal.timeout(NETWORK_TIMEOUT_MS);
+  const signal = stored?.id === EDITION ? AbortSignal.timeout(NETWORK_TIMEOUT_MS) : undefined;
   /** @type {Edition} */
   const edition = await get(DESCRIPTION, signal).then((response) => response.json()).catch((error) => stored ?? Promise.reject(error));
 

@@ -105,6 +105,11 @@ function restoreImage(machine, image) {
 function restoreState(machine, state) {
   const { cpu } = machine;
   const registers = DETACHED_REGISTERS.map((name) => [name, cpu[name]]);
+
+  // v86 restores the time stamp counter correctly only if its offset is zero, which setting it to itself achieves.
+  // Otherwise time would go backwards, and Linux's timers would stall until it had caught up.
+  cpu.store_current_tsc();
+  cpu.set_tsc(cpu.current_tsc[0], cpu.current_tsc[1]);
   machine.restore_state(state);
 
   for (const [name, register] of registers) {

@@ -143,8 +143,8 @@ export class Machine {
       // Only a service worker can finish a save after the page has gone.
       if (state.storageProblem || (!serviceWorker() && this.autosave?.isPending())) {
         event.preventDefault();
+        this.autosave?.save();
       }
-      this.autosave?.saveAtOnce();
     }, { signal });
   }
 

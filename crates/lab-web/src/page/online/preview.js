@@ -1,5 +1,5 @@
 // Shows what a published port serves, in a dialog. The browser can't connect to the emulated machine, so requests go
-// over its serial line. A web page from the lab is sandboxed, and gets neither the book's origin nor the network.
+// over its serial line. A web page from the lab is sandboxed, so it can't reach the book's storage.
 
 import { html, nothing } from "lit-html";
 import { fromBase64 } from "../bytes.js";

@@ -1,7 +1,7 @@
 // What the browser stores of a reader's lab: their work, which any later edition can import, and a snapshot of the machine,
 // which fits only the image that it was made from.
 
-import { update } from "../state.js";
+import { state, update } from "../state.js";
 import * as database from "./database.js";
 import { serviceWorker } from "./edition.js";
 
@@ -68,7 +68,9 @@ export async function store(change) {
 
 /** @param {string | null} error The result of `store`. */
 export function report(error) {
-  update({ storageProblem: error && (PROBLEMS[error] ?? UNAVAILABLE) });
+  const problem = error && (PROBLEMS[error] ?? UNAVAILABLE);
+  const isUnseen = problem && problem !== state.storageProblem && document.documentElement.dataset.workbench === "closed";
+  update({ storageProblem: problem, error: isUnseen ? problem : state.error });
 }
 
 /**

@@ -84,7 +84,7 @@ function onChosen({ target }) {
 
 async function rebuild() {
   const warning = "This deletes the clusters of all chapters, with their services and volumes. They are rebuilt from the steps you finished.";
-  if ((await ask(warning, "Rebuild")) && (await discardMachine({ keepsWork: true }))) {
+  if ((await ask(`${warning} ${state.storageProblem ?? ""}`, "Rebuild")) && (await discardMachine({ keepsWork: true }))) {
     location.reload();
   }
 }
