@@ -29,8 +29,9 @@ struct Table {
     /// Addresses by lowercase name.
     addresses: BTreeMap<String, Vec<IpAddr>>,
     reverse: BTreeMap<IpAddr, String>,
-    /// The network and the name that each alias stands for, in lowercase.
-    links: BTreeMap<String, (String, String)>,
+    /// The networks and names that each alias stands for, in lowercase. Compose sets a link on all of a container's
+    /// networks, including those that the target isn't on.
+    links: BTreeMap<String, Vec<(String, String)>>,
 }
 
 /// The address family that a query asks for.
@@ -72,17 +73,19 @@ impl Names {
     /// Stores one container's links, each as the network's key, the target and the alias. They apply to the views that list
     /// `key` as a network, and [`remove_network`](Self::remove_network) removes them.
     pub fn set_links(&mut self, key: &str, links: Vec<(String, String, String)>) {
-        let entry = |(network, target, alias): (String, String, String)| {
-            (alias.to_ascii_lowercase(), (network, target.to_ascii_lowercase()))
-        };
-        self.networks
-            .insert(key.to_owned(), Table { links: links.into_iter().map(entry).collect(), ..Table::default() });
+        let mut table = Table::default();
+        for (network, target, alias) in links {
+            table.links.entry(alias.to_ascii_lowercase()).or_default().push((network, target.to_ascii_lowercase()));
+        }
+        self.networks.insert(key.to_owned(), table);
     }
 
     fn addresses(&self, key: &str, name: &str) -> Option<&Vec<IpAddr>> {
         let table = self.networks.get(key)?;
         match table.links.get(name) {
-            Some((network, target)) => self.networks.get(network)?.addresses.get(target),
+            Some(targets) => {
+                targets.iter().find_map(|(network, target)| self.networks.get(network)?.addresses.get(target))
+            }
             None => table.addresses.get(name),
         }
     }
