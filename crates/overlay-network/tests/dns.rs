@@ -451,14 +451,33 @@ fn a_server_can_be_restarted_immediately_and_by_a_later_daemon() {
 }
 
 #[test]
+fn a_container_can_have_its_own_server_on_port_53() {
+    in_namespaces("a_container_can_have_its_own_server_on_port_53", async || {
+        let servers = servers();
+        let container = Container::start();
+        servers.start("c", container.tid, view(&[])).await.unwrap();
+        let _own_udp = container.within(|| std::net::UdpSocket::bind("0.0.0.0:53").unwrap());
+        let _own_tcp = container.within(|| std::net::TcpListener::bind("0.0.0.0:53").unwrap());
+
+        // Proxies keep one connected socket, which must outlast a restart of the server.
+        let socket = container.udp();
+        for _ in 0..2 {
+            assert_eq!(addresses(&ask(&socket, "web.", RecordType::A).await).len(), 3);
+            assert_eq!(addresses(&ask_tcp(&mut container.tcp(), "web.", RecordType::A).await).len(), 3);
+            servers.start("c", container.tid, view(&[])).await.unwrap();
+        }
+    });
+}
+
+#[test]
 fn an_occupied_port_is_an_error_that_says_so() {
     in_namespaces("an_occupied_port_is_an_error_that_says_so", async || {
         let (servers, container) = (servers(), Container::start());
         NetNamespace::of_pid(container.tid).unwrap().set_up("lo", true).await.unwrap();
-        let occupied = container.within(|| std::net::UdpSocket::bind("0.0.0.0:53").unwrap());
+        let occupied = container.within(|| std::net::UdpSocket::bind("0.0.0.0:64953").unwrap());
         let error = servers.start("c", container.tid, view(&[])).await.unwrap_err();
         assert!(
-            error.to_string().starts_with("listen on 127.0.0.11:53 in container c: Address already in use"),
+            error.to_string().starts_with("listen on 127.0.0.11:64953 in container c: Address already in use"),
             "{error}"
         );
         drop(occupied);

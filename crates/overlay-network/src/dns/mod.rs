@@ -22,8 +22,7 @@
 //!
 //! There is no support for zone transfers, NOTIFY and UPDATE (NOTIMP), DNSSEC, caching (upstream servers cache) or SRV
 //! records for services. Queries are forwarded from the node's namespace, so a `--dns` server must be reachable from
-//! there. A container can't listen on `0.0.0.0:53`, because the server binds `127.0.0.11:53` directly. Binding another
-//! port and redirecting port 53 to it with NAT rules would make every packet go through conntrack.
+//! there.
 
 use std::net::SocketAddr;
 
@@ -31,6 +30,7 @@ mod answer;
 mod forward;
 mod lookup;
 mod names;
+mod redirect;
 mod server;
 #[cfg(test)]
 mod tests;

@@ -1,4 +1,4 @@
-//! A node's DNS servers. Each container gets a UDP and a TCP socket at 127.0.0.11:53 in its namespace, and one tokio
+//! A node's DNS servers. Each container gets a UDP and a TCP socket at 127.0.0.11 in its namespace, and one tokio
 //! task in the daemon serves both sockets. An idle server costs only those two sockets and that task.
 
 use std::collections::BTreeMap;
@@ -15,15 +15,18 @@ use tokio::sync::Semaphore;
 use tokio::task::{JoinHandle, JoinSet};
 use tokio::time::timeout;
 
-use super::DnsView;
 use super::answer::{Answer, Transport, answer, failure};
 use super::forward::{forward, framed};
 use super::names::{Names, Rotation};
+use super::{DnsView, redirect};
 use crate::apply::{NetError, NetNamespace};
 
 /// The server's address in each container, which is the `nameserver` in its `/etc/resolv.conf`.
 pub const ADDRESS: Ipv4Addr = Ipv4Addr::new(127, 0, 0, 11);
 const PORT: u16 = 53;
+/// The port that the server really listens on, above the ephemeral range. It is fixed, so that a client's connected UDP
+/// socket still reaches the server after a daemon restart.
+const REDIRECTED_PORT: u16 = 64_953;
 /// The maximum number of pending upstream queries per container. Further queries are refused.
 const MAX_OUTSTANDING: usize = 64;
 /// The maximum number of TCP connections per container. Further connections are closed.
@@ -104,7 +107,7 @@ impl DnsServers {
     /// Must be called within the tokio runtime that will run the server.
     ///
     /// # Errors
-    /// Fails if the process no longer exists, or if something in the container already listens on port 53.
+    /// Fails if the process no longer exists, or if something in the container already listens on the server's port.
     pub async fn start(&self, container: &str, pid: u32, view: DnsView) -> Result<(), NetError> {
         self.stop(container);
         for task in self.take_stopping(container) {
@@ -113,9 +116,18 @@ impl DnsServers {
         }
         let namespace = NetNamespace::of_pid(pid)?;
         namespace.set_up("lo", true).await?;
-        let what = || format!("listen on {ADDRESS}:{PORT} in container {container}");
+
+        let port = match redirect::install(&namespace, (ADDRESS, PORT).into(), REDIRECTED_PORT).await {
+            Ok(()) => REDIRECTED_PORT,
+            Err(error) => {
+                tracing::warn!(%error, container, "NAT is unavailable, so the DNS server occupies the container's port 53");
+                PORT
+            }
+        };
+
+        let what = || format!("listen on {ADDRESS}:{port} in container {container}");
         let io = |source| NetError::Io { what: what(), source };
-        let (udp, tcp) = namespace.within(bind)?.map_err(io)?;
+        let (udp, tcp) = namespace.within(|| bind(port))?.map_err(io)?;
         let udp = UdpSocket::from_std(udp).map_err(io)?;
         let tcp = TcpListener::from_std(tcp).map_err(io)?;
         let state = Arc::new(ServerState {
@@ -165,9 +177,9 @@ impl Drop for Shared {
 
 /// Binds the UDP and TCP sockets. Must run in the container's network namespace. Lingering connections to a previous
 /// daemon's server don't block the TCP port, because the standard library sets `SO_REUSEADDR` on listeners.
-fn bind() -> io::Result<(std::net::UdpSocket, std::net::TcpListener)> {
-    let udp = std::net::UdpSocket::bind((ADDRESS, PORT))?;
-    let tcp = std::net::TcpListener::bind((ADDRESS, PORT))?;
+fn bind(port: u16) -> io::Result<(std::net::UdpSocket, std::net::TcpListener)> {
+    let udp = std::net::UdpSocket::bind((ADDRESS, port))?;
+    let tcp = std::net::TcpListener::bind((ADDRESS, port))?;
     udp.set_nonblocking(true)?;
     tcp.set_nonblocking(true)?;
     Ok((udp, tcp))

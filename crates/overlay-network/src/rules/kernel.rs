@@ -127,7 +127,12 @@ impl NetNamespace {
     ///
     /// Returns `None` if nothing changed. Otherwise returns the previous table's comment, which is empty if there was
     /// no table.
-    async fn replace(&self, name: &str, table: Option<&Table>, note: &str) -> Result<Option<String>, NetError> {
+    pub(crate) async fn replace(
+        &self,
+        name: &str,
+        table: Option<&Table>,
+        note: &str,
+    ) -> Result<Option<String>, NetError> {
         let assumed = Missing::known();
         self.replace_without(assumed, name, table, note).or_else(|error| match self.detect_missing() {
             missing if missing == assumed => Err(error),
