@@ -118,6 +118,9 @@ pub(crate) fn take_from_host(plan: &mut Plan, dir: &Path) -> Result<()> {
     Ok(())
 }
 
+/// The maximum number of missing directories and dangling symlinks in a path that is created in a container.
+const MAX_CREATION_STEPS: usize = 255;
+
 /// A directory that is treated as `/` when paths inside it are resolved.
 pub(crate) struct Root(OwnedFd);
 
@@ -156,57 +159,52 @@ impl Root {
     /// Creates a directory and its parents. Symlinks are resolved as if this `Root` directory were `/`.
     /// As in Docker, the target of a dangling symlink is created too.
     pub(crate) fn mkdir_all(&self, path: &str, mode: u32) -> Result<OwnedFd> {
-        self.mkdir_through_links(path, mode, &mut 0)
-    }
-
-    fn mkdir_through_links(&self, path: &str, mode: u32, links: &mut usize) -> Result<OwnedFd> {
-        let mut so_far = String::new();
-        let mut dir = self
-            .open_at(".", OFlag::O_PATH | OFlag::O_DIRECTORY)
-            .context(|| "failed to open the container's root".into())?;
-        for part in path.split('/').filter(|p| !p.is_empty() && *p != ".") {
-            so_far.push('/');
-            so_far.push_str(part);
-            let flags = OFlag::O_PATH | OFlag::O_DIRECTORY;
-            dir = match self.open_at(&so_far, flags) {
-                Ok(d) => d,
-                Err(Errno::ENOENT) => match readlinkat(&dir, part) {
-                    Ok(target) if *links < MAX_DANGLING_LINKS => {
-                        *links += 1;
-                        let target = Path::new(&so_far).with_file_name(target);
-                        self.mkdir_through_links(&target.to_string_lossy(), mode, links)?
-                    }
-                    _ => mkdirat(dir.as_fd(), part, Mode::from_bits_truncate(mode))
-                        .and_then(|()| self.open_at(&so_far, flags))
-                        .context(|| format!("failed to create {so_far} in the container"))?,
-                },
-                Err(e) => return Err(e).context(|| format!("failed to enter {so_far} in the container")),
-            };
-        }
-        Ok(dir)
+        self.open_or_create(path, true, mode).context(|| format!("failed to create {path} in the container"))
     }
 
     /// Opens a mount point, creating an empty directory or file if it doesn't exist.
     pub(crate) fn mount_point(&self, path: &str, folder: bool) -> Result<OwnedFd> {
-        if folder {
-            return self.mkdir_all(path, 0o755);
+        self.open_or_create(path, folder, 0o755).context(|| format!("failed to create {path} in the container"))
+    }
+
+    /// Opens a directory or file, after creating what is missing on the way to it. That includes the targets of dangling
+    /// symlinks, which `/var/run` and `/etc/resolv.conf` often are in images. New directories get `mode`.
+    fn open_or_create(&self, path: &str, is_folder: bool, mode: u32) -> nix::Result<OwnedFd> {
+        let flags = if is_folder { OFlag::O_PATH | OFlag::O_DIRECTORY } else { OFlag::O_PATH };
+        let mut path = path.to_owned();
+        for _ in 0..MAX_CREATION_STEPS {
+            match self.open_at(&path, flags) {
+                Err(Errno::ENOENT) => {}
+                result => return result,
+            }
+
+            let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+            let open_prefix =
+                |count: usize| Some((count, self.open_at(&parts[..count].join("/"), OFlag::O_PATH).ok()?));
+            let (existing, parent) = (0..parts.len()).rev().find_map(open_prefix).ok_or(Errno::ENOENT)?;
+            let name = parts[existing];
+            let rest = &parts[existing + 1..];
+
+            if let Ok(target) = readlinkat(&parent, name) {
+                let target = target.to_string_lossy();
+                let base = if target.starts_with('/') { &[] } else { &parts[..existing] };
+                path = [base, &[&*target], rest].concat().join("/");
+            } else if is_folder || !rest.is_empty() {
+                match mkdirat(&parent, name, Mode::from_bits_truncate(mode)) {
+                    // In a shared volume, another container may have been faster.
+                    Ok(()) | Err(Errno::EEXIST) => {}
+                    Err(error) => return Err(error),
+                }
+            } else {
+                return confined::open(
+                    &self.0,
+                    &*path,
+                    OFlag::O_CREAT | OFlag::O_RDONLY,
+                    Mode::from_bits_truncate(0o644),
+                );
+            }
         }
-        let what = || format!("failed to create {path} in the container");
-        match self.open_at(path, OFlag::O_PATH) {
-            Err(Errno::ENOENT) => {}
-            result => return result.context(what),
-        }
-        let (parent, name) = path.rsplit_once('/').unwrap_or(("", path));
-        let folder = self.mkdir_all(parent, 0o755)?;
-        // The path may be a dangling symlink, as `/etc/resolv.conf` often is in images. If so, create the parent
-        // directory of the symlink's target.
-        if let Ok(target) = readlinkat(&folder, name) {
-            let target = target.to_string_lossy();
-            let target = if target.starts_with('/') { target.into_owned() } else { format!("{parent}/{target}") };
-            self.mkdir_all(target.rsplit_once('/').map_or("", |(parent, _)| parent), 0o755)?;
-        }
-        let flags = OFlag::O_CREAT | OFlag::O_RDONLY;
-        confined::open(&self.0, path, flags, Mode::from_bits_truncate(0o644)).context(what)
+        Err(Errno::ELOOP)
     }
 }
 
