@@ -174,6 +174,8 @@ impl Record {
         let mut env = ic.env.clone();
         environment::merge(&mut env, &config.env);
         let mut labels = ic.labels.clone();
+        // An image that was committed from a task's container has that task's labels, by which clients recognize tasks.
+        labels.retain(|name, _| !name.starts_with("com.docker.swarm."));
         labels.extend(config.labels.clone());
         let or = |a: &Option<String>, b: &str| a.clone().filter(|s| !s.is_empty()).unwrap_or_else(|| b.to_owned());
         let stop = or(&config.stop_signal, &ic.stop_signal);

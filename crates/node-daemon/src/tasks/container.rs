@@ -7,7 +7,7 @@ use container_engine::settings::{extra_host, healthcheck, log_limits, ulimit};
 use container_engine::{Attachment, CreateContainer, DesiredPort, DesiredPorts, EndpointOptions, NetworkOptions, Port};
 use container_runtime::ContainerConfig;
 use container_runtime::config::{Dns, HostEntry, HostSettings, Resources};
-use serde_json::Value;
+use serde_json::{Value, json};
 use swarm_manager::task_template::TaskContext;
 use swarm_node::networking::TaskNetworks;
 use swarm_node::runner::RunnerError;
@@ -84,6 +84,7 @@ pub(super) fn container(
         network,
         ports: DesiredPorts { publish: host_ports(task), ..DesiredPorts::default() },
         log,
+        host_json: swap_json(task),
         ..CreateContainer::default()
     })
 }
@@ -145,12 +146,26 @@ fn labels(task: &Task) -> BTreeMap<String, String> {
     labels
 }
 
-/// Returns the task's swap settings.
+/// Returns the task's swap settings. As in Docker, the default is as much swap as memory.
 pub(super) fn host_settings(task: &Task) -> HostSettings {
-    let (mut settings, resources) = (HostSettings::default(), task.spec.resources.as_ref());
-    settings.swap_bytes = resources.and_then(|resources| resources.swap_bytes);
-    settings.swappiness = resources.and_then(|resources| resources.memory_swappiness).filter(|percent| *percent >= 0);
+    let wanted = task.spec.resources.as_ref();
+    let swap_bytes = wanted.and_then(|wanted| wanted.swap_bytes);
+
+    let mut settings = HostSettings::default();
+    settings.swap_bytes = resources(task).memory.map(|memory| swap_bytes.unwrap_or(memory));
+    settings.swappiness = wanted.and_then(|wanted| wanted.memory_swappiness).filter(|percent| *percent >= 0);
     settings
+}
+
+/// Returns the swap settings as `docker inspect` shows them. There, the limit includes the memory.
+fn swap_json(task: &Task) -> Value {
+    let settings = host_settings(task);
+    let total = match resources(task).memory.zip(settings.swap_bytes) {
+        None => 0,
+        Some((_, ..0)) => -1,
+        Some((memory, swap)) => memory.saturating_add(swap),
+    };
+    json!({"MemorySwap": total, "MemorySwappiness": settings.swappiness})
 }
 
 /// Returns the driver options of the task's networks.

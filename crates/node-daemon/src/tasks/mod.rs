@@ -41,6 +41,14 @@ const TASK_LABEL: &str = "com.docker.swarm.task.id";
 /// The directory in which network namespaces are bind-mounted to keep them alive, as in Docker.
 const NETNS_DIR: &str = "/var/run/docker/netns";
 
+/// Returns the task that a container runs. Any container can carry a task's label, so the label only decides if the task's
+/// own container is already removed, as after `docker rm --force`.
+fn task_of(engine: &Engine, container: &str, labels: &BTreeMap<String, String>) -> Option<TaskId> {
+    let task = labels.get(TASK_LABEL)?;
+    let is_own = engine.of_task(task).is_none_or(|own| own.as_str() == container);
+    task.parse().ok().filter(|_| is_own)
+}
+
 /// A task runner backed by the container engine.
 #[derive(Clone)]
 pub struct EngineTasks {
@@ -252,7 +260,7 @@ impl TaskRunner for EngineTasks {
         let (_, mut events) = self.engine.events().subscribe();
         let runtime = self.engine.runtime().clone();
         let networking = self.networking().clone();
-        let task_of = |labels: &BTreeMap<String, String>| labels.get(TASK_LABEL).and_then(|id| id.parse().ok());
+        let engine = self.engine.clone();
         let sender = send.clone();
         let healthy = move |task: TaskId, container: &str| {
             let (serving, sender) = (networking.serve(container, true), sender.clone());
@@ -272,7 +280,9 @@ impl TaskRunner for EngineTasks {
                         // Rechecking all containers may report an exit or a health status a second time, which is
                         // harmless.
                         for container in runtime.list() {
-                            let Some(task) = task_of(&container.labels) else { continue };
+                            let Some(task) = task_of(&engine, container.id.as_str(), &container.labels) else {
+                                continue;
+                            };
                             match (container.state.status, container.state.health.as_ref().map(|health| health.status))
                             {
                                 (Status::Exited, _) => {
@@ -289,7 +299,7 @@ impl TaskRunner for EngineTasks {
                     }
                     Err(RecvError::Closed) => return,
                 };
-                let Some(task) = task_of(&event.attributes) else { continue };
+                let Some(task) = task_of(&engine, &event.id, &event.attributes) else { continue };
                 let runner_event = match &event.cause {
                     Some(EventKind::Health(HealthStatus::Healthy)) => {
                         healthy(task, &event.id);
