@@ -47,8 +47,8 @@ pub use create::single_user_note;
 pub use events::{DockerEvent, EventHub};
 pub use machine::{memory_bytes, processors};
 pub use network::{
-    EndpointOptions, LocalNetwork, NetworkMember, NetworkOptions, Networks, PREDEFINED, SwarmFuture, SwarmNetworks,
-    clear as clear_network, dns_names, local_network_id,
+    CONFIG_FROM, EndpointOptions, LocalNetwork, NetworkMember, NetworkOptions, Networks, PREDEFINED, SwarmFuture,
+    SwarmNetworks, clear as clear_network, dns_names, local_network_id,
 };
 pub use offer::Offer;
 pub use ports::{DesiredPort, DesiredPorts, MAX_PORTS, Port, port_range};

@@ -82,6 +82,11 @@ impl Definition {
         Ok(Self { network, bridge, v4, v6 })
     }
 
+    /// Builds a configuration-only network, which has no bridge and occupies no subnet.
+    pub(super) fn without_bridge(self, ipam: Vec<IpamConfig>) -> LocalNetwork {
+        LocalNetwork { driver: "null".into(), ipam, ..self.network }
+    }
+
     /// Returns the bridge's interface name.
     pub(super) fn bridge(&self) -> &str {
         &self.bridge.bridge

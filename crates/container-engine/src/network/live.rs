@@ -43,6 +43,7 @@ impl Engine {
         }
         let local = self.find_network(&wanted.network)?;
         if let Some(local) = &local {
+            local.check_connectable()?;
             self.check_join(&record.network, &record.attachments(), local)?;
         }
         let name = local.as_ref().map_or(wanted.network.clone(), |local| local.name.clone());

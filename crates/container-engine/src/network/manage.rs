@@ -29,7 +29,7 @@ impl Engine {
     }
 
     /// Like [`create_network`](Self::create_network), for this node's instance of a swarm-scoped bridge network.
-    pub async fn create_network_with_id(&self, spec: NetworkSpec, id: String) -> Result<String> {
+    pub async fn create_network_with_id(&self, mut spec: NetworkSpec, id: String) -> Result<String> {
         let name = spec.annotations.name.clone();
         if PREDEFINED.contains(&name.as_str()) || name == "default" {
             return Err(forbidden(format!("operation is not permitted on predefined {name} network")));
@@ -44,6 +44,7 @@ impl Engine {
             }
             other => return Err(Error::new(Kind::NotFound, format!("plugin \"{other}\" not found"))),
         }
+        self.apply_config_network(&mut spec)?;
         let requested = spec.ipam.as_ref().map(|ipam| ipam.configs.clone()).unwrap_or_default();
         let definition = Definition::read(spec, id)?;
         Ok(self.inner.networks.make(definition, &name, &requested).await?.id)
@@ -57,6 +58,7 @@ impl Engine {
         let networks = &self.inner.networks;
         let mut driver = networks.driver.lock().await;
         let driver = driver.as_mut().map_err(|reason| internal(no_bridge(reason)))?;
+        self.check_no_dependents(network)?;
         let mut active: Vec<String> = self
             .network_endpoints(&network.id)
             .iter()

@@ -8,6 +8,7 @@
 //! | module | purpose |
 //! |---|---|
 //! | `registry`, `define`, `manage` | storing, validating, creating and removing local networks |
+//! | `config_only` | networks that hold the configuration of others |
 //! | `plug` | setup and teardown when a container starts and exits |
 //! | `adopt` | recovery after a daemon restart |
 //! | `live` | `docker network connect` and `disconnect` |
@@ -30,6 +31,7 @@ use overlay_network::{BridgeDriver, DnsServers, NetNamespace, PortAllocator};
 use super::EventHub;
 
 mod adopt;
+mod config_only;
 mod define;
 mod filter;
 mod gateway;
@@ -42,6 +44,7 @@ mod publish;
 mod registry;
 mod swarm;
 
+pub use config_only::CONFIG_FROM;
 pub use naming::dns_names;
 pub use options::{EndpointOptions, NetworkOptions};
 pub use plug::NetworkMember;

@@ -84,6 +84,7 @@ impl Engine {
         attachment: &Attachment,
     ) -> Result<ResolvedNetwork> {
         if let Some(network) = self.find_network(attachment.key())? {
+            network.check_connectable()?;
             return Ok(ResolvedNetwork::Local(network));
         }
         let (v4, v6) = (attachment.wish.ipv4, attachment.wish.ipv6);

@@ -1,5 +1,6 @@
 //! Converts swarm networks, endpoints and published ports to and from JSON.
 
+use container_engine::CONFIG_FROM;
 use serde_json::{Value, json};
 use swarm_types::{
     Cidr, Driver, EndpointMode, EndpointSpec, IpamConfig, IpamOptions, Labels, Network, NetworkAttachment,
@@ -13,6 +14,8 @@ use super::{Fields, InvalidField, Result, Writer, annotations, driver, object, r
 pub fn network(from: &Network) -> Value {
     let ipam = from.ipam.as_ref().or(from.spec.ipam.as_ref());
     let chosen = from.driver_state.as_ref().or(from.spec.driver.as_ref());
+    let mut options = chosen.map(|d| d.options.clone()).unwrap_or_default();
+    let config_from = options.remove(CONFIG_FROM).unwrap_or_default();
     json!({
         "Name": from.spec.annotations.name,
         "Id": from.id.to_string(),
@@ -29,10 +32,10 @@ pub fn network(from: &Network) -> Value {
         "Internal": from.spec.internal,
         "Attachable": from.spec.attachable,
         "Ingress": from.spec.ingress,
-        "ConfigFrom": {"Network": ""},
+        "ConfigFrom": {"Network": config_from},
         "ConfigOnly": false,
         "Containers": null,
-        "Options": chosen.map(|d| d.options.clone()).unwrap_or_default(),
+        "Options": options,
         // Docker shows `null` for a swarm network without labels.
         "Labels": Some(&from.spec.annotations.labels).filter(|labels| !labels.is_empty()),
     })
@@ -58,7 +61,6 @@ fn engine_ipam_config(from: &IpamConfig) -> Value {
 /// Parses the body of `POST /networks/create` for a swarm network.
 pub fn read_network_create(body: &Value) -> Result<NetworkSpec> {
     let fields = Fields::new(body, "NetworkCreate")?;
-    fields.refuse_all(&["ConfigOnly", "ConfigFrom"])?;
     let ipam = match fields.object("IPAM")? {
         Some(ipam) => Some(IpamOptions {
             driver: Driver { name: ipam.string("Driver")?, options: ipam.map("Options")? },
@@ -77,7 +79,7 @@ pub fn read_network_create(body: &Value) -> Result<NetworkSpec> {
         }),
         None => None,
     };
-    Ok(NetworkSpec {
+    let spec = NetworkSpec {
         annotations: read_annotations(&fields)?,
         driver: Some(Driver { name: fields.string("Driver")?, options: fields.map("Options")? }),
         ipv6: fields.boolean("EnableIPv6")?,
@@ -86,7 +88,36 @@ pub fn read_network_create(body: &Value) -> Result<NetworkSpec> {
         ingress: fields.boolean("Ingress")?,
         ipam,
         scope: fields.string("Scope")?,
-    })
+    };
+
+    let config_from = fields.object("ConfigFrom")?.map(|from| from.string("Network")).transpose()?;
+    match config_from.filter(|name| !name.is_empty()) {
+        Some(name) => with_config_from(spec, name),
+        None => Ok(spec),
+    }
+}
+
+/// Makes a network depend on a configuration-only network. It can't have a configuration of its own then.
+fn with_config_from(mut spec: NetworkSpec, name: String) -> Result<NetworkSpec> {
+    let refused = |what: &str| {
+        Err(InvalidField::Value(format!("{what} are not supported if the network depends on a configuration network")))
+    };
+
+    let has_ipam = spec.ipam.as_ref().is_some_and(|ipam| !ipam.configs.is_empty() || !ipam.driver.options.is_empty());
+    if has_ipam || spec.ipv6 || !spec.annotations.labels.is_empty() {
+        return refused("user-specified configurations");
+    }
+
+    let driver = spec.driver.get_or_insert_default();
+    if !driver.options.is_empty() {
+        return refused("network driver options");
+    }
+    if driver.name == "overlay" || spec.ingress {
+        return refused("overlay networks");
+    }
+
+    driver.options.insert(CONFIG_FROM.to_owned(), name);
+    Ok(spec)
 }
 
 /// Formats a network attachment in a service spec.

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use container_engine::{LocalNetwork, PREDEFINED};
+use container_engine::{CONFIG_FROM, LocalNetwork, PREDEFINED};
 use docker_api::Filters;
 use docker_api::query::{InspectNetwork, ListFiltered};
 use docker_api::time::UnixTime;
@@ -119,6 +119,8 @@ fn local(network: &LocalNetwork, containers: Map<String, Value>) -> Value {
             .build()
     };
     let ipam_options = if network.ipam_options.is_empty() { Value::Null } else { json!(network.ipam_options) };
+    let mut options = network.options.clone();
+    let config_from = options.remove(CONFIG_FROM).unwrap_or_default();
     json!({
         "Name": network.name,
         "Id": network.id,
@@ -131,10 +133,10 @@ fn local(network: &LocalNetwork, containers: Map<String, Value>) -> Value {
         "Internal": network.is_internal(),
         "Attachable": network.attachable,
         "Ingress": false,
-        "ConfigFrom": {"Network": ""},
-        "ConfigOnly": false,
+        "ConfigFrom": {"Network": config_from},
+        "ConfigOnly": network.is_config_only(),
         "Containers": containers,
-        "Options": network.options,
+        "Options": options,
         "Labels": network.labels,
     })
 }
@@ -197,6 +199,10 @@ pub(crate) async fn create(mut call: Call) -> Result {
     let driver = spec.driver.as_ref().map(|driver| driver.name.as_str()).unwrap_or_default();
     if has_name(&call, &name).await {
         return Err(taken(&name));
+    }
+    if Fields::new(&body, "NetworkCreate")?.boolean("ConfigOnly")? {
+        let id = call.api.engine.create_config_network(spec).await?;
+        return Ok(reply::json_with(StatusCode::CREATED, json!({"Id": id, "Warning": ""})));
     }
     if driver == "overlay" || spec.ingress || spec.scope == "swarm" {
         if PREDEFINED.contains(&name.as_str()) {
@@ -271,7 +277,7 @@ pub(crate) async fn prune(call: &Call) -> Result {
         }
     }
     for network in engine.networks() {
-        let skipped = network.is_predefined() || !chosen(network.created, &network.labels);
+        let skipped = network.is_predefined() || network.is_config_only() || !chosen(network.created, &network.labels);
         if !skipped && engine.remove_network(&network).await.is_ok() {
             deleted.push(network.name);
         }
