@@ -184,8 +184,9 @@ fn instruction(line: &Line, escape: char) -> Result<Command, String> {
     }
     let (flags, rest) = flags(rest.trim());
     let allowed: &[&str] = match word.as_str() {
-        "ADD" => &["chown", "chmod"],
-        "COPY" => &["chown", "chmod", "from"],
+        // `--link` lets BuildKit reuse the layer on another base image. An ordinary copy gives the same files.
+        "ADD" => &["chown", "chmod", "link"],
+        "COPY" => &["chown", "chmod", "from", "link"],
         "FROM" => &["platform"],
         "HEALTHCHECK" => &["interval", "timeout", "start-period", "start-interval", "retries"],
         _ => &[],

@@ -208,7 +208,8 @@ impl Build {
     /// the build cache.
     async fn stages(&mut self) -> std::result::Result<(String, Vec<String>), BuildError> {
         let steps = std::mem::take(&mut self.file.steps);
-        let (mut stages, mut global_args): (Vec<Stage>, BTreeMap<String, String>) = (Vec::new(), BTreeMap::new());
+        let mut stages: Vec<Stage> = Vec::new();
+        let mut global_args = platform_arguments();
         let mut arguments = BTreeMap::new();
         for (number, step) in steps.iter().enumerate() {
             self.print(format!("Step {}/{} : {}\n", number + 1, steps.len(), step.text)).await?;
@@ -422,4 +423,18 @@ fn short(id: &str) -> &str {
 
 fn arrow(draft: &Draft) -> String {
     format!(" ---> {}\n", short(&draft.id()))
+}
+
+/// Returns the global build arguments that BuildKit predefines, such as `TARGETARCH`. Every build is for this machine.
+fn platform_arguments() -> BTreeMap<String, String> {
+    let architecture = container_runtime::image::architecture();
+    let platform = format!("linux/{architecture}");
+
+    let mut arguments = BTreeMap::new();
+    for side in ["BUILD", "TARGET"] {
+        for (name, value) in [("PLATFORM", &*platform), ("OS", "linux"), ("ARCH", architecture), ("VARIANT", "")] {
+            arguments.insert(format!("{side}{name}"), value.to_owned());
+        }
+    }
+    arguments
 }

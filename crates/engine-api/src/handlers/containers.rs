@@ -37,14 +37,8 @@ pub(crate) async fn create(mut call: Call) -> Result {
 }
 
 pub(super) fn platform_fits(platform: &str) -> bool {
-    let mut parts = platform.split('/');
-    let arch = match std::env::consts::ARCH {
-        "x86_64" => "amd64",
-        "aarch64" => "arm64",
-        other => other,
-    };
-    parts.next() == Some("linux")
-        && parts.next().is_none_or(|wanted| wanted == arch || wanted == std::env::consts::ARCH)
+    container_engine::registry::read_platform(platform)
+        .is_ok_and(|wanted| wanted.os == "linux" && wanted.architecture == container_runtime::image::architecture())
 }
 
 /// `POST /containers/{id}/start`

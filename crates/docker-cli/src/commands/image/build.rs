@@ -11,7 +11,7 @@ use crate::error::{CliError, Result};
 use crate::flags::{Label, List, Pairs};
 use crate::spec::json::text;
 use crate::spec::kinds::ImageName;
-use docker_api::query::{BuildImage, QueryParams};
+use docker_api::query::{BuildImage, Query, QueryParams};
 use futures_util::StreamExt;
 use ignore::Patterns;
 use serde_json::{Map, Value};
@@ -21,11 +21,16 @@ const MAX_FILE_SIZE: usize = 1 << 20;
 const TAR: &str = "application/x-tar";
 
 crate::flags! { struct Flags;
+    add_host: List, "Entry for /etc/hosts during RUN, NAME:ADDRESS";
     build_arg: List, "Value of a build argument, NAME=VALUE";
     file ('f'): String, "Path of the Dockerfile (default PATH/Dockerfile)";
     force_rm: bool;
     label: Label, "Label of the image";
+    load: bool;
+    network: String, "Network for the RUN instructions";
     no_cache: bool, "Do not use the build cache";
+    platform: String, "Platform of the image, which must be the engine's own";
+    progress: String = "auto", "Kind of output: auto, plain and tty print each step, quiet and none only the image ID";
     pull: bool, "Look for newer base images in their registries first";
     quiet ('q'): bool, "Print only the image ID";
     rm: bool = "true";
@@ -53,13 +58,20 @@ fn pairs(context: &Context, texts: &[String]) -> String {
 }
 
 async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
+    let quiet = match flags.progress.as_str() {
+        "auto" | "plain" | "tty" => flags.quiet,
+        "quiet" | "none" => true,
+        other => {
+            return Err(CliError::new(format!("invalid progress mode {other}: use auto, plain, tty, quiet or none")));
+        }
+    };
+
     let (dockerfile, archive) = match args[0].as_str() {
         "-" => from_input(context, &flags.file).await?,
         folder => from_folder(context, folder, &flags.file)?,
     };
     let labels: Pairs = flags.label.into_iter().map(|(key, value)| (key.trim_start().to_owned(), value)).collect();
-    let quiet = flags.quiet;
-    let query = BuildImage {
+    let options = BuildImage {
         dockerfile,
         names: flags.tag.into_iter().map(|image| image.with_default_tag().familiar()).collect(),
         quiet,
@@ -70,8 +82,17 @@ async fn run(context: &Context, flags: Flags, args: Vec<String>) -> Result {
         target: flags.target,
         ..Default::default()
     };
+    let mut query = Query::default();
+    options.write(&mut query);
+    let hosts = flags.add_host.iter().map(|host| ("extrahosts", host.replacen('=', ":", 1)));
+    for (name, value) in hosts.chain([("networkmode", flags.network), ("platform", flags.platform)]) {
+        if !value.is_empty() {
+            query.add(name, value);
+        }
+    }
+
     let (logins, body) = (vec![("X-Registry-Config", all_logins(context))], Body::Stream(TAR, archive));
-    let answer = context.client.send_with(logins, "POST", "/build", &query.to_query(), body).await?;
+    let answer = context.client.send_with(logins, "POST", "/build", &query.encode(), body).await?;
     let mut lines = JsonLines::new(answer);
     while let Some(line) = transfer::next(&mut lines).await? {
         context.print(text(&line, "stream"));
