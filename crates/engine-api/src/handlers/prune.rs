@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use container_runtime::image::{Image, ImageInfo, Layer, Removed};
+use container_runtime::image::{Image, ImageInfo, Removed};
 use docker_api::time::UnixTime;
 use serde_json::{Value, json};
 
@@ -10,11 +10,17 @@ use super::filters::PruneFilter;
 use crate::call::Call;
 use crate::reply::{self, Result};
 
+/// Returns the name and size of each part of an image. The program of the built-in images counts as one more layer.
+fn parts(image: &Image) -> impl Iterator<Item = (&str, u64)> {
+    let layers = image.layers.iter().map(|layer| (layer.diff_id.as_str(), layer.size));
+    layers.chain(image.machine_userland.then(|| ("program", image.shown_size() - image.size())))
+}
+
 /// Returns the size of each layer and the number of images that use it.
 fn layer_usage(images: &[ImageInfo]) -> BTreeMap<&str, (u64, usize)> {
     let mut usage = BTreeMap::new();
-    for layer in images.iter().flat_map(|info| &info.image.layers) {
-        usage.entry(layer.diff_id.as_str()).or_insert((layer.size, 0)).1 += 1;
+    for (name, size) in images.iter().flat_map(|info| parts(&info.image)) {
+        usage.entry(name).or_insert((size, 0)).1 += 1;
     }
     usage
 }
@@ -27,10 +33,10 @@ pub(crate) fn layers_size(images: &[ImageInfo]) -> u64 {
 /// Sets `SharedSize` in each image summary to the size of the layers that other images also use.
 pub(crate) fn add_shared(images: &[ImageInfo], lines: &mut [Value]) {
     let usage = layer_usage(images);
-    let is_shared = |layer: &&Layer| usage.get(layer.diff_id.as_str()).is_some_and(|(_, count)| *count > 1);
+    let is_shared = |(name, _): &(&str, u64)| usage.get(*name).is_some_and(|(_, count)| *count > 1);
     for line in lines {
         if let Some(info) = images.iter().find(|info| line["Id"] == info.image.id.as_str()) {
-            line["SharedSize"] = json!(info.image.layers.iter().filter(is_shared).map(|layer| layer.size).sum::<u64>());
+            line["SharedSize"] = json!(parts(&info.image).filter(is_shared).map(|(_, size)| size).sum::<u64>());
         }
     }
 }
