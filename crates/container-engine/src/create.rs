@@ -51,7 +51,7 @@ impl Engine {
         self.check_options(&options)?;
         request.config.name = name.filter(|name| !name.is_empty());
         let began = Instant::now();
-        let mut warnings = self.warnings(&request);
+        let mut warnings = self.limit_warnings(&request.config.resources);
         warnings.extend(single_user_note(&image).map(str::to_owned));
         let mut volumes = Vec::new();
         let slaves = request.mounts.iter().filter(|mount| mount.bind_propagation.ends_with("slave"));
@@ -136,13 +136,16 @@ impl Engine {
         self.check_attachments(&request.attachments)
     }
 
-    fn warnings(&self, request: &CreateContainer) -> Vec<String> {
-        let resources = &request.config.resources;
-        self.discarded_limits(
+    pub(super) fn limit_warnings(&self, resources: &config::Resources) -> Vec<String> {
+        let mut warnings = self.discarded_limits(
             resources.memory.is_some() || resources.memory_reservation.is_some(),
-            resources.nano_cpus.is_some() || resources.cpu_shares.is_some() || resources.cpuset.is_some(),
+            resources.nano_cpus.is_some() || resources.cpu_shares.is_some(),
             resources.pids.is_some(),
-        )
+        );
+        if resources.cpuset.is_some() && !self.inner.runtime.enforces_cpusets() {
+            warnings.push("Your kernel does not support cpuset or the cgroup is not mounted. Cpuset discarded.".into());
+        }
+        warnings
     }
 
     /// Returns warnings for the limits that this node can't enforce.

@@ -13,12 +13,7 @@ impl Engine {
             let reason = "Restart policy cannot be updated because AutoRemove is enabled for the container";
             return Err(Error::new(Kind::Conflict, format!("Cannot update container {id}: {reason}")));
         }
-        let limits = &change.resources;
-        let warnings = self.discarded_limits(
-            limits.memory.is_some() || limits.memory_reservation.is_some(),
-            limits.nano_cpus.is_some() || limits.cpu_shares.is_some() || limits.cpuset.is_some(),
-            limits.pids.is_some(),
-        );
+        let warnings = self.limit_warnings(&change.resources);
         let total = change.host_json.get("MemorySwap").and_then(serde_json::Value::as_i64);
         self.inner.runtime.update_with_swap(id, change.resources, total).await?;
         {

@@ -10,6 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::error::{Error, Result};
+use crate::tmpfs::TmpfsOptions;
 
 /// How a container relates to its node, in addition to its [`ContainerConfig`].
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -25,6 +26,10 @@ pub struct HostSettings {
     pub swap_bytes: Option<i64>,
     /// The swappiness, from 0 to 100. Only cgroup v1 has this setting.
     pub swappiness: Option<i64>,
+    /// The options of tmpfs mounts, by target. A size or mode in the [`Mount`] takes precedence.
+    pub tmpfs_options: BTreeMap<String, TmpfsOptions>,
+    /// Whether the container runs in the node's cgroup namespace instead of its own.
+    pub shares_cgroups: bool,
 }
 
 /// The requested configuration of a container. Fields that are `None` or empty are inherited from the image.

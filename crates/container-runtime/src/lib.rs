@@ -54,6 +54,7 @@ mod rootfs;
 mod seccomp;
 pub mod shim;
 pub mod signal;
+mod tmpfs;
 
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
@@ -76,6 +77,7 @@ pub use host::{HOST, Host, on_host, open_process, process};
 pub use id::{ContainerId, hex, random_id};
 pub use log::Stream;
 pub use resolution::{NameService, Resolution, own_hosts, resolution};
+pub use tmpfs::TmpfsOptions;
 
 /// Deprecated alias for [`ContainerMetadata`].
 #[deprecated(since = "0.2.0", note = "renamed to `ContainerMetadata`")]

@@ -226,6 +226,11 @@ impl<K: ContainerMetadata> Runtime<K> {
         self.inner.setup.cgroup_parent.as_deref().is_some_and(crate::shim::cgroup::can_limit_memory)
     }
 
+    /// Returns whether containers can be restricted to certain CPUs. Other limits may be enforced without this one.
+    pub fn enforces_cpusets(&self) -> bool {
+        self.inner.setup.cgroup_parent.as_deref().is_some_and(crate::shim::cgroup::can_pin_cpus)
+    }
+
     /// Returns all containers, oldest first.
     pub fn list(&self) -> Vec<Inspect> {
         let mut all: Vec<Inspect> = lock(&self.inner.entries).values().map(|e| inspect(e)).collect();

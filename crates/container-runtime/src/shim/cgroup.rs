@@ -11,7 +11,7 @@ use std::time::{Duration, Instant};
 use crate::config::{HostSettings, Resources};
 use crate::error::{Context, Error, Kind, Result};
 
-const ROOT: &str = "/sys/fs/cgroup";
+pub(super) const ROOT: &str = "/sys/fs/cgroup";
 
 /// The CFS period in microseconds, the same as Docker's.
 const PERIOD: i64 = 100_000;
@@ -20,8 +20,13 @@ const PERIOD: i64 = 100_000;
 /// additional cgroup hierarchies would slow down the container's processes.
 const CONTROLLERS: [&str; 5] = ["cpu", "cpuacct", "cpuset", "memory", "pids"];
 
+/// Returns whether the machine has only cgroup v2.
+pub(super) fn is_unified() -> bool {
+    Path::new(ROOT).join("cgroup.controllers").exists()
+}
+
 /// Returns the cgroup v1 hierarchies that have one of the [`CONTROLLERS`], such as `memory` and `cpu,cpuacct`.
-fn hierarchies() -> impl Iterator<Item = PathBuf> {
+pub(super) fn hierarchies() -> impl Iterator<Item = PathBuf> {
     let entries = fs::read_dir(ROOT).into_iter().flatten().flatten();
     let folders = entries.filter(|entry| entry.file_type().is_ok_and(|kind| kind.is_dir()));
     let ours =
@@ -38,7 +43,7 @@ fn directories(path: &str) -> Vec<PathBuf> {
 
 /// Creates a cgroup and its ancestors.
 pub(crate) fn create(path: &str) -> Result<()> {
-    let unified = Path::new(ROOT).join("cgroup.controllers").exists();
+    let unified = is_unified();
     let roots: Vec<PathBuf> = if unified { vec![ROOT.into()] } else { hierarchies().collect() };
     for mut dir in roots {
         for part in path.split('/').filter(|part| !part.is_empty()) {
@@ -79,6 +84,11 @@ pub(crate) fn can_enforce(parent: &str) -> bool {
 /// Returns whether a cgroup has the memory controller, which some kernels turn off by default.
 pub(crate) fn can_limit_memory(path: &str) -> bool {
     has_any(path, ["memory.limit_in_bytes", "memory.max"])
+}
+
+/// Returns whether a cgroup has the cpuset controller, which systemd doesn't delegate to users by default.
+pub(crate) fn can_pin_cpus(path: &str) -> bool {
+    has_any(path, ["cpuset.cpus"])
 }
 
 fn has_any<const N: usize>(path: &str, files: [&str; N]) -> bool {
@@ -137,7 +147,7 @@ pub(crate) fn limit(path: &str, resources: &Resources) -> Result<()> {
         let weight = 1 + (shares.clamp(2, 262_144) - 2) * 9999 / 262_142;
         set("CPUs", [("cpu.shares", shares.to_string()), ("cpu.weight", weight.to_string())])?;
     }
-    if let Some(set_of) = resources.cpuset.clone().filter(|set_of| !set_of.is_empty()) {
+    if let Some(set_of) = resources.cpuset.clone().filter(|set_of| !set_of.is_empty() && can_pin_cpus(path)) {
         set("CPUs", [("cpuset.cpus", set_of.clone()), ("cpuset.cpus", set_of)])?;
     }
     if let Some([one, two]) = positive(resources.pids).map(both) {

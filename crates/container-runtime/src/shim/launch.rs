@@ -11,7 +11,7 @@ use std::path::Path;
 
 use nix::errno::Errno;
 use nix::libc;
-use nix::sched::{CloneFlags, setns};
+use nix::sched::{CloneFlags, setns, unshare};
 use nix::sys::prctl;
 use nix::unistd::{ForkResult, fork};
 
@@ -43,7 +43,7 @@ pub(super) fn create(plan: &Plan, dir: &Path, program: &Program, streams: Stream
             Host::set_up_mounts().context(what)?;
         }
         continue_in_child(spaces).context(what)?;
-        cgroup::join(groups)?;
+        enter_cgroups(plan, groups)?;
         inside::run_init(plan, dir, program, streams, shim)
     })
 }
@@ -58,9 +58,19 @@ pub(super) fn exec(plan: &Plan, first: i32, program: &Program, streams: Streams)
         let first = open_process(first).context(what)?;
         setns(first, spaces).context(what)?;
         continue_in_child(CloneFlags::empty()).context(what)?;
-        cgroup::join(groups)?;
+        enter_cgroups(plan, groups)?;
         inside::run_exec(plan, program, streams, shim)
     })
+}
+
+/// Joins the container's cgroups and makes them the root of a cgroup namespace, so that the paths in
+/// `/proc/self/cgroup` match the container's `/sys/fs/cgroup`.
+fn enter_cgroups(plan: &Plan, groups: Vec<File>) -> Result<()> {
+    cgroup::join(groups)?;
+    if plan.cgroup.is_none() || plan.host_settings.shares_cgroups {
+        return Ok(());
+    }
+    unshare(CloneFlags::CLONE_NEWCGROUP).context(|| "failed to create a cgroup namespace".into())
 }
 
 /// Runs `work` in a forked process and reports any failure to the shim. `work` receives the open cgroup files that the

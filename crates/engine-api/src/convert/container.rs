@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use container_engine::settings::{bytes, extra_host, healthcheck, log_limits, ulimit};
 use container_engine::{Attachment, CreateContainer, Record, RestartPolicy, Update};
-use container_runtime::ContainerConfig;
 use container_runtime::config::{Dns, HostEntry, HostSettings, Resources};
+use container_runtime::{ContainerConfig, TmpfsOptions};
 use network_plan::Mac;
 use serde_json::{Map, Value, json};
 use swarm_types::{Driver, Mount, MountKind};
@@ -190,6 +190,11 @@ pub fn read_host_settings(body: &Value) -> Result<HostSettings> {
     let invalid = |why: &str| Err(InvalidField::Value(why.into()));
     check_allowed(&host, "PidMode", &["", "host"])?;
     settings.shares_pids = host.string("PidMode")? == "host";
+    settings.shares_cgroups = host.string("CgroupnsMode")? == "host";
+    for (target, options) in host.map("Tmpfs")? {
+        settings.tmpfs_options.insert(target, options.parse().map_err(invalid_field)?);
+    }
+
     // `MemorySwap` includes the memory.
     settings.swap_bytes = match (host.int::<i64>("Memory")?, host.int::<i64>("MemorySwap")?) {
         (_, 0) => None,
@@ -334,16 +339,16 @@ fn read_bind(text: &str) -> Result<Mount> {
 }
 
 fn read_tmpfs(target: String, options: &str) -> Result<Mount> {
-    let mut mount = Mount { kind: MountKind::Tmpfs, target, ..Mount::default() };
-    for option in options.split(',').filter(|option| !option.is_empty()) {
-        let invalid = || InvalidField::Value(format!("invalid tmpfs option [{option:?}]"));
-        match option.split_once('=') {
-            Some(("size", size)) => mount.tmpfs_size_bytes = bytes(size).ok_or_else(invalid)?,
-            Some(("mode", mode)) => mount.tmpfs_mode = u32::from_str_radix(mode, 8).map_err(|_| invalid())?,
-            None if option == "ro" => mount.read_only = true,
-            None if ["rw", "nosuid", "nodev", "noexec"].contains(&option) => {}
-            _ => return Err(invalid()),
-        }
+    let options: TmpfsOptions = options.parse().map_err(invalid_field)?;
+    let invalid = |option: String| InvalidField::Value(format!("invalid tmpfs option [{option:?}]"));
+    let mut mount = Mount { kind: MountKind::Tmpfs, target, read_only: options.is_read_only(), ..Mount::default() };
+
+    // The kernel computes a percentage of the machine's memory itself.
+    if let Some(size) = options.parameter("size").filter(|size| !size.ends_with('%')) {
+        mount.tmpfs_size_bytes = bytes(size).ok_or_else(|| invalid(format!("size={size}")))?;
+    }
+    if let Some(mode) = options.parameter("mode") {
+        mount.tmpfs_mode = u32::from_str_radix(mode, 8).map_err(|_| invalid(format!("mode={mode}")))?;
     }
     Ok(mount)
 }

@@ -102,7 +102,7 @@ pub(crate) async fn info(call: &Call) -> Result {
             "Log": ["gelf", "json-file", "local", "syslog"],
         },
         "MemoryLimit": engine.runtime().enforces_memory_limits(), "SwapLimit": false, "CpuCfsPeriod": limits, "CpuCfsQuota": limits,
-        "CPUShares": limits, "CPUSet": limits, "PidsLimit": limits,
+        "CPUShares": limits, "CPUSet": engine.runtime().enforces_cpusets(), "PidsLimit": limits,
         "IPv4Forwarding": true, "Debug": false,
         "NFd": 0, "OomKillDisable": false, "NGoroutines": 0,
         "SystemTime": docker_api::time::UnixTime::from_nanos(i128::from(container_runtime::now_nanos())).to_string(),

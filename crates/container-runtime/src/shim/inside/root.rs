@@ -6,7 +6,7 @@
 //! devices are bind-mounted from the node one by one. Docker uses the device cgroup instead, which isn't available in a
 //! user namespace.
 
-use std::ffi::CStr;
+use std::ffi::{CStr, CString};
 use std::fs::File;
 use std::io::Write;
 use std::os::fd::OwnedFd;
@@ -26,6 +26,7 @@ use crate::image::builtin;
 use crate::mounts::{Reach, Tree, kind, restrict};
 use crate::plan::{Paths, Plan};
 use crate::rootfs::{self, Root};
+use crate::shim::cgroup;
 
 const MASKED: [&str; 12] = [
     "/proc/asound",
@@ -70,6 +71,7 @@ pub(super) fn build(plan: &Plan, dir: &Path) -> Result<Root> {
     // Scripts look for this file to find out whether they run in a container.
     root.mount_point("/.dockerenv", false)?;
     kernel_file_systems(plan, &root)?;
+    own_cgroups(plan, &root)?;
     devices(&root)?;
     builtin_mounts(plan, &root)?;
     configured_mounts(plan, &root)?;
@@ -144,6 +146,29 @@ fn kernel_file_systems(plan: &Plan, root: &Root) -> Result<()> {
     fresh("/dev/shm", c"tmpfs", &[(c"mode", "1777"), (c"size", &plan.shm_size.to_string())], DATA)
 }
 
+/// Shows the container its own cgroups, read-only. Java, Node.js and Go size their heaps and thread pools from them.
+fn own_cgroups(plan: &Plan, root: &Root) -> Result<()> {
+    let Some(group) = &plan.cgroup else { return Ok(()) };
+    let group = group.trim_start_matches('/');
+    if cgroup::is_unified() {
+        return bind(plan, root, cgroup::ROOT, &Path::new(cgroup::ROOT).join(group), true);
+    }
+
+    let what = || format!("failed to set up {} in the container", cgroup::ROOT);
+    put(root, cgroup::ROOT, Tree::new(c"tmpfs", &[(c"mode", "755")], DATA))?;
+    let top = root.mount_point(cgroup::ROOT, true)?;
+    for hierarchy in cgroup::hierarchies() {
+        bind(plan, root, &hierarchy.to_string_lossy(), &hierarchy.join(group), true)?;
+
+        // Programs expect `cpu` even if it is mounted as `cpu,cpuacct`.
+        let name = hierarchy.file_name().unwrap_or_default().to_string_lossy();
+        for controller in name.split(',').filter(|controller| *controller != name) {
+            symlinkat(&*name, &top, controller).context(what)?;
+        }
+    }
+    restrict(&top, MOUNT_ATTR_RDONLY, Reach::Here).context(what)
+}
+
 fn devices(root: &Root) -> Result<()> {
     for name in DEVICES {
         let path = format!("/dev/{name}");
@@ -209,16 +234,30 @@ fn configured_mounts(plan: &Plan, root: &Root) -> Result<()> {
             MountSource::Bind(path) | MountSource::Own(path) | MountSource::Volume { path, .. } => {
                 bind(plan, root, &mount.target, path, mount.read_only)?;
             }
-            MountSource::Tmpfs { size, mode } => {
-                let (mode, size) = (format!("{:o}", mode.unwrap_or(0o1777)), size.map(|size| size.to_string()));
-                let mut options = vec![(c"mode", &*mode)];
-                options.extend(size.as_deref().map(|size| (c"size", size)));
-                let attributes = if mount.read_only { DATA | MOUNT_ATTR_RDONLY } else { DATA };
-                put(root, &mount.target, Tree::new(c"tmpfs", &options, attributes))?;
-            }
+            MountSource::Tmpfs { size, mode } => tmpfs(plan, root, mount, *size, *mode)?,
         }
     }
     Ok(())
+}
+
+fn tmpfs(plan: &Plan, root: &Root, mount: &Mount, size: Option<u64>, mode: Option<u32>) -> Result<()> {
+    let mut options = plan.host_settings.tmpfs_options.get(&mount.target).cloned().unwrap_or_default();
+    options.parameters.extend(size.map(|size| ("size".to_owned(), size.to_string())));
+    options.parameters.extend(mode.map(|mode| ("mode".to_owned(), format!("{mode:o}"))));
+
+    // Only a privileged container gets the `dev` option, because no device cgroup would restrict the others.
+    let mut attributes = options.attributes | no_devices(plan);
+    if mount.read_only {
+        attributes |= MOUNT_ATTR_RDONLY;
+    }
+
+    let names: Vec<CString> =
+        options.parameters.keys().map(|name| CString::new(name.as_str()).unwrap_or_default()).collect();
+    let values = options.parameters.values().map(String::as_str);
+    let parameters: Vec<(&CStr, &str)> = names.iter().map(CString::as_c_str).zip(values).collect();
+    let tree = Tree::new(c"tmpfs", &parameters, attributes)
+        .context(|| format!("failed to mount a tmpfs at {} with the options {:?}", mount.target, options.parameters))?;
+    put(root, &mount.target, Ok(tree))
 }
 
 /// Opens each of `paths`, skipping those that this kernel doesn't provide.
