@@ -13,6 +13,7 @@ mod docker;
 mod fetch;
 mod http;
 mod init;
+mod installed;
 mod monitor;
 mod proxy;
 mod redeploy;
@@ -30,6 +31,7 @@ pub use applets::{APPLETS, DIR as APPLETS_DIR};
 pub use board::Board;
 pub use console::Console;
 pub use docker::Docker;
+pub use installed::exec_installed;
 pub use monitor::trial::{TrialError, try_query, try_rules};
 
 /// A JavaScript module for creating DOM elements, shared by all of swarmlab's web pages.

@@ -18,6 +18,7 @@ use std::time::Duration;
 
 use super::{Argument, Arguments, reason};
 use crate::http::{self, Head, Url};
+use crate::installed::{exec_installed, exec_or_explain};
 use crate::resolve::{Kind, Resolver};
 
 const USAGE: &str = "usage: curl [-sSfiI46] [-m SECONDS] [--connect-timeout SECONDS] [--unix-socket PATH] \
@@ -53,13 +54,17 @@ struct Transfer {
 }
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args) {
+    let options = match read(args.clone()) {
         Ok(options) => options,
         Err(what) => {
-            eprintln!("curl: {what}\n{USAGE}");
+            exec_or_explain("curl", &args, &format!("curl: {what}\n{USAGE}"));
             return ExitCode::from(2);
         }
     };
+    if !is_supported(&options) {
+        exec_installed("curl", &args);
+    }
+
     let mut exit = 0;
     for (at, url) in options.urls.iter().enumerate() {
         let (transfer, result) = run(&options, url, options.outputs.get(at).cloned());
@@ -76,6 +81,13 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
         let _ = io::stdout().flush();
     }
     ExitCode::from(exit)
+}
+
+/// Returns whether this program understands all the URLs and `-w` variables.
+fn is_supported(options: &Options) -> bool {
+    let mut variables = options.write_out.split("%{").skip(1).filter_map(|rest| rest.split_once('}'));
+    variables.all(|(name, _)| variable(name, &Transfer::default()).is_some())
+        && options.urls.iter().all(|text| url::parse(text).is_ok())
 }
 
 fn read(args: Vec<String>) -> Result<Options, String> {
@@ -234,12 +246,9 @@ fn expand_write_out(format: &str, transfer: &Transfer) -> String {
             text.push_str(meaning);
             rest = &rest[escape.len()..];
         } else if let Some((name, after)) = rest.strip_prefix("%{").and_then(|rest| rest.split_once('}')) {
-            match name {
-                "http_code" | "response_code" => text.push_str(&format!("{:03}", transfer.code)),
-                "remote_ip" => text.push_str(&transfer.remote.map(|one| one.ip().to_string()).unwrap_or_default()),
-                "remote_port" => text.push_str(&transfer.remote.map_or(0, |one| one.port()).to_string()),
-                "size_download" => text.push_str(&transfer.size.to_string()),
-                other => eprintln!("curl: unknown --write-out variable: '{other}'"),
+            match variable(name, transfer) {
+                Some(value) => text.push_str(&value),
+                None => eprintln!("curl: unknown --write-out variable: '{name}'"),
             }
             rest = after;
         } else {
@@ -248,4 +257,14 @@ fn expand_write_out(format: &str, transfer: &Transfer) -> String {
         }
     }
     text + rest
+}
+
+fn variable(name: &str, transfer: &Transfer) -> Option<String> {
+    Some(match name {
+        "http_code" | "response_code" => format!("{:03}", transfer.code),
+        "remote_ip" => transfer.remote.map(|one| one.ip().to_string()).unwrap_or_default(),
+        "remote_port" => transfer.remote.map_or(0, |one| one.port()).to_string(),
+        "size_download" => transfer.size.to_string(),
+        _ => return None,
+    })
 }

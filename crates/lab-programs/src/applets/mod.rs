@@ -5,7 +5,8 @@
 //! The commands don't use the C library's resolver, which sorts addresses and would hide the order in which the DNS
 //! server returned them.
 //!
-//! Only the options that the labs use are implemented. Other options are rejected, never ignored.
+//! Only the options that the labs use are implemented. Any other command line goes to the machine's program of the
+//! same name, or is rejected if there is none.
 
 mod curl;
 mod nc;

@@ -15,6 +15,7 @@ use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
 use super::{Argument, Arguments, reason};
+use crate::installed::exec_or_explain;
 use crate::resolve::{Kind, Resolver};
 
 const USAGE: &str = "usage: nc -u [-46v] [-w SECONDS] [-W COUNT] HOST PORT\n       nc -z [-46v] [-w SECONDS] HOST PORT";
@@ -36,10 +37,10 @@ struct Options {
 }
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args) {
+    let options = match read(args.clone()) {
         Ok(options) => options,
         Err(what) => {
-            eprintln!("nc: {what}\n{USAGE}");
+            exec_or_explain("nc", &args, &format!("nc: {what}\n{USAGE}"));
             return ExitCode::FAILURE;
         }
     };

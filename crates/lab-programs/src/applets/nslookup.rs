@@ -7,13 +7,19 @@
 use std::net::IpAddr;
 use std::process::ExitCode;
 
+use crate::installed::exec_or_explain;
 use crate::resolve::{Data, Kind, Reply, Resolver, arpa, is_name};
 
 const USAGE: &str = "usage: nslookup [-type=a|aaaa|ptr] NAME [SERVER]";
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
+    let usage = |what: &str| {
+        exec_or_explain("nslookup", &args, &format!("nslookup: {what}\n{USAGE}"));
+        ExitCode::FAILURE
+    };
+
     let (mut kinds, mut operands) = (None, Vec::new());
-    for arg in args {
+    for arg in &args {
         let kind = ["-type=", "-q=", "-querytype="].iter().find_map(|prefix| arg.strip_prefix(prefix));
         match kind.map(str::to_ascii_lowercase).as_deref() {
             Some("a") => kinds = Some(vec![Kind::A]),
@@ -45,11 +51,6 @@ pub(super) fn main(args: Vec<String>) -> ExitCode {
     let (text, found) = look_up(&resolver.servers, &(names, kinds), |name, kind| resolver.ask(name, kind));
     print!("{text}");
     if found { ExitCode::SUCCESS } else { ExitCode::FAILURE }
-}
-
-fn usage(what: &str) -> ExitCode {
-    eprintln!("nslookup: {what}\n{USAGE}");
-    ExitCode::FAILURE
 }
 
 /// Returns the names to try, in order, and the record types to query.

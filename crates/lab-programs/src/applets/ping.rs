@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 use nix::sys::socket::{AddressFamily, SockFlag, SockProtocol, SockType, socket};
 
 use super::{Argument, Arguments, reason};
+use crate::installed::exec_or_explain;
 use crate::resolve::{Kind, Resolver};
 use crate::server::exit_on_stop_signal;
 
@@ -40,10 +41,10 @@ struct Options {
 }
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args) {
+    let options = match read(args.clone()) {
         Ok(options) => options,
         Err(what) => {
-            eprintln!("ping: {what}\n{USAGE}");
+            exec_or_explain("ping", &args, &format!("ping: {what}\n{USAGE}"));
             return ExitCode::FAILURE;
         }
     };

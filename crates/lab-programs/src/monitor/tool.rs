@@ -11,6 +11,7 @@ use super::config::Config;
 use super::labels::Labels;
 use super::rules::Rules;
 use crate::fetch::{self, Server};
+use crate::installed::exec_or_explain;
 
 const USAGE: &str = "usage: promtool query instant http://HOST:PORT QUERY\n       promtool check config FILE";
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -21,7 +22,7 @@ pub(crate) fn main(args: Vec<String>) -> ExitCode {
         ["query", "instant", server, query] => instant(server, query),
         ["check", "config", file] => check(Path::new(file)),
         _ => {
-            eprintln!("{USAGE}");
+            exec_or_explain("promtool", &args, USAGE);
             return ExitCode::from(2);
         }
     };

@@ -97,7 +97,7 @@ pub fn htpasswd(args: Vec<String>) -> ExitCode {
             (name, typed.trim_end_matches('\n'))
         }
         _ => {
-            eprintln!("{USAGE}");
+            crate::installed::exec_or_explain("htpasswd", &args, USAGE);
             return ExitCode::from(2);
         }
     };

@@ -20,6 +20,7 @@ use nix::errno::Errno;
 use nix::libc;
 
 use super::{Argument, Arguments, reason};
+use crate::installed::exec_or_explain;
 use crate::server::exit_on_stop_signal;
 use filter::Filter;
 use packet::Packet;
@@ -37,10 +38,10 @@ struct Options {
 }
 
 pub(super) fn main(args: Vec<String>) -> ExitCode {
-    let options = match read(args) {
+    let options = match read(args.clone()) {
         Ok(options) => options,
         Err(what) => {
-            eprintln!("tcpdump: {what}\n{USAGE}");
+            exec_or_explain("tcpdump", &args, &format!("tcpdump: {what}\n{USAGE}"));
             return ExitCode::FAILURE;
         }
     };
