@@ -24,7 +24,7 @@ use std::ffi::OsString;
 use std::path::Path;
 use std::process::ExitCode;
 
-use lab_cluster::{IN_PAGE, absent, copy, editor, engine, forward, netview, probe};
+use lab_cluster::{IN_PAGE, copy, editor, engine, forward, netview, probe, stand_ins};
 use lab_learner::{daemon, journal};
 use lab_runner::{executor, preprocessor};
 use lab_sandbox::embedded::{self, Archive};
@@ -40,11 +40,12 @@ pub fn main() -> ExitCode {
         // This arm comes first, so that `docker probe` is treated as an unknown `docker` command and not as swarmlab's
         // internal `probe` subcommand.
         (Some("docker"), _) => docker_cli::main(args.into_iter().skip(1)),
+        (Some("docker-compose"), _) => docker_cli::main(["compose".into()].into_iter().chain(args.into_iter().skip(1))),
         (Some(name), _) if lab_programs::APPLETS.contains(&name) => {
             let rest = strings(args.get(1..).unwrap_or_default());
             lab_programs::main(std::iter::once(name.to_owned()).chain(rest))
         }
-        (Some(name), _) if absent::NAMES.contains(&name) => absent::main(name),
+        (Some(name), _) if stand_ins::NAMES.contains(&name) => stand_ins::main(name, &args[1..]),
         (Some(editor::NAME), _) => editor::main(&strings(args.get(1..).unwrap_or_default()).collect::<Vec<_>>()),
         (Some("netview"), _) => netview::main(args),
         (_, Some("docker")) => docker_cli::main(args.into_iter().skip(2)),

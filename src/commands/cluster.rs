@@ -182,6 +182,12 @@ fn execute(action: Action) -> Result<ExitCode, CliError> {
             let node = node.or_else(first).unwrap_or_default();
             let socket = cluster.socket(&node)?;
             println!("export DOCKER_HOST=unix://{}", socket.display());
+
+            // With these plugins, Docker's CLI builds with BuildKit, even if the engine says that it has none.
+            if ["docker-buildx", "docker-compose"].into_iter().any(|name| docker_endpoint::find_plugin(name).is_some())
+            {
+                println!("export DOCKER_BUILDKIT=0");
+            }
         }
         Action::Exec { name, node, command } => {
             let code = engine::attach(&name)?.run(&node, &command)?;

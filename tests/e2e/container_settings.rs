@@ -152,13 +152,7 @@ fn name_filters_are_regular_expressions() {
 fn missing_programs_say_what_to_use_instead() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);
-    for (line, advice) in [
-        ("docker compose up", "docker stack deploy"),
-        ("docker-compose up", "docker stack deploy"),
-        ("apt-get install vim", "install the package there"),
-    ] {
-        assert!(c.user.sh("manager1", &format!("! {line} 2>&1")).contains(advice), "{line}");
-    }
+    assert!(c.user.sh("manager1", "! apt-get install vim 2>&1").contains("install the package there"));
     assert!(!c.ok("manager1 images --format {{.Size}}").lines().any(|size| size == "0B"));
 }
 

@@ -618,7 +618,9 @@ fn cluster_env_points_docker_at_a_playground() {
         );
         contains(&learner.says("cluster up mine", 2), &["already running"]);
         let hosts: Vec<String> = ["cluster env mine", "cluster env mine worker1"]
-            .map(|line| learner.says(line, 0).trim().strip_prefix("export DOCKER_HOST=").unwrap().to_owned())
+            .map(|line| {
+                learner.says(line, 0).lines().next().unwrap().strip_prefix("export DOCKER_HOST=").unwrap().to_owned()
+            })
             .into();
         let names = ["manager1", "worker1"];
         for (host, name) in hosts.iter().zip(names) {

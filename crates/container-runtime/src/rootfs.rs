@@ -23,9 +23,6 @@ use crate::mounts::{Reach, Tree, restrict};
 use crate::plan::{Paths, Plan};
 use crate::privilege::Privilege;
 
-/// The maximum number of dangling symlinks that are followed to create one directory. This matches the kernel's limit.
-const MAX_DANGLING_LINKS: usize = 40;
-
 /// Enters a new mount namespace and mounts the overlay at `dir/rootfs`. The mount goes away with the shim and the
 /// container, so it never has to be unmounted.
 pub(crate) fn mount_overlay(plan: &Plan, dir: &Path) -> Result<PathBuf> {

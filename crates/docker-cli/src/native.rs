@@ -1,6 +1,7 @@
 //! The Linux implementation of [`Host`], and the CLI's entry point.
 
 mod archive;
+mod compose_plugin;
 mod credential_helper;
 mod keys;
 mod stdio;
@@ -40,6 +41,12 @@ pub fn main(args: impl Iterator<Item = OsString>) -> ExitCode {
 }
 
 fn run(args: &[String]) -> Result {
+    if let Ok(parsed) = crate::flags::parse::<Global>(args, false)
+        && parsed.args.first().is_some_and(|word| word == "compose")
+    {
+        return Err(compose_plugin::exec(&parsed.flags, &parsed.args[1..]));
+    }
+
     let (global, action) = read(&commands::root(), args)?;
     let (job, path) = match action {
         Action::Print(page) => {

@@ -3,6 +3,7 @@
 
 mod address;
 mod find;
+mod plugin;
 mod ssh;
 mod tls;
 
@@ -16,6 +17,7 @@ use tokio::net::{TcpStream, UnixStream};
 
 pub use address::{Address, Login};
 pub use find::{ConnectOptions, find};
+pub use plugin::{NODE_PLUGINS, find_plugin};
 pub use tls::reason;
 
 /// Deprecated alias of [`ConnectOptions`].

@@ -4,7 +4,6 @@
 //!
 //! This crate is internal to the `swarmlab` binary and has no stable API.
 
-pub mod absent;
 pub mod background;
 pub mod copy;
 pub mod editor;
@@ -19,6 +18,7 @@ pub mod netview;
 mod platform;
 pub mod probe;
 pub mod speed;
+pub mod stand_ins;
 pub mod trial;
 pub mod tunnel;
 

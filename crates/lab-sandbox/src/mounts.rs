@@ -106,6 +106,16 @@ pub fn make_dir(path: &Path) -> Result<(), SandboxError> {
     fs::create_dir_all(path).map_err(io_error(format!("create {}", path.display())))
 }
 
+/// Creates the directory or empty file that `source` can be bind-mounted on.
+pub fn make_mount_point(source: &Path, target: &Path) -> Result<(), SandboxError> {
+    if !source.is_file() {
+        return make_dir(target);
+    }
+
+    target.parent().map_or(Ok(()), make_dir)?;
+    fs::write(target, "").map_err(io_error(format!("create {}", target.display())))
+}
+
 pub fn ensure_dir(path: &Path) -> Result<(), SandboxError> {
     if path.is_dir() { Ok(()) } else { make_dir(path) }
 }

@@ -12,8 +12,8 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use crate::cgroup::Hierarchy;
 use crate::mounts::{
-    below, bind, bind_read_only, change_mount, link, link_at, make_dir, make_read_only, mount_kernel, mount_tmpfs,
-    pivot,
+    below, bind, bind_read_only, change_mount, link, link_at, make_dir, make_mount_point, make_read_only, mount_kernel,
+    mount_tmpfs, pivot,
 };
 use crate::root::{
     CGROUP, DAEMON_STATE, HOST_DIR, IMAGE_LAYERS, NODE_MARKER, NODE_STATE, SHARED, STATE, TOOLS, is_visible, make_dev,
@@ -156,7 +156,7 @@ fn start_root(spec: &SandboxSpec, part: Part) -> Result<(), SandboxError> {
     let layers = (spec.image_layers.is_some() && part != Part::Host).then_some(Path::new(IMAGE_LAYERS));
     let host_dir = spec.host_dir.is_some().then_some(Path::new(HOST_DIR));
     for inside in spec.binds.iter().map(|(_, inside)| inside.as_path()).chain(layers).chain(host_dir) {
-        make_dir(&below(root, inside))?;
+        make_mount_point(inside, &below(root, inside))?;
         bind(inside, &below(root, inside), MsFlags::empty())?;
     }
     copy_tools(Path::new(TOOLS), &below(root, Path::new(TOOLS)))?;

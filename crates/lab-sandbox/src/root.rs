@@ -12,7 +12,8 @@ use nix::mount::{MsFlags, mount};
 use crate::budget::{self, Disk};
 use crate::cgroup::{self, Hierarchy};
 use crate::mounts::{
-    below, bind, bind_read_only, change_mount, ensure_dir, link_at, make_dir, mount_kernel, mount_tmpfs, pivot,
+    below, bind, bind_read_only, change_mount, ensure_dir, link_at, make_dir, make_mount_point, mount_kernel,
+    mount_tmpfs, pivot,
 };
 use crate::{SandboxError, SandboxSpec, etc, io_error, program, state, users};
 
@@ -89,7 +90,7 @@ pub fn enter_sandbox(dir: &Path, spec: &SandboxSpec, cgroups: Option<&[Hierarchy
     let layers = spec.image_layers.iter().map(|outside| (outside.clone(), IMAGE_LAYERS.into()));
     for (outside, inside) in &spec.binds.iter().cloned().chain(layers).collect::<Vec<_>>() {
         let here = below(&root, inside);
-        make_dir(&here)?;
+        make_mount_point(outside, &here)?;
         bind_read_only(outside, &here)?;
     }
     if let Some(outside) = &spec.host_dir {
@@ -223,7 +224,7 @@ pub fn mount_devpts(dev: &Path) -> Result<(), SandboxError> {
     .map_err(io_error("mount /dev/pts"))
 }
 
-/// Mounts the cgroup hierarchies. If swarmlab runs without root privileges, the sandbox has no cgroups and only an
+/// Mounts the cgroup hierarchies. If the sandbox has no cgroups, only an
 /// empty tmpfs is mounted. Container runtimes can create their cgroup directories in that tmpfs, but the directories
 /// have no effect.
 pub fn mount_cgroups(mount_point: &Path, cgroups: Option<&[Hierarchy]>) -> Result<(), SandboxError> {

@@ -186,7 +186,7 @@ impl StagingMounts {
         }
         for (number, (outside, _)) in spec.binds.iter_mut().enumerate() {
             let name = number.to_string();
-            fs::create_dir(mount_point.join(&name)).map_err(io_error("create a mount point"))?;
+            crate::mounts::make_mount_point(outside, &mount_point.join(&name))?;
             mount(Some(outside), &mount_point.join(&name), None, MsFlags::MS_BIND | MsFlags::MS_REC)?;
             *outside = Path::new(STAGING).join(name);
         }

@@ -58,7 +58,7 @@ impl Reader {
     pub fn use_playground(&mut self, flags: &str) {
         self.run(&format!("swarmlab cluster up play {flags}"));
         let export = self.run("swarmlab cluster env play");
-        self.run(&export);
+        self.run(export.lines().next().unwrap());
     }
 
     /// Builds the command for a line. One that starts with `sudo` needs a test that runs as root.

@@ -117,11 +117,22 @@ pub struct Layout {
 /// Returns the tools that every node gets in addition to the machine's programs: `docker`, `netview`, `edit`, and
 /// stand-ins for programs that can't work in a node.
 pub fn tools(docker: &Path) -> Vec<(String, PathBuf)> {
-    let ours = crate::absent::NAMES
+    let ours = crate::stand_ins::NAMES
         .iter()
-        .chain(&["netview", crate::editor::NAME])
+        .chain(&["docker-compose", "netview", crate::editor::NAME])
         .map(|name| ((*name).into(), PathBuf::from("swarmlab")));
     ours.chain([("docker".into(), docker.to_owned())]).collect()
+}
+
+/// Returns the mount that gives the nodes this machine's Compose, which may be in a directory that they can't see.
+fn compose_mount(supervisor: &Supervisor) -> Option<(PathBuf, PathBuf)> {
+    // Nodes in Docker's containers have their image's programs, not this machine's.
+    if *supervisor != Supervisor::GUARD {
+        return None;
+    }
+
+    let program = docker_endpoint::find_plugin("docker-compose")?.canonicalize().ok()?;
+    Some((program, Path::new(docker_endpoint::NODE_PLUGINS).join("docker-compose")))
 }
 
 /// Boots a cluster.
@@ -151,7 +162,7 @@ pub fn boot(
     let wanted = SandboxSpec {
         name: spec.name.clone(),
         nodes: nodes.iter().map(|node| NodeSpec { name: node.name.clone(), address: node.address }).collect(),
-        binds: spec.binds.clone(),
+        binds: spec.binds.iter().cloned().chain(compose_mount(&layout.supervisor)).collect(),
         image_layers: cache.as_ref().map(lab_images::Cache::layers_dir),
         host_dir: spec.host_dir.clone(),
         internet,
