@@ -86,7 +86,7 @@ fn nodes_boot_with_only_cgroup_v2() {
     let user = users().remove(0);
     let run = |args: &[&str]| {
         let own = user.command(args);
-        // An ordinary user's labs don't use cgroups.
+        // An ordinary user's labs never use cgroup v1.
         let alone = if nix::unistd::geteuid().is_root() { ALONE } else { "exec \"$@\"" };
         let mut command = Command::new("unshare");
         command.args(if nix::unistd::geteuid().is_root() { &["-m"][..] } else { &[] }).args(["sh", "-c", alone, "sh"]);

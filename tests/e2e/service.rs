@@ -81,8 +81,9 @@ fn unenforced_limits_produce_warnings() {
     let c = Cluster::one(1, 0);
     let done = c.docker("manager1 service create -d --name web --limit-memory 64m --limit-pids 9 swarmlab/web:1.0");
     let warnings = done.err.matches("WARNING: Your kernel does not support").count();
-    // A lab started by root enforces the resource limits, so there is no warning about them.
-    assert_eq!(warnings, if c.user.uid().is_some() || !nix::unistd::geteuid().is_root() { 2 } else { 0 }, "{done:?}");
+    // A lab with cgroups enforces the limits. An ordinary user's lab has them only where systemd delegates them.
+    let has_cgroups = !c.user.sh("manager1", "find /sys/fs/cgroup -maxdepth 2 -name cgroup.procs").is_empty();
+    assert_eq!(warnings, if has_cgroups { 0 } else { 2 }, "{done:?}");
     let updated = c.docker("manager1 service update -d --limit-cpu 0.5 web");
     assert_eq!(updated.err.contains("CPU limits"), warnings > 0, "{updated:?}");
 }

@@ -103,7 +103,8 @@ fn limits(is_limited: bool) -> Finding {
     let effect = "memory and CPU limits are accepted but not enforced: a lab can use all of this machine's memory";
     if !state::privileged() {
         let remedy = "you can ignore this note when you work through the labs yourself; run swarmlab as root to enforce \
-                      limits or to run untrusted commands";
+                      limits or to run untrusted commands. Limits also work in a login session of systemd 252 or \
+                      newer, with cgroup v2";
         return Finding::note("cgroups", format!("without root privileges, {effect}"), remedy);
     }
     let remedy = match machine::in_container() {

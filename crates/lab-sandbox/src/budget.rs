@@ -1,8 +1,9 @@
 //! Resource limits that keep a runaway lab from affecting the rest of the machine.
 //!
-//! When swarmlab runs as root, cgroups enforce the limits and the lab can't change them. Without root, only the number
-//! of processes and the number of inotify instances are limited, and the lab can't raise these limits from inside its
-//! user namespace. Memory then has no limit, but the OOM killer kills the lab's processes first.
+//! When swarmlab runs as root, cgroups enforce the limits and the lab can't change them. An ordinary user's lab gets
+//! cgroups where systemd delegates them. Elsewhere, only the numbers of processes and of inotify instances are limited,
+//! and the lab can't raise these limits from inside its user namespace. Memory then has no limit, but the OOM killer
+//! kills the lab's processes first.
 
 use std::fs;
 use std::path::{Path, PathBuf};

@@ -1,6 +1,6 @@
 //! The cgroups of a sandbox: one subtree per sandbox in every hierarchy, with one group per node.
 //!
-//! This works with cgroup v1, v2 and hybrid setups, but requires root privileges. Without root, containers' resource
+//! This works with cgroup v1, v2 and hybrid setups, as root or in a delegated scope. Otherwise, containers' resource
 //! limits are accepted but not enforced, and the node daemon prints a warning as Docker does. Each cgroup's path is
 //! written to the state directory before the cgroup is created, so that the cgroup can be found after a crash.
 
@@ -105,9 +105,14 @@ fn parse(groups: &str, mounts: &str) -> Vec<Hierarchy> {
     found
 }
 
-/// Creates the sandbox's subtrees and records them in its state directory.
-pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
-    let wanted: Vec<(Hierarchy, PathBuf)> = hierarchies()
+/// Creates the sandbox's subtrees and records them in its state directory. A delegated `scope` takes the place of the
+/// machine's hierarchies.
+pub fn create(dir: &Path, id: &str, scope: Option<PathBuf>) -> Result<Vec<PathBuf>, SandboxError> {
+    let tops = match scope {
+        Some(mount) => vec![Hierarchy { folder: String::new(), options: String::new(), current: mount.clone(), mount }],
+        None => hierarchies(),
+    };
+    let wanted: Vec<(Hierarchy, PathBuf)> = tops
         .into_iter()
         .map(|hierarchy| {
             let base = hierarchy.base(id);
@@ -139,7 +144,7 @@ pub fn create(dir: &Path, id: &str) -> Result<Vec<PathBuf>, SandboxError> {
     Ok(created)
 }
 
-/// Inside a container, moves all processes from the top v2 cgroup to a child named `init`, as systemd and Docker in
+/// In a container or scope, moves all processes from the top v2 cgroup to a child named `init`, as systemd and Docker in
 /// Docker do. The kernel enables controllers only below a cgroup that has no processes, or below the machine's real root.
 fn vacate_top(top: &Path) {
     // Every cgroup except the real root has this file.

@@ -25,8 +25,8 @@ use crate::process::{fork_into, pipe};
 use crate::protocol::Reply;
 use crate::users::{self, Users};
 use crate::{
-    SandboxError, SandboxSpec, cgroup, disks, forwarding, init, internet, io_error, mounts, probe, protocol, share,
-    state, tree_copy,
+    SandboxError, SandboxSpec, cgroup, delegation, disks, forwarding, init, internet, io_error, mounts, probe,
+    protocol, share, state, tree_copy,
 };
 
 /// The inherited descriptor of the socket that connects to the runner (the process that boots the sandbox).
@@ -44,6 +44,8 @@ pub fn main(args: &[OsString]) -> ExitCode {
     let dir = args.get(1).map(PathBuf::from);
     match (args.first().and_then(|mode| mode.to_str()), dir) {
         (Some("guard"), Some(dir)) => guard(&dir),
+        (Some("scope"), Some(dir)) => exit_code(delegation::exec_guard(&dir)),
+        (Some("check-scope"), None) => exit_code(delegation::check_scope().map(drop)),
         (Some("machine"), Some(socket_dir)) => share::machine(&socket_dir),
         (Some("probe"), Some(dir)) => probe::main(&dir),
         (Some("capable"), None) => exit_code(nix::sched::unshare(nix::sched::CloneFlags::CLONE_NEWUTS)),
@@ -139,13 +141,15 @@ fn launch(dir: &Path, mut spec: SandboxSpec, socket: &OwnedFd) -> Result<(Pid, V
     if root {
         mounts::remount_sys_writable();
     }
-    let groups = if root { cgroup::create(dir, &cgroup::id_of(dir))? } else { Vec::new() };
+    let scope = delegation::scope();
+    let has_cgroups = root || scope.is_some();
+    let groups = if has_cgroups { cgroup::create(dir, &cgroup::id_of(dir), scope)? } else { Vec::new() };
     let budget = spec.budget.unwrap_or_else(Budget::of_machine);
     if let Err(error) = budget.limit_groups(&groups) {
         if spec.budget.is_some() {
             return Err(error);
         }
-        if root {
+        if has_cgroups {
             eprintln!("{error}");
         }
     }

@@ -28,6 +28,7 @@ mod budget;
 mod cgroup;
 mod connection;
 pub mod container_disks;
+mod delegation;
 pub mod disks;
 pub mod embedded;
 mod etc;
@@ -126,7 +127,7 @@ pub struct SandboxSpec {
     pub name: String,
     /// Nodes in order.
     pub nodes: Vec<NodeSpec>,
-    /// Directories to bind-mount read-only in every node, as (machine path, node path).
+    /// Directories or files to bind-mount read-only in every node, as (machine path, node path).
     pub binds: Vec<(PathBuf, PathBuf)>,
     /// A directory to mount read-only at [`IMAGE_LAYERS`] for the nodes' daemons. Its files belong to the users that
     /// [`spawn_as_mapped_root`] provides. It is left out if the kernel can't show those owners in the sandbox.
@@ -227,12 +228,13 @@ impl Sandbox {
         let program = program::put(&dir)?;
         let (ours, theirs) = protocol::pair()?;
         let log = std::fs::File::create(dir.join("sandbox.log")).map_err(io_error("create sandbox.log"))?;
-        let mut command = std::process::Command::new(program);
+        let mut command = delegation::guard_command(&program, supervisor, spec).unwrap_or_else(|| {
+            let mut direct = std::process::Command::new(&program);
+            direct.arg0("swarmlab").args(supervisor.mode).env_clear();
+            direct
+        });
         command
-            .arg0("swarmlab")
-            .args(supervisor.mode)
             .arg(&dir)
-            .env_clear()
             .envs(supervisor.env.iter().map(|(name, value)| (name, value)))
             .stdin(Stdio::null())
             .stdout(Stdio::null())

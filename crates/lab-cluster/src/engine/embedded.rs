@@ -123,7 +123,7 @@ impl Daemon for NodeDaemon {
             socket: inside.join("docker.sock"),
             listener: daemon::LISTENER,
             // Nodes that run inside Docker containers get no parent cgroup, because a container can't create cgroups.
-            cgroup_parent: (*self == Self::Here && lab_sandbox::state::privileged()).then(|| "/docker".to_owned()),
+            cgroup_parent: (*self == Self::Here).then(|| "/docker".to_owned()),
             election_timeout_ms: node.election_timeout.map(|time| time.as_millis()),
             registries: lab_images::gateway::node_setting(super::LAB_NETWORK),
             settings: node.settings.clone(),
