@@ -7,14 +7,19 @@
 
 # Pinned programs, so that results don't depend on the machine's. /opt is visible to every user and inside a lab's nodes.
 pinned=(actionlint=1.7.12 docker-cli=28.3.1 cargo-deny=0.19.0 shellcheck=0.11.0)
-tools=/opt/swarmlab-ci/$(echo "${pinned[*]}" | sha256sum | cut -c 1-12)
+# The second version of Docker's CLI is installed as `docker-29`.
+pinned_29=(docker-cli=29.5.2 docker-buildx=0.34.1 docker-compose=5.5.1)
+tools=/opt/swarmlab-ci/$(echo "${pinned[*]} ${pinned_29[*]}" | sha256sum | cut -c 1-12)
 export PATH=$tools:$PATH
 
 machine() {
   install_programs chromium curl dockerd:docker.io git ip:iproute2 jq nft:nftables openssl ping:iputils-ping slirp4netns
   if [ ! -x "$tools/shellcheck" ]; then
     conda_environment "tools-${tools##*/}" "${pinned[@]}"
+    conda_environment "docker-${tools##*/}" "${pinned_29[@]}"
     install -d -m 755 "${tools%/*}" "$tools"
+    install -m 755 "$cache/docker-${tools##*/}/bin/docker" "$tools/docker-29"
+    install -m 755 "$cache/docker-${tools##*/}"/bin/docker-{buildx,compose} "$tools"
     install -m 755 "$cache/tools-${tools##*/}"/bin/{actionlint,docker,cargo-deny,shellcheck} "$tools"
   fi
   rustup target add wasm32-unknown-unknown i686-unknown-linux-musl x86_64-apple-darwin x86_64-pc-windows-gnu >/dev/null 2>&1 || true

@@ -6,7 +6,7 @@ use std::process::Command;
 use crate::support::{Cluster, CommandResult, words};
 
 /// Command lines that are read-only or fail.
-const LINES: &str = "\
+pub const LINES: &str = "\
 node ls
 node ls -q
 node ls --filter role=worker
@@ -91,6 +91,11 @@ nosuch";
 #[test]
 fn both_clients_print_the_same_output() {
     needs!(Namespaces, DockerCli);
+    compare_clients("docker", LINES.lines());
+}
+
+/// Asserts that our client and `program` answer each line alike.
+pub fn compare_clients<'a>(program: &str, lines: impl Iterator<Item = &'a str>) {
     let c = Cluster::one(1, 1);
     c.ok("manager1 service create -d --name web --replicas 2 swarmlab/tools:1.0 sleep 1000");
     c.ok("manager1 service create -d --name talk --restart-condition none swarmlab/tools:1.0 echo word");
@@ -99,13 +104,13 @@ fn both_clients_print_the_same_output() {
     c.until("manager1 service ps talk --format {{.CurrentState}}", |out| out.starts_with("Complete"));
     c.until("manager1 logs plain", |out| out == "one\ntwo");
     let mut different = String::new();
-    for line in LINES.lines() {
+    for line in lines {
         // An age in the output (such as "2 minutes ago") may change between running the two clients, so try up to three
         // times.
         let mut difference = None;
         for _ in 0..3 {
             let ours = show(c.docker(&format!("manager1 {line}")));
-            let theirs = show(docker_client(&c, line));
+            let theirs = show(run_client(program, &c, line));
             difference = (without_seconds(&ours) != without_seconds(&theirs))
                 .then(|| format!("== docker {line}\n-- docker:\n{theirs}\n-- ours:\n{ours}\n"));
             if difference.is_none() {
@@ -214,7 +219,11 @@ fn without_seconds(text: &str) -> String {
 
 /// Runs a command line with Docker's own client.
 pub fn docker_client(c: &Cluster, line: &str) -> CommandResult {
-    let mut command = Command::new("docker");
+    run_client("docker", c, line)
+}
+
+fn run_client(program: &str, c: &Cluster, line: &str) -> CommandResult {
+    let mut command = Command::new(program);
     command.args(words(line)).env("DOCKER_HOST", format!("unix://{}", c.socket("manager1").display()));
     // swarmlab doesn't support BuildKit. Turn it off, so that Docker's client doesn't add a notice about BuildKit to
     // its output.

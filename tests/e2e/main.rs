@@ -66,6 +66,7 @@ mod service;
 mod support;
 mod swarm;
 mod terminal;
+mod tutorials;
 mod two_machines;
 mod volume;
 mod web;

@@ -1,0 +1,181 @@
+//! Features of the engine: mounts, limits, networks and builds.
+
+use super::TOOLS;
+use crate::support::{Cluster, eventually};
+
+/// Creates a service of one task, waits until it runs, and returns its container's ID.
+fn service(c: &Cluster, name: &str, rest: &str) -> String {
+    c.ok(&format!("manager1 service create -d --name {name} {rest}"));
+    c.until(&format!("manager1 ps -q -f name=^{name}\\."), |out| !out.is_empty())
+}
+
+#[test]
+fn a_tmpfs_has_the_options_that_were_asked_for() {
+    needs!(Namespaces);
+    let c = Cluster::plain(1);
+
+    for (options, expected) in [
+        ("", "rw,nosuid,nodev,noexec,relatime"),
+        ("exec,suid,noatime,uid=0,gid=0", "rw,nodev,noatime"),
+        (
+            "exec,noexec,ro,size=1m,nr_inodes=50,mode=700",
+            "ro,nosuid,nodev,noexec,relatime,size=1024k,nr_inodes=50,mode=700",
+        ),
+        ("ro,rw,dev,strictatime,size=1%", "rw,nosuid,nodev,noexec,size="),
+    ] {
+        let line = c.ok(&format!("node1 run --rm --tmpfs /scratch:{options} {TOOLS} grep /scratch /proc/mounts"));
+        assert!(line.replace(",seclabel", "").contains(&format!("tmpfs {expected}")), "{options}: {line}");
+    }
+
+    assert_eq!(c.ok(&format!("node1 run --rm --tmpfs /scratch {TOOLS} stat -c %a /scratch")), "1777");
+    c.refused(&format!("node1 run --tmpfs /scratch:fast {TOOLS} true"), 125, "invalid tmpfs option");
+    c.refused(&format!("node1 run --tmpfs /scratch:uid=me {TOOLS} true"), 125, "tmpfs at /scratch");
+}
+
+#[test]
+fn mounts_create_the_targets_of_dangling_links() {
+    needs!(Namespaces);
+    let c = Cluster::plain(1);
+    let links =
+        "ln -s /gone/deep /a; ln -s ../../../b /srv/up; ln -s lost /b; ln -s /d /c; ln -s e/file /d; ln -s x/../o /o";
+    c.ok(&format!("node1 run --name links {TOOLS} sh -ec '{links}'"));
+    c.ok("node1 commit links linked");
+
+    let mounts = "-v state:/a/app --tmpfs /srv/up/t -v /etc/hostname:/c";
+    let points = c.ok(&format!("node1 run --rm {mounts} linked cut -d ' ' -f 2 /proc/mounts"));
+    for expected in ["/gone/deep/app", "/lost/t", "/e/file"] {
+        assert!(points.lines().any(|point| point == expected), "{expected}: {points}");
+    }
+
+    c.refused("node1 run --rm -v state:/o/app linked true", 125, "failed to create /o/app");
+}
+
+#[test]
+fn a_container_reads_its_limits_and_cannot_change_them() {
+    needs!(Root);
+    let c = Cluster::each(1, 0).next().unwrap();
+    if c.ok("manager1 info -f {{.MemoryLimit}}") != "true" {
+        return test_skip::skip("cgroups");
+    }
+
+    let script = "cd /sys/fs/cgroup; for file in memory.max memory/memory.limit_in_bytes pids.max pids/pids.max; do \
+                  test -e $file && ! echo 99 | tee $file >/dev/null && cat $file; done; cut -d : -f 3 /proc/self/cgroup | sort -u";
+    for network in ["bridge", "host"] {
+        let flags = format!("--network {network} -m 64m --pids-limit 50");
+        assert_eq!(c.ok(&format!("manager1 run --rm {flags} {TOOLS} sh -c '{script}'")), "67108864\n50\n/");
+    }
+
+    let id = service(&c, "limited", &format!("--limit-memory 32m --limit-pids 40 {TOOLS} sleep 1000"));
+    assert_eq!(c.ok(&format!("manager1 exec {id} sh -c '{script}'")), "33554432\n40\n/");
+}
+
+#[test]
+fn a_task_reports_its_memory_and_swap_together() {
+    needs!(Namespaces, Program("curl"));
+    let c = Cluster::one(1, 0);
+
+    for (name, swap, total) in [("default", "null", "67108864"), ("some", "1048576", "34603008"), ("any", "-1", "-1")] {
+        let spec = format!(
+            r#"{{"Name": "{name}", "TaskTemplate": {{"ContainerSpec": {{"Image": "swarmlab/web:1.0"}},
+                "Resources": {{"Limits": {{"MemoryBytes": 33554432}}, "SwapBytes": {swap}}}}}}}"#
+        );
+        let post = "curl -fsS --unix-socket /run/docker.sock -H 'Content-Type: application/json'";
+        c.user.sh("manager1", &format!("{post} -d '{spec}' http://localhost/services/create"));
+
+        let id = c.until(&format!("manager1 ps -q -f name=^{name}\\."), |out| !out.is_empty());
+        assert_eq!(c.ok(&format!("manager1 inspect -f {{{{.HostConfig.MemorySwap}}}} {id}")), total);
+    }
+}
+
+#[test]
+fn only_the_exit_of_its_own_container_ends_a_task() {
+    needs!(Namespaces);
+    let c = Cluster::one(1, 0);
+    let id = service(&c, "one", &format!("--restart-condition none {TOOLS} sleep 1000"));
+    c.until("manager1 service ps one --format {{.CurrentState}}", |out| out.starts_with("Running"));
+    let task = c.ok("manager1 service ps -q --no-trunc one");
+
+    c.ok(&format!("manager1 commit {id} copy"));
+    c.ok("manager1 run copy true");
+    assert_eq!(c.ok("manager1 ps -aq -f label=com.docker.swarm.task.id"), id);
+    c.ok(&format!("manager1 run --rm -l com.docker.swarm.task.id={task} {TOOLS} true"));
+
+    // Exits are reported in order, so one of the above would have completed the task before this fails it.
+    c.ok(&format!("manager1 rm -f {id}"));
+    let state = c.until("manager1 service ps one --format {{.CurrentState}}", |out| !out.starts_with("Running"));
+    assert!(state.starts_with("Failed"), "{state}");
+}
+
+#[test]
+fn a_service_listens_on_port_53_and_still_resolves_names() {
+    needs!(Namespaces);
+    let c = Cluster::one(1, 0);
+    c.ok("manager1 network create -d overlay net");
+    let id = service(&c, "dns", "--no-healthcheck --network net -p 53:53 -p 53:53/udp swarmlab/web:1.0 --port 53");
+
+    c.until(&format!("manager1 exec {id} curl -s dns:53"), |out| out.contains(&id));
+    for client in ["curl -sm 2 manager1:53", "echo hello | nc -u -w 1 manager1 53"] {
+        eventually("the published port answers", || {
+            let answer = c.user.sh("manager1", &format!("{client} 2>&1 || true"));
+            if answer.contains(&id) { Ok(()) } else { Err(answer) }
+        });
+    }
+}
+
+#[test]
+fn a_network_takes_its_subnet_from_each_nodes_configuration() {
+    needs!(Namespaces);
+    let c = Cluster::one(1, 1);
+    let subnets = [("manager1", "10.91.0."), ("worker1", "10.92.0.")];
+    for (node, prefix) in subnets {
+        c.ok(&format!("{node} network create --config-only --subnet {prefix}0/24 plan"));
+    }
+    c.ok("manager1 network prune -f");
+    c.restart_daemon("worker1");
+
+    let inspect = "network inspect -f '{{.Driver}} {{.ConfigOnly}} [{{.ConfigFrom.Network}}] {{len .Options}}'";
+    assert_eq!(c.ok(&format!("worker1 {inspect} plan")), "null true [] 0");
+    c.refused(&format!("manager1 run --rm --network plan {TOOLS} true"), 125, "configuration-only network");
+    c.refused("manager1 network create --config-from bridge other", 1, "does not exist");
+    c.refused("manager1 network create --config-from plan --subnet 10.9.0.0/24 other", 1, "user-specified");
+    c.refused("manager1 network create --config-only --internal other", 1, "operator fields");
+
+    c.ok("manager1 network create --config-from plan local");
+    assert_eq!(c.ok(&format!("manager1 {inspect} local")), "bridge false [plan] 0");
+    c.refused("manager1 network rm plan", 1, "is in use");
+    c.ok("manager1 network rm local");
+
+    c.ok("manager1 network create --scope swarm --config-from plan wide");
+    assert_eq!(c.ok(&format!("manager1 {inspect} wide")), "bridge false [plan] 0");
+    c.ok("manager1 service create -d --name all --mode global --network wide swarmlab/web:1.0");
+    for (node, prefix) in subnets {
+        let id = c.until(&format!("{node} ps -q"), |out| !out.is_empty());
+        let address = c.ok(&format!("{node} inspect -f {{{{.NetworkSettings.Networks.wide.IPAddress}}}} {id}"));
+        assert!(address.starts_with(prefix), "{node}: {address}");
+    }
+
+    c.ok("manager1 service rm all");
+    c.until("worker1 network rm plan", |out| out == "plan");
+}
+
+#[test]
+fn a_build_accepts_the_common_options_of_buildkit() {
+    needs!(Namespaces);
+    let c = Cluster::plain(1);
+    let platform = c.ok("node1 version -f {{.Server.Os}}/{{.Server.Arch}}");
+    let dockerfile = format!(
+        "FROM --platform=$BUILDPLATFORM {TOOLS} AS first\nARG TARGETPLATFORM\n\
+         RUN grep -q shop /etc/hosts && echo $TARGETPLATFORM >/built\n\
+         FROM {TOOLS}\nCOPY --link --from=first /built /srv/\n"
+    );
+    let build =
+        |flags: &str| c.feed(&format!("node1 build -t tea --add-host shop=10.0.0.9 {flags} -"), dockerfile.as_bytes());
+
+    let built = build(&format!("--progress=plain --load --network none --platform {platform}"));
+    assert!(built.out.contains("Step 5/5"), "{built:?}");
+    assert_eq!(c.ok("node1 run --rm tea cat /srv/built"), platform);
+
+    assert_eq!(build("--progress quiet").out.trim(), c.ok("node1 inspect -f {{.Id}} tea"));
+    assert!(build("--platform linux/s390x").err.contains("not supported"));
+    assert!(build("--progress loud").err.contains("invalid progress mode"));
+}
