@@ -244,10 +244,27 @@ pub struct Consensus {
     confirmation: Option<Confirmation>,
     // On the leader, the number of ticks since each other member's last message.
     silent_ticks: BTreeMap<u64, u32>,
+    // The error that stopped this member. See `check_running`.
+    failure: Option<ConsensusError>,
 }
 
 /// The maximum size of a Raft message, which limits how many entries are batched.
 pub const MAX_MESSAGE_BYTES: u64 = 1024 * 1024;
+
+/// The messages that members send each other. Proposals, reads and leadership transfers start on the leader, so a peer
+/// never forwards them. A forwarded proposal would reach the log without being validated.
+const PEER_MESSAGES: [MessageType; 10] = [
+    MessageType::MsgAppend,
+    MessageType::MsgAppendResponse,
+    MessageType::MsgHeartbeat,
+    MessageType::MsgHeartbeatResponse,
+    MessageType::MsgRequestPreVote,
+    MessageType::MsgRequestPreVoteResponse,
+    MessageType::MsgRequestVote,
+    MessageType::MsgRequestVoteResponse,
+    MessageType::MsgSnapshot,
+    MessageType::MsgTimeoutNow,
+];
 
 /// The first log index. A new swarm's initial state is stored as a snapshot at this index, so a new member always
 /// receives a snapshot first.
@@ -343,6 +360,7 @@ impl Consensus {
             local_snapshot: None,
             confirmation: None,
             silent_ticks: BTreeMap::new(),
+            failure: None,
         };
         consensus.advance()?;
         Ok(consensus)
@@ -399,6 +417,7 @@ impl Consensus {
 
     /// Advances time by one tick, which is one second on a real node.
     pub fn tick(&mut self) -> Result<(), ConsensusError> {
+        self.check_running()?;
         if self.waits_for_former_leader() {
             return Ok(());
         }
@@ -412,10 +431,10 @@ impl Consensus {
 
     /// Handles a message from another member. A malformed message is rejected and changes nothing.
     pub fn step(&mut self, bytes: &[u8]) -> Result<(), ConsensusError> {
+        self.check_running()?;
         let message = parse::<Message>("message", 0, bytes)?;
-        // Reject message types that the `raft` crate only uses internally. A peer must never send them, and the crate
-        // panics or misbehaves on some of them.
-        if raft::raw_node::is_local_msg(message.get_msg_type()) || message.to != self.raft_id() {
+        // The `raft` crate takes a message without a term for one of its own.
+        if !PEER_MESSAGES.contains(&message.get_msg_type()) || message.term == 0 || message.to != self.raft_id() {
             return Err(ConsensusError::Raft("unexpected message".to_owned()));
         }
         // A leader only sends a commit index that this member has acknowledged. If the index in a heartbeat is past the
@@ -423,7 +442,8 @@ impl Consensus {
         let last = self.raw.raft.raft_log.last_index();
         let is_heartbeat = message.get_msg_type() == MessageType::MsgHeartbeat;
         if is_heartbeat && message.term >= self.raw.raft.term && message.commit > last {
-            return Err(ConsensusError::Forgotten { last, committed: message.commit });
+            self.failure = Some(ConsensusError::Forgotten { last, committed: message.commit });
+            return self.check_running();
         }
         self.record_confirmation(&message);
         self.silent_ticks.remove(&message.from);
@@ -492,6 +512,7 @@ impl Consensus {
 
     /// Reports that write `number` and all earlier writes are on disk.
     pub fn persisted(&mut self, number: u64) -> Result<(), ConsensusError> {
+        self.check_running()?;
         self.raw.on_persist_ready(number);
         self.snapshot_unwritten = self.snapshot_unwritten.filter(|waiting| *waiting > number);
         while let Some((held, _)) = self.held.front()
@@ -551,8 +572,20 @@ impl Consensus {
         }
     }
 
+    /// Fails once this member has lost or couldn't decode part of the log. It must not continue, because its store
+    /// would differ from the other members'.
+    pub(crate) fn check_running(&self) -> Result<(), ConsensusError> {
+        self.failure.clone().map_or(Ok(()), Err)
+    }
+
     /// Moves the `raft` crate's pending disk writes, messages and committed entries into this member's output queues.
     fn advance(&mut self) -> Result<(), ConsensusError> {
+        self.check_running()?;
+        // The crate hands over each batch only once, so an error in the middle of one is final.
+        self.drain_ready().inspect_err(|error| self.failure = Some(error.clone()))
+    }
+
+    fn drain_ready(&mut self) -> Result<(), ConsensusError> {
         self.report_applied();
         self.pin_election_timeout();
         while self.raw.has_ready() || self.local_snapshot.is_some() {

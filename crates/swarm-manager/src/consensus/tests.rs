@@ -350,3 +350,48 @@ fn forcing_a_new_cluster_keeps_every_entry_on_disk() {
 fn a_member_without_a_snapshot_cannot_force_a_new_cluster() {
     assert!(RecoveredState::read(&PersistedState::default()).unwrap_err().to_string().contains("has not received"));
 }
+
+#[test]
+fn an_entry_that_cannot_be_decoded_stops_the_member() {
+    let mut cluster = Cluster::single_member();
+    cluster.add(2);
+    let follower = cluster.members.get_mut(&2).unwrap();
+    let term = follower.term();
+    let append = |after: u64, payloads: &[&[u8]]| {
+        let mut message = Message { from: 1, to: 2, term, log_term: term, index: after, ..Message::default() };
+        message.set_msg_type(MessageType::MsgAppend);
+        for (index, data) in (after + 1..).zip(payloads) {
+            message.entries.push(Entry { index, term, data: data.to_vec().into(), ..Entry::default() });
+            message.commit = index;
+        }
+        message.write_to_bytes().unwrap()
+    };
+    let last = follower.applied.0;
+    let valid = encode(&proposal(1)).unwrap();
+
+    follower.step(&append(last, &[b"from a newer version", &valid])).unwrap();
+    let write = follower.poll_persist().unwrap();
+    let error = follower.persisted(write.number).unwrap_err();
+    assert!(matches!(error, ConsensusError::Decode { index, .. } if index == last + 1), "{error}");
+
+    assert_eq!(follower.step(&append(last + 2, &[&valid])), Err(error.clone()));
+    assert_eq!(follower.tick(), Err(error.clone()));
+    assert_eq!(follower.snapshot(StoreSnapshot::default()), Err(error));
+    assert_eq!(follower.poll_committed(), None);
+}
+
+#[test]
+fn messages_that_peers_never_send_are_rejected() {
+    use MessageType::{MsgHup, MsgPropose, MsgReadIndex, MsgReadIndexResp, MsgTransferLeader};
+
+    let mut cluster = Cluster::single_member();
+    cluster.add(2);
+    for kind in [MsgHup, MsgPropose, MsgReadIndex, MsgReadIndexResp, MsgTransferLeader] {
+        let mut message = Message { from: 2, to: 1, term: cluster.leader().term(), ..Message::default() };
+        message.set_msg_type(kind);
+        assert!(cluster.leader().step(&message.write_to_bytes().unwrap()).is_err(), "{kind:?}");
+    }
+
+    cluster.propose(1);
+    assert_eq!(cluster.applied[&2], [1]);
+}

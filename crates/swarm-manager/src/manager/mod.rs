@@ -257,6 +257,11 @@ impl Manager {
         self.leading.is_some()
     }
 
+    /// Returns whether an error has stopped this manager for good. Other errors reject only the input that caused them.
+    pub fn has_failed(&self) -> bool {
+        self.consensus.check_running().is_err()
+    }
+
     /// Returns the leader, if known.
     pub fn leader(&self) -> Option<&Member> {
         self.consensus.leader().and_then(|id| self.consensus.members().get(&id))
@@ -436,6 +441,7 @@ impl Manager {
     /// Applies committed entries and polls the components until there is no more work.
     fn run(&mut self, now: Timestamp) -> Result<(), ConsensusError> {
         loop {
+            self.consensus.check_running()?;
             while let Some(committed) = self.consensus.poll_committed() {
                 self.apply(now, committed);
             }

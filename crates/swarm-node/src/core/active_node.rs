@@ -6,7 +6,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use swarm_agent::{Agent, Input, Output, RuntimeEvent, SessionFacts};
-use swarm_manager::consensus::ConsensusError;
 use swarm_manager::dispatcher;
 use swarm_types::{AgentMessage, DispatcherMessage, ManagerPeer, Network, NodeId, NodeRole, Timestamp};
 use tokio::sync::watch;
@@ -340,7 +339,7 @@ impl ActiveNode {
                 if managing.is_member(from) {
                     match managing.manager.handle_raft(now, &bytes) {
                         Ok(()) => {}
-                        Err(error @ ConsensusError::Forgotten { .. }) => self.fail(error.to_string()),
+                        Err(error) if managing.manager.has_failed() => self.fail(error.to_string()),
                         // A malformed message from one peer must not stop this manager.
                         Err(error) => warn!("failed to handle a Raft message from node {from}: {error}"),
                     }
