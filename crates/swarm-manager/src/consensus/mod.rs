@@ -228,6 +228,8 @@ pub struct Consensus {
     // entries when they are committed.
     proposed: BTreeMap<u64, (u64, Box<Proposal>)>,
     snapshot_interval: u64,
+    // The memory used by the entries that were applied since the last snapshot.
+    bytes_since_snapshot: usize,
     old_snapshots: u64,
     keep_entries: u64,
     messages: VecDeque<(u64, Vec<u8>)>,
@@ -250,6 +252,13 @@ pub struct Consensus {
 
 /// The maximum size of a Raft message, which limits how many entries are batched.
 pub const MAX_MESSAGE_BYTES: u64 = 1024 * 1024;
+
+/// The log may use this much memory before its size triggers a snapshot. Waiting for Docker's 10,000 entries would let
+/// a crash loop take several times the memory of an idle manager.
+const MIN_LOG_BYTES: usize = 1024 * 1024;
+
+/// The approximate size of a task in a snapshot.
+const TASK_BYTES: usize = 2048;
 
 /// The messages that members send each other. Proposals, reads and leadership transfers start on the leader, so a peer
 /// never forwards them. A forwarded proposal would reach the log without being validated.
@@ -349,6 +358,7 @@ impl Consensus {
             applied,
             proposed: BTreeMap::new(),
             snapshot_interval: spec.snapshot_interval.max(1),
+            bytes_since_snapshot: 0,
             old_snapshots: spec.keep_old_snapshots,
             keep_entries: spec.log_entries_for_slow_followers,
             messages: VecDeque::new(),
@@ -550,6 +560,13 @@ impl Consensus {
         (behind || (newcomer && self.is_leader())) && self.committed.is_empty()
     }
 
+    /// Returns whether the log has grown larger than a snapshot with `tasks` tasks would be. Comparing the two keeps the
+    /// cost of snapshots proportional to the amount written.
+    pub(crate) fn log_outgrew_store(&self, tasks: usize) -> bool {
+        let snapshot_bytes = self.raw.store().snapshot.data.len().max(tasks.saturating_mul(TASK_BYTES));
+        self.bytes_since_snapshot > snapshot_bytes.max(MIN_LOG_BYTES)
+    }
+
     /// Creates a snapshot from `store`, which must include everything that `poll_committed` has returned.
     pub fn snapshot(&mut self, store: StoreSnapshot) -> Result<(), ConsensusError> {
         let (index, term) = self.applied;
@@ -558,6 +575,7 @@ impl Consensus {
         let snapshot = encode_snapshot(index, term, conf, &data)?;
         let keep_after = index.saturating_sub(self.keep_entries);
         self.local_snapshot = Some(persisted_snapshot(&snapshot, false, keep_after)?);
+        self.bytes_since_snapshot = 0;
         let log = self.raw.mut_store();
         log.snapshot = snapshot;
         log.compact(keep_after);
@@ -602,6 +620,7 @@ impl Consensus {
                 self.members.clone_from(&data.members);
                 self.left_behind.clone_from(&data.left_behind);
                 self.proposed.clear();
+                self.bytes_since_snapshot = 0;
                 self.applied = (index, snapshot.get_metadata().term);
                 persist.snapshot = Some(persisted_snapshot(&snapshot, true, index)?);
                 self.local_snapshot = None;
@@ -636,6 +655,7 @@ impl Consensus {
 
     fn commit(&mut self, entry: Entry) -> Result<(), ConsensusError> {
         self.applied = (entry.index, entry.term);
+        self.bytes_since_snapshot += size_of::<Entry>() + entry.data.len();
         match entry.get_entry_type() {
             EntryType::EntryNormal if entry.data.is_empty() => {
                 self.committed.push_back(Committed::TermBegan { term: entry.term });
@@ -704,7 +724,10 @@ fn raft_error(error: raft::Error) -> ConsensusError {
 }
 
 fn encode<T: Serialize>(value: &T) -> Result<Vec<u8>, ConsensusError> {
-    rmp_serde::to_vec_named(value).map_err(|error| ConsensusError::Raft(error.to_string()))
+    let mut bytes = rmp_serde::to_vec_named(value).map_err(|error| ConsensusError::Raft(error.to_string()))?;
+    // The log keeps this buffer, with any spare capacity.
+    bytes.shrink_to_fit();
+    Ok(bytes)
 }
 
 fn decode<T: for<'de> Deserialize<'de>>(what: &'static str, index: u64, bytes: &[u8]) -> Result<T, ConsensusError> {

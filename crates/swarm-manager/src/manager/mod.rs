@@ -445,7 +445,7 @@ impl Manager {
             while let Some(committed) = self.consensus.poll_committed() {
                 self.apply(now, committed);
             }
-            if self.consensus.wants_snapshot() {
+            if self.consensus.wants_snapshot() || self.consensus.log_outgrew_store(self.store.tasks().len()) {
                 self.consensus.snapshot(self.store.snapshot())?;
             }
             self.follow_leadership();

@@ -204,3 +204,26 @@ fn a_write_is_validated_after_earlier_writes_are_applied() {
     assert_eq!(answers, [(read, true), (used, true), (removed, false)]);
     assert!(manager.store().configs().get(id).is_some());
 }
+
+#[test]
+fn a_log_that_outgrows_the_store_is_compacted_before_the_snapshot_interval() {
+    let mut manager = first_manager();
+    outputs(&mut manager);
+    let mut large = node(8);
+    large.spec.annotations.labels.insert("padding".to_owned(), "x".repeat(100_000));
+
+    let mut snapshots = 0;
+    for _ in 0..25 {
+        let create = StoreAction::Create(Object::Node(large.clone().into()));
+        for action in [create, StoreAction::Remove(ObjectId::Node(large.id))] {
+            manager.write(now(), vec![action]).unwrap();
+        }
+        while let Some(output) = manager.poll_output() {
+            if let Output::Persist(persist) = output {
+                snapshots += usize::from(persist.snapshot.is_some());
+                manager.persisted(now(), persist.number).unwrap();
+            }
+        }
+    }
+    assert!((2..=5).contains(&snapshots), "{snapshots} snapshots");
+}

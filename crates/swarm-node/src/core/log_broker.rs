@@ -63,6 +63,7 @@ impl LogBroker {
         self.readers.retain(|_, reader| !reader.lines.is_closed());
         let mut frames = Vec::new();
         for reader in self.readers.values_mut() {
+            reader.opened.retain(|task| store.tasks().get(*task).is_some());
             let named = reader.request.tasks.iter().filter_map(|id| store.tasks().get(*id));
             let service_tasks = reader.request.services.iter().flat_map(|id| store.service_tasks(*id));
             let tasks: Vec<_> = named.chain(service_tasks).filter(|task| has_output(task)).cloned().collect();
