@@ -89,8 +89,7 @@ struct Inner {
     /// The registry settings, which are set before the first pull or push.
     registries: OnceLock<Registries>,
     volumes: Volumes,
-    /// Locked while a volume is mounted or unmounted.
-    mounted: tokio::sync::Mutex<mounted::Mounted>,
+    mounted: mounted::Mounted,
     /// The key that authenticates this node's build cache entries.
     build_secret: build::Secret,
     /// The intermediate images of running builds, with their reference counts.
@@ -227,7 +226,7 @@ impl Engine {
             offer: OnceLock::new(),
             registries: OnceLock::new(),
             volumes: Volumes::open(&state_dir.join("volumes"), host)?,
-            mounted: tokio::sync::Mutex::default(),
+            mounted: mounted::Mounted::default(),
             build_secret: build::Secret::open(&state_dir.join("build.secret"))?,
             in_progress: Mutex::default(),
             unfinished: Mutex::default(),

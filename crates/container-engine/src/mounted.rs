@@ -6,19 +6,33 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::ToSocketAddrs;
 use std::path::Path;
+use std::sync::{Arc, Mutex};
 
 use container_runtime::{ContainerId, Error, Kind, Result, Status, on_host};
 use nix::errno::Errno;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 
 use super::registry::blocking;
-use super::{Engine, Entry};
+use super::{Engine, Entry, lock};
 
 /// The driver options of a volume.
 type Options = BTreeMap<String, String>;
 
-/// The mounted volumes, each with the containers that use it.
-pub(super) type Mounted = BTreeMap<String, BTreeSet<ContainerId>>;
+/// The containers that use a volume. Locked while the volume is mounted or unmounted.
+type Users = Arc<tokio::sync::Mutex<BTreeSet<ContainerId>>>;
+
+/// The mounted volumes. Each has its own lock, because mounting a share whose server is down takes minutes.
+#[derive(Default)]
+pub(super) struct Mounted(Mutex<BTreeMap<String, Users>>);
+
+impl Mounted {
+    /// Returns a volume's users. `find` provides them if the volume isn't known to be in use.
+    fn users(&self, name: &str, find: impl FnOnce() -> BTreeSet<ContainerId>) -> Users {
+        let mut volumes = lock(&self.0);
+        volumes.retain(|_, users| Arc::get_mut(users).is_none_or(|users| !users.get_mut().is_empty()));
+        volumes.entry(name.to_owned()).or_insert_with(|| Arc::new(find().into())).clone()
+    }
+}
 
 /// Rejects unknown or incomplete volume options.
 pub(super) fn check(options: &Options) -> Result<()> {
@@ -121,8 +135,8 @@ impl Engine {
 
     /// Returns the set of containers that use a mounted volume. After a daemon restart, the set is rebuilt from the
     /// running containers.
-    fn users<'a>(&self, mounted: &'a mut Mounted, name: &str) -> &'a mut BTreeSet<ContainerId> {
-        mounted.entry(name.to_owned()).or_insert_with(|| {
+    fn users(&self, name: &str) -> Users {
+        self.inner.mounted.users(name, || {
             let runs = |id: &ContainerId| self.status(id).is_ok_and(|status| status == Status::Running);
             self.volume_users(name).iter().filter_map(|id| self.resolve(id).ok()).filter(runs).collect()
         })
@@ -131,8 +145,7 @@ impl Engine {
     /// Mounts each of the container's volumes that isn't mounted yet.
     pub(super) async fn mount_volumes(&self, id: &ContainerId, entry: &Entry) -> Result<()> {
         for (name, options) in self.to_mount(entry) {
-            let mut mounted = self.inner.mounted.lock().await;
-            let users = self.users(&mut mounted, &name);
+            let mut users = self.users(&name).lock_owned().await;
             if users.is_empty() {
                 let (host, path) = (self.inner.runtime.host(), self.inner.volumes.data(&name));
                 blocking(move || {
@@ -151,8 +164,7 @@ impl Engine {
     /// Unmounts each of the container's volumes that no other container uses.
     pub(super) async fn unmount_volumes(&self, id: &ContainerId, entry: &Entry) {
         for (name, _) in self.to_mount(entry) {
-            let mut mounted = self.inner.mounted.lock().await;
-            let users = self.users(&mut mounted, &name);
+            let mut users = self.users(&name).lock_owned().await;
             if users.remove(id) && users.is_empty() {
                 let (host, path) = (self.inner.runtime.host(), self.inner.volumes.data(&name));
                 if let Err(error) = blocking(move || on_host(host, || unmount_all(&path))).await {
@@ -167,6 +179,20 @@ impl Engine {
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_busy_volume_blocks_only_itself() {
+        let mounted = Mounted::default();
+        let try_lock = |name| mounted.users(name, BTreeSet::new).try_lock_owned();
+
+        let mounting = try_lock("share").unwrap();
+        assert!(try_lock("other").is_ok());
+        assert!(try_lock("share").is_err());
+
+        drop(mounting);
+        assert!(try_lock("share").is_ok());
+        assert_eq!(lock(&mounted.0).len(), 1, "unused volumes are forgotten");
+    }
 
     #[test]
     fn invalid_options_produce_dockers_errors() {
