@@ -9,6 +9,7 @@
 extern crate test_skip;
 
 mod access_keys;
+mod accidents;
 mod build;
 mod classroom;
 mod clients;

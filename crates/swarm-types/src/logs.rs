@@ -57,3 +57,22 @@ pub struct LogMessage {
     /// The line, including its trailing newline if it had one.
     pub data: Bytes,
 }
+
+impl LogMessage {
+    /// Returns the marker that stands for lines which couldn't be fetched from `node`.
+    pub fn gap(node: NodeId) -> Self {
+        Self {
+            node,
+            task: TaskId::from_bits(0),
+            service: ServiceId::from_bits(0),
+            source: LogSource::Stderr,
+            timestamp: Timestamp::from_nanos(0),
+            data: Bytes::new(),
+        }
+    }
+
+    /// Returns whether this is a [`gap`](Self::gap) instead of a line. A line is never empty.
+    pub fn is_gap(&self) -> bool {
+        self.data.is_empty()
+    }
+}

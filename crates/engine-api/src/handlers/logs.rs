@@ -1,7 +1,8 @@
 //! Handlers for container, task and service logs. Each line is one frame, optionally prefixed with a timestamp and
 //! details.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use bytes::Bytes;
 use container_engine::Engine;
@@ -12,7 +13,8 @@ use docker_api::query::{Logs, encode as escape};
 use docker_api::time::{UnixTime, format_fixed, parse_param};
 use swarm_manager::control_api::{ControlRequest, ControlResponse};
 use swarm_manager::task_template::TaskContext;
-use swarm_types::{LogMessage, LogRequest, LogSource, Object, Task, Timestamp};
+use swarm_types::{LogMessage, LogRequest, LogSource, NodeId, Object, Task, TaskId, Timestamp};
+use tokio::sync::mpsc;
 
 use crate::Api;
 use crate::call::{Call, unexpected};
@@ -168,17 +170,70 @@ async fn swarm(call: &Call, log_query: LogQuery, tty: bool, request: LogRequest)
         stderr: log_query.query.stderr,
     };
     let lines = call.api.swarm.logs(LogRequest { options, ..request }).await?;
-    let (timestamps, details) = (log_query.query.timestamps, log_query.query.details);
-    let state = (lines, call.api.clone(), BTreeMap::new());
-    let body = futures_util::stream::unfold(state, move |(mut lines, api, mut by_task)| async move {
-        let message = lines.recv().await?;
-        if details && !by_task.contains_key(&message.task) {
-            by_task.insert(message.task, task_details(&api, &message).await);
-        }
-        let line = swarm_line(&message, timestamps, by_task.get(&message.task).map_or("", String::as_str), tty);
-        Some((line, (lines, api, by_task)))
-    });
+    let log = SwarmLog {
+        lines,
+        api: call.api.clone(),
+        query: log_query.query,
+        tty,
+        details: BTreeMap::new(),
+        unavailable: BTreeSet::new(),
+    };
+    let body = futures_util::stream::unfold(log, |mut log| async move { Some((log.next_frame().await?, log)) });
     Ok(reply::stream(call.stream_content_type(tty), body))
+}
+
+/// The body of a response with a service's or a task's log.
+struct SwarmLog {
+    lines: mpsc::Receiver<LogMessage>,
+    api: Arc<Api>,
+    query: Logs,
+    tty: bool,
+    /// A cache of [`task_details`].
+    details: BTreeMap<TaskId, String>,
+    /// The nodes whose lines are missing.
+    unavailable: BTreeSet<NodeId>,
+}
+
+impl SwarmLog {
+    /// The size of the cache. A crash loop produces new tasks for as long as the log is followed.
+    const MAX_CACHED_TASKS: usize = 1024;
+
+    async fn next_frame(&mut self) -> Option<Bytes> {
+        while let Some(message) = self.lines.recv().await {
+            if message.is_gap() {
+                self.unavailable.insert(message.node);
+                continue;
+            }
+
+            if self.query.details && !self.details.contains_key(&message.task) {
+                if self.details.len() == Self::MAX_CACHED_TASKS {
+                    self.details.clear();
+                }
+                self.details.insert(message.task, task_details(&self.api, &message).await);
+            }
+            let details = self.details.get(&message.task).map_or("", String::as_str);
+            return Some(swarm_line(&message, self.query.timestamps, details, self.tty));
+        }
+        self.take_warning()
+    }
+
+    /// Returns Docker's warning about missing lines, if any. It must come last, because clients stop reading there.
+    fn take_warning(&mut self) -> Option<Bytes> {
+        let nodes = std::mem::take(&mut self.unavailable);
+        if nodes.is_empty() {
+            return None;
+        }
+
+        let reasons: Vec<String> = nodes.iter().map(|node| format!("node {node} is not available")).collect();
+        let warning = format!(
+            "Error grabbing logs: rpc error: code = Unknown desc = warning: incomplete log stream. some logs could not \
+             be retrieved for the following reasons: {}\n",
+            reasons.join(", ")
+        );
+        let mut frame = Vec::new();
+        write_line(Stream::SystemError, warning.as_bytes(), self.tty, &mut frame);
+        Some(frame.into())
+    }
 }
 
 /// Returns the prefix of a task's lines: the attributes that its log options select, and the node, service and task IDs.

@@ -174,6 +174,7 @@ impl NodeHandle {
     }
 
     /// Streams task logs from all nodes. The channel closes when the logs end. Drop the receiver to stop following.
+    /// A [`LogMessage::gap`] names a node that couldn't be reached.
     pub async fn logs(&self, request: LogRequest) -> Result<mpsc::Receiver<LogMessage>, NodeError> {
         self.ask(|reply| Command::Logs(Box::new(request), reply)).await
     }

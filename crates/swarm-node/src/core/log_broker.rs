@@ -12,8 +12,8 @@ use tracing::debug;
 
 use super::{Context, LogRequest};
 use crate::runner::{LogMessage, TaskLogRequest};
-use crate::transport::Connection;
 use crate::transport::wire::ManagerFrame;
+use crate::transport::{Connection, TransportError};
 
 /// How long a node has to connect to the leader after it was asked for a task's log.
 pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
@@ -99,15 +99,17 @@ impl LogBroker {
     /// Accepts the connection on which a node sends a requested log.
     pub fn connected(&mut self, node: NodeId, stream: u64, connection: Connection) {
         match self.expected.remove(&stream) {
-            Some((expected, lines)) if expected == node => drop(tokio::spawn(relay_lines(connection, lines))),
+            Some((expected, lines)) if expected == node => drop(tokio::spawn(relay_lines(connection, node, lines))),
             Some(entry) => drop(self.expected.insert(stream, entry)),
             None => {}
         }
     }
 
-    /// Cancels a stream whose node never connected.
+    /// Cancels a stream whose node never connected, and tells the reader.
     pub fn expire(&mut self, stream: u64) {
-        self.expected.remove(&stream);
+        if let Some((node, lines)) = self.expected.remove(&stream) {
+            tokio::spawn(async move { lines.send(LogMessage::gap(node)).await });
+        }
     }
 }
 
@@ -116,8 +118,8 @@ fn has_output(task: &Task) -> bool {
     task.node_id.is_some() && task.status.state >= TaskState::Starting && task.status.state != TaskState::Rejected
 }
 
-/// Copies log lines from `connection` to `lines` until either is closed.
-pub(super) async fn relay_lines(mut connection: Connection, lines: mpsc::Sender<LogMessage>) {
+/// Copies log lines from `node`'s connection to `lines` until either is closed.
+pub(super) async fn relay_lines(mut connection: Connection, node: NodeId, lines: mpsc::Sender<LogMessage>) {
     loop {
         match until_closed(&lines, connection.receive::<Vec<LogMessage>>()).await {
             Some(Ok(messages)) => {
@@ -127,8 +129,12 @@ pub(super) async fn relay_lines(mut connection: Connection, lines: mpsc::Sender<
                     }
                 }
             }
-            Some(Err(reason)) => return debug!("log stream ended: {reason}"),
-            None => return,
+            Some(Err(TransportError::Closed)) | None => return,
+            Some(Err(reason)) => {
+                debug!("the log stream from node {node} broke: {reason}");
+                let _ = lines.send(LogMessage::gap(node)).await;
+                return;
+            }
         }
     }
 }

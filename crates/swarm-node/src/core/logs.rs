@@ -40,7 +40,7 @@ impl ActiveNode {
                         Ok((connection, Ok(()))) => {
                             let (lines, receiver) = mpsc::channel(QUEUE);
                             if reply.send(Ok(receiver)).is_ok() {
-                                relay_lines(connection, lines).await;
+                                relay_lines(connection, leader.node_id, lines).await;
                             }
                         }
                         Ok((_, Err(refusal))) => drop(reply.send(Err(refusal))),
