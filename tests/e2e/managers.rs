@@ -19,6 +19,7 @@ fn the_first_manager_leads_a_new_swarm_despite_a_refused_join_and_an_election() 
         address: Ipv4Addr::new(10, 77, 0, 10 + number),
         settings: DaemonSettings::default(),
         election_timeout: None,
+        max_containers: None,
     });
     let joiners = nodes.each_ref().map(|node| Joiner { node, socket: c.socket(&node.name) });
     let list = "node ls --format '{{.Hostname}} {{.ManagerStatus}}'";

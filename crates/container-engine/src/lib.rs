@@ -15,6 +15,7 @@ mod create;
 mod draft;
 mod events;
 mod lifecycle;
+mod limit;
 pub mod logging;
 mod machine;
 mod mounted;
@@ -88,6 +89,7 @@ struct Inner {
     offer: OnceLock<Offer>,
     /// The registry settings, which are set before the first pull or push.
     registries: OnceLock<Registries>,
+    max_containers: OnceLock<u32>,
     volumes: Volumes,
     mounted: mounted::Mounted,
     /// The key that authenticates this node's build cache entries.
@@ -130,6 +132,8 @@ pub struct Entry {
     waiting: Mutex<Vec<PendingAttach>>,
     /// Set during a user-requested restart, so that a container run with `--rm` isn't removed when it stops.
     skip_auto_remove: AtomicBool,
+    /// Set while the container is being started.
+    starting: AtomicBool,
     /// Set once the container has been removed.
     gone: watch::Sender<bool>,
 }
@@ -151,6 +155,7 @@ impl Entry {
             restarting: Mutex::new(None),
             waiting: Mutex::new(Vec::new()),
             skip_auto_remove: AtomicBool::new(false),
+            starting: AtomicBool::new(false),
             gone: watch::Sender::new(false),
         }
     }
@@ -225,6 +230,7 @@ impl Engine {
             swarm,
             offer: OnceLock::new(),
             registries: OnceLock::new(),
+            max_containers: OnceLock::new(),
             volumes: Volumes::open(&state_dir.join("volumes"), host)?,
             mounted: mounted::Mounted::default(),
             build_secret: build::Secret::open(&state_dir.join("build.secret"))?,

@@ -48,6 +48,7 @@ impl Engine {
     pub(super) async fn run(&self, id: &ContainerId, entry: &Arc<Entry>) -> Result<()> {
         let began = Instant::now();
         let started = async {
+            let _admission = self.admit(entry)?;
             let networks = self.find_networks(id, entry).await?;
             self.mount_volumes(id, entry).await?;
             let pid = self.inner.runtime.set_up(id).await?;

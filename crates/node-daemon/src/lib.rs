@@ -114,6 +114,9 @@ struct ConfigFile {
     /// How the node reaches Docker Hub and other outside registries.
     #[serde(default)]
     registries: Outside,
+    /// How many containers may run at a time. It should be the same on all nodes of a swarm.
+    #[serde(default)]
+    max_containers: Option<u32>,
 }
 
 /// Runs the daemon with the arguments `--config FILE`. With `--checkpoint STATE_DIR`, it only writes a [`CHECKPOINT`]
@@ -164,7 +167,7 @@ fn run(config: ConfigFile) -> Result<(), String> {
     result
 }
 
-async fn serve_node(ConfigFile { config, registries }: ConfigFile) -> Result<(), String> {
+async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFile) -> Result<(), String> {
     let mut terminate =
         signal(SignalKind::terminate()).map_err(|error| format!("failed to handle SIGTERM: {error}"))?;
     let mut interrupt = signal(SignalKind::interrupt()).map_err(|error| format!("failed to handle SIGINT: {error}"))?;
@@ -182,6 +185,9 @@ async fn serve_node(ConfigFile { config, registries }: ConfigFile) -> Result<(),
 
     let offer = Offer::read(&config.labels, &config.node_generic_resources)
         .map_err(|error| format!("invalid daemon configuration: {error}"))?;
+    if let Some(max) = max_containers {
+        engine.set_max_containers(max);
+    }
     engine.set_offer(offer);
     engine.set_registries(Registries::new(config.insecure_registries.clone()).reaching(registries));
 

@@ -38,6 +38,11 @@ pub trait Component {
     fn clock_set(&mut self, offset_nanos: i64) {
         let _ = offset_nanos;
     }
+
+    /// Sets how many tasks a node can run at a time. Called before [`start`](Self::start), and only if there is a limit.
+    fn limit_tasks(&mut self, per_node: u32) {
+        let _ = per_node;
+    }
 }
 
 /// The maximum number of actions in one proposal.

@@ -139,6 +139,12 @@ pub trait TaskRunner: Send + Sync + 'static {
 
     /// Returns the node's description, as shown by `docker node inspect`.
     fn description(&self) -> NodeDescription;
+
+    /// Returns how many tasks the node can run at a time, if there is a limit. The leader assumes its own limit for
+    /// every node.
+    fn max_tasks(&self) -> Option<u32> {
+        None
+    }
 }
 
 /// A request for one task's log.

@@ -111,7 +111,7 @@ pub(crate) async fn create(mut call: Call) -> Result {
     if let Some(login) = request_login(&call) {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
     }
-    let discarded = node_warnings(&call, &spec);
+    let discarded = node_warnings(&call, &spec).await;
     let (id, mut warnings) = call.create(ControlRequest::CreateService(Box::new(spec))).await?;
     warnings.extend(discarded);
     Ok(reply::json_with(StatusCode::CREATED, json!({"ID": id, "Warnings": warnings_json(warnings)})))
@@ -120,11 +120,25 @@ pub(crate) async fn create(mut call: Call) -> Result {
 /// Returns warnings for resource limits that this node can't enforce, and for an image that it can't get. Each warning
 /// starts with `WARNING:`, because clients print service warnings unchanged. (For container warnings, clients add this
 /// prefix themselves.)
-fn node_warnings(call: &Call, spec: &ServiceSpec) -> Vec<String> {
+async fn node_warnings(call: &Call, spec: &ServiceSpec) -> Vec<String> {
     let limits = spec.task.resources.as_ref().and_then(|resources| resources.limits.clone()).unwrap_or_default();
     let discarded = call.api.engine.discarded_limits(limits.memory_bytes > 0, limits.nano_cpus > 0, limits.pids > 0);
     let image = call.api.engine.warning_for_image(&spec.task.container.image);
-    discarded.into_iter().chain(image).map(|warning| format!("WARNING: {warning}")).collect()
+    let capacity = capacity_warning(call, spec).await;
+    discarded.into_iter().chain(image).chain(capacity).map(|warning| format!("WARNING: {warning}")).collect()
+}
+
+/// Returns a warning if the service has more replicas than all nodes together may run.
+async fn capacity_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
+    let ServiceMode::Replicated { replicas } = spec.mode else { return None };
+    let per_node = call.api.engine.max_containers()?;
+    let capacity = u64::from(per_node) * call.api.swarm.info().await.nodes;
+    (replicas > capacity).then(|| {
+        format!(
+            "at most {capacity} of the {replicas} replicas will run, because swarmlab limits each node to {per_node} \
+             containers. Scale the service down, or restart swarmlab with a higher SWARMLAB_MAX_CONTAINERS"
+        )
+    })
 }
 
 fn warnings_json(warnings: Vec<String>) -> Value {
@@ -161,7 +175,7 @@ pub(crate) async fn update(mut call: Call, id: &str) -> Result {
         Arc::make_mut(&mut spec.task).container.registry_login = login;
     }
     // A rollback ignores the spec in the request.
-    let discarded = if rollback { Vec::new() } else { node_warnings(&call, &spec) };
+    let discarded = if rollback { Vec::new() } else { node_warnings(&call, &spec).await };
     call.control(ControlRequest::UpdateService { service: id.to_owned(), version, spec, rollback }).await?;
     Ok(reply::json(json!({"Warnings": warnings_json(discarded)})))
 }

@@ -86,6 +86,8 @@ struct Config {
     /// The Raft election timeout in milliseconds, or `None` for Docker's default.
     #[serde(skip_serializing_if = "Option::is_none")]
     election_timeout_ms: Option<u128>,
+    /// How many containers may run at a time.
+    max_containers: Option<u32>,
     /// How the daemon reaches registries outside the lab.
     registries: lab_images::Outside,
     /// Labels and generic resources.
@@ -127,6 +129,7 @@ impl Daemon for NodeDaemon {
             election_timeout_ms: node.election_timeout.map(|time| time.as_millis()),
             registries: lab_images::gateway::node_setting(super::LAB_NETWORK),
             settings: node.settings.clone(),
+            max_containers: node.max_containers,
         };
         let config = serde_json::to_string_pretty(&config).map_err(|error| {
             SandboxError::Remote(format!("couldn't write the daemon configuration for {}: {error}", node.name))

@@ -17,6 +17,7 @@ use serde::{Deserialize, Serialize};
 pub mod api;
 mod bare;
 mod cluster;
+pub(crate) mod container_limit;
 mod daemon;
 pub mod docker;
 mod dockerd;
@@ -120,6 +121,8 @@ impl ClusterSpec {
             (Role::Worker, "worker", self.workers),
             (Role::Plain, "node", self.plain),
         ];
+        // `validate` reports an invalid limit.
+        let max_containers = container_limit::per_node(self.managers + self.workers + self.plain).ok();
         let mut nodes = Vec::new();
         for (role, stem, count) in roles {
             for number in 1..=count {
@@ -133,6 +136,7 @@ impl ClusterSpec {
                     address: Ipv4Addr::new(10, 77, 0, host),
                     settings,
                     election_timeout: self.election_timeout,
+                    max_containers,
                 });
             }
         }
@@ -142,6 +146,7 @@ impl ClusterSpec {
     /// Checks the name and the node counts before anything is started.
     pub fn validate(&self) -> Result<(), EngineError> {
         let total = self.managers + self.workers + self.plain;
+        container_limit::per_node(total)?;
         let name_ok = !self.name.is_empty()
             && self.name.len() <= 24
             && self.name.chars().all(|c| c.is_ascii_alphanumeric() || c == '-');
@@ -190,6 +195,9 @@ pub struct NodePlan {
     /// See [`ClusterSpec::election_timeout`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub election_timeout: Option<Duration>,
+    /// How many containers swarmlab's daemon may run on this node.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_containers: Option<u32>,
 }
 
 /// Daemon settings in the format of Docker's `daemon.json`. Both dockerd and swarmlab's node daemon read them.

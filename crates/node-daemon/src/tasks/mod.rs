@@ -374,6 +374,10 @@ impl TaskRunner for EngineTasks {
         self.networking().facts(facts);
     }
 
+    fn max_tasks(&self) -> Option<u32> {
+        self.engine.max_containers()
+    }
+
     fn description(&self) -> NodeDescription {
         let plugins = [
             ("Log", "gelf"),

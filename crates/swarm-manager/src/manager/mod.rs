@@ -242,6 +242,14 @@ impl Manager {
         }
     }
 
+    /// Limits the tasks that this manager assigns to each node. Call this right after [`Manager::new`].
+    ///
+    /// A service that asks for more than all nodes can run gets one more task than fits. That task stays pending and
+    /// gives the reason.
+    pub fn limit_tasks(&mut self, per_node: u32) {
+        self.components.iter_mut().for_each(|component| component.limit_tasks(per_node));
+    }
+
     /// Returns the store, which reflects the log entries that this manager has applied.
     pub fn store(&self) -> &Store {
         &self.store

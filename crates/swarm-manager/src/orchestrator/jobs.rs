@@ -13,8 +13,8 @@ use super::pass::Pass;
 use super::restart::{restart_or_start, should_restart};
 use super::slot::{Slot, SlotKey, must_leave, slots_of};
 
-/// Reconciles a job's tasks with its spec.
-pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
+/// Reconciles a job's tasks with its spec. At most `max_slots` tasks of a replicated job are unfinished at a time.
+pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, max_slots: u64) {
     let iteration = service.job_status.unwrap_or_default().iteration;
     let slots = slots_of(pass.store, service);
     let mut taken: BTreeSet<SlotKey> = BTreeSet::new();
@@ -61,7 +61,7 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service) {
     match service.spec.mode {
         ServiceMode::ReplicatedJob { max_concurrent, total_completions } => {
             let missing = total_completions.saturating_sub(completed + failed + running);
-            let count = missing.min(max_concurrent.saturating_sub(running));
+            let count = missing.min(max_concurrent.min(max_slots).saturating_sub(running));
             // Job slots are numbered from 0, as in SwarmKit.
             let free = (0..total_completions).map(SlotKey::Number).filter(|key| !taken.contains(key));
             for key in free.take(usize::try_from(count).unwrap_or(usize::MAX)) {

@@ -9,8 +9,14 @@ use super::restart::{restart_or_start, should_restart};
 use super::slot::{Slot, SlotKey, must_leave, slots_of};
 use super::update::{UpdateProgress, update};
 
-/// Reconciles a replicated service's tasks with its spec.
-pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, run: &mut Option<UpdateProgress>) {
+/// Reconciles a replicated service's tasks with its spec. Adds no slots beyond `max_slots`.
+pub(super) fn reconcile(
+    pass: &mut Pass<'_>,
+    service: &Service,
+    replicas: u64,
+    max_slots: u64,
+    run: &mut Option<UpdateProgress>,
+) {
     let slots = slots_of(pass.store, service);
     let (mut used, dead): (Vec<_>, Vec<_>) = slots.values().partition(|slot| is_used(service, slot));
 
@@ -23,7 +29,8 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, replicas: u64, r
     }
     // Choose the slot numbers for new replicas before cleaning up unused slots. An unused slot that is chosen again
     // then keeps its task history.
-    let added = free_numbers(&used, wanted.saturating_sub(count));
+    let allowed = usize::try_from(replicas.min(max_slots)).unwrap_or(usize::MAX);
+    let added = free_numbers(&used, allowed.saturating_sub(count));
     for slot in dead {
         if !added.contains(&slot.key) {
             remove(pass, slot);

@@ -29,6 +29,7 @@ pub struct ServiceOrchestrator {
     /// hundreds of proposals, and a full scan before each proposal would add up to minutes. A service is removed from
     /// this map if it changes in any other way.
     filling: BTreeMap<ServiceId, Filling>,
+    max_tasks_per_node: Option<u32>,
 }
 
 struct Filling {
@@ -42,7 +43,14 @@ struct Filling {
 impl ServiceOrchestrator {
     /// Creates an orchestrator that takes task IDs from `ids`.
     pub fn new(ids: IdSource) -> Self {
-        Self { ids, dirty: BTreeSet::new(), wakes: BTreeMap::new(), updates: BTreeMap::new(), filling: BTreeMap::new() }
+        Self {
+            ids,
+            dirty: BTreeSet::new(),
+            wakes: BTreeMap::new(),
+            updates: BTreeMap::new(),
+            filling: BTreeMap::new(),
+            max_tasks_per_node: None,
+        }
     }
 
     fn on_task(&mut self, task: &Task, old: Option<&Task>, store: &Store) {
@@ -105,7 +113,14 @@ impl ServiceOrchestrator {
         self.mark_dirty(store.services().iter().filter(is_global).map(|service| service.id));
     }
 
+    /// Returns how many slots of a service to fill: all that the nodes can run, and one whose task explains the rest.
+    /// More pending tasks would only slow down every pass, task list and snapshot.
+    fn max_slots(&self, store: &Store) -> u64 {
+        self.max_tasks_per_node.map_or(u64::MAX, |max| u64::from(max) * store.nodes().len() as u64 + 1)
+    }
+
     fn reconcile(&mut self, pass: &mut Pass<'_>, id: ServiceId) {
+        let max_slots = self.max_slots(pass.store);
         let mut run = self.updates.remove(&id);
         match pass.store.services().get(id) {
             None => {
@@ -113,9 +128,11 @@ impl ServiceOrchestrator {
                 run = None;
             }
             Some(service) => match service.spec.mode {
-                ServiceMode::Replicated { replicas } => replicated::reconcile(pass, service, replicas, &mut run),
+                ServiceMode::Replicated { replicas } => {
+                    replicated::reconcile(pass, service, replicas, max_slots, &mut run)
+                }
                 ServiceMode::Global => global::reconcile(pass, service, &mut run),
-                ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => jobs::reconcile(pass, service),
+                ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => jobs::reconcile(pass, service, max_slots),
             },
         }
         self.updates.extend(run.map(|run| (id, run)));
@@ -174,6 +191,11 @@ impl Component for ServiceOrchestrator {
                     self.on_node(node.id, store);
                 }
             }
+            // A new node raises `max_slots`.
+            (Event::Created(_), Object::Node(node)) if self.max_tasks_per_node.is_some() => {
+                self.mark_dirty(store.services().iter().map(|service| service.id));
+                self.on_node(node.id, store);
+            }
             (_, Object::Node(node)) => self.on_node(node.id, store),
             _ => {}
         }
@@ -222,6 +244,10 @@ impl Component for ServiceOrchestrator {
             self.dirty.remove(&id);
         }
         actions
+    }
+
+    fn limit_tasks(&mut self, per_node: u32) {
+        self.max_tasks_per_node = Some(per_node);
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {

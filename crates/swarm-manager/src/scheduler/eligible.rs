@@ -16,9 +16,10 @@ pub(super) enum Filter {
     Platforms,
     HostPorts,
     MaxReplicas,
+    Capacity,
 }
 
-const FILTERS: usize = 7;
+const FILTERS: usize = 8;
 
 /// The requirements that a group of identical tasks places on a node.
 #[derive(Debug)]
@@ -85,6 +86,9 @@ impl Requirements {
         if self.max_replicas != 0 && u64::from(info.tasks_of(self.service)) >= self.max_replicas {
             return Err(Filter::MaxReplicas);
         }
+        if info.is_full() {
+            return Err(Filter::Capacity);
+        }
         Ok(())
     }
 
@@ -92,6 +96,7 @@ impl Requirements {
     /// on which tasks are already on the node.
     pub fn still_fits(&self, info: &NodeInfo) -> bool {
         info.usage.has_room(info.offered(), &self.demand)
+            && !info.is_full()
             && info.usage.ports_free(&self.demand)
             && (self.max_replicas == 0 || u64::from(info.tasks_of(self.service)) < self.max_replicas)
     }
@@ -163,6 +168,7 @@ impl Rejections {
             Filter::Platforms,
             Filter::HostPorts,
             Filter::MaxReplicas,
+            Filter::Capacity,
         ];
         let mut reasons: Vec<(usize, Filter)> = order.into_iter().map(|f| (self.counts[f as usize], f)).collect();
         reasons.retain(|(count, _)| *count > 0);
@@ -187,6 +193,7 @@ impl Filter {
             Self::Platforms => on_nodes("unsupported platform"),
             Self::HostPorts => on_nodes("host-mode port already in use"),
             Self::MaxReplicas => "max replicas per node limit exceed".to_owned(),
+            Self::Capacity => on_nodes("swarmlab's container limit reached"),
         }
     }
 }

@@ -337,7 +337,10 @@ impl Component for Scheduler {
     }
 
     fn start(&mut self, _now: Timestamp, store: &Store) {
+        let max_tasks = self.nodes.max_tasks;
         *self = Self::default();
+        self.nodes.max_tasks = max_tasks;
+
         for node in store.nodes().iter() {
             self.nodes.put(node.clone());
         }
@@ -393,6 +396,10 @@ impl Component for Scheduler {
         self.propose_bookings(now, store, &mut actions);
         self.explain(now, store, &mut actions);
         actions
+    }
+
+    fn limit_tasks(&mut self, per_node: u32) {
+        self.nodes.max_tasks = Some(per_node);
     }
 
     fn poll_timeout(&self) -> Option<Timestamp> {

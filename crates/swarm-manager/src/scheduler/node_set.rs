@@ -26,6 +26,8 @@ pub struct NodeSet {
     epochs: u64,
     /// Incremented whenever any node changes, and once for each batch of placements.
     pub(super) changes: u64,
+    /// The number of tasks that a node can run. Applies to nodes that are added afterwards.
+    pub(super) max_tasks: Option<u32>,
 }
 
 /// The scheduler's state for one node.
@@ -39,17 +41,25 @@ pub(super) struct NodeInfo {
     pub usage: Usage,
     /// The number of tasks that are running or will run.
     pub active: u32,
+    /// The number of tasks, including those that are still stopping.
+    tasks: u32,
+    max_tasks: Option<u32>,
     by_service: BTreeMap<ServiceId, u32>,
     failures: BTreeMap<(ServiceId, Version), Vec<Timestamp>>,
 }
 
 impl NodeInfo {
+    pub fn is_full(&self) -> bool {
+        self.max_tasks.is_some_and(|max| self.tasks >= max)
+    }
+
     pub fn tasks_of(&self, service: ServiceId) -> u32 {
         self.by_service.get(&service).copied().unwrap_or(0)
     }
 
     pub fn add(&mut self, service: ServiceId, active: bool, demand: &Demand, claimed: &[GenericResource]) {
         self.usage.add(demand, claimed);
+        self.tasks += 1;
         if active {
             self.active += 1;
             *self.by_service.entry(service).or_default() += 1;
@@ -58,6 +68,7 @@ impl NodeInfo {
 
     pub fn subtract(&mut self, service: ServiceId, active: bool, demand: &Demand, claimed: &[GenericResource]) {
         self.usage.subtract(demand, claimed);
+        self.tasks = self.tasks.saturating_sub(1);
         if active {
             self.active = self.active.saturating_sub(1);
             if let Some(count) = self.by_service.get_mut(&service) {
@@ -113,6 +124,8 @@ impl NodeSet {
             generation: 0,
             usage: Usage::default(),
             active: 0,
+            tasks: 0,
+            max_tasks: self.max_tasks,
             by_service: BTreeMap::new(),
             failures: BTreeMap::new(),
         });

@@ -11,6 +11,7 @@ use swarm_agent::{RuntimeCommand, RuntimeEvent};
 use swarm_types::TaskId;
 use tokio::sync::mpsc;
 
+use super::pacer::Pacer;
 use crate::runner::{Recovered, RunnerEvent, RunningTask, Stopped, TaskInputs, TaskRunner};
 
 /// A callback that delivers a task's event to the event loop.
@@ -21,6 +22,7 @@ type ReportFuture = std::pin::Pin<Box<dyn Future<Output = ()> + Send>>;
 pub struct Lanes {
     runner: Arc<dyn TaskRunner>,
     report: Report,
+    pacer: Arc<Pacer>,
     lanes: BTreeMap<TaskId, Lane>,
 }
 
@@ -40,7 +42,7 @@ impl Lanes {
             let (mailbox, message) = (mailbox.clone(), wrap(task, event));
             Box::pin(async move { drop(mailbox.send(message).await) })
         });
-        Self { runner, report, lanes: BTreeMap::new() }
+        Self { runner, report, pacer: Arc::new(Pacer::new()), lanes: BTreeMap::new() }
     }
 
     /// Queues a command from the agent.
@@ -54,7 +56,10 @@ impl Lanes {
         let lane = self.lanes.entry(task).or_insert_with(|| {
             let (commands, next) = mpsc::unbounded_channel();
             let (events, event_receiver) = mpsc::unbounded_channel();
-            tokio::spawn(run(task, self.runner.clone(), next, event_receiver, self.report.clone()));
+            let pacer = self.pacer.clone();
+            let lane =
+                Box::pin(run(task, self.runner.clone(), pacer.clone(), next, event_receiver, self.report.clone()));
+            tokio::spawn(async move { pacer.in_turns(lane).await });
             Lane { commands, events }
         });
         // This can't fail, because the queue's receiver keeps running as long as the sender exists.
@@ -77,6 +82,7 @@ impl Lanes {
 async fn run(
     task: TaskId,
     runner: Arc<dyn TaskRunner>,
+    pacer: Arc<Pacer>,
     mut commands: mpsc::UnboundedReceiver<RuntimeCommand>,
     mut events: mpsc::UnboundedReceiver<RunnerEvent>,
     report: Report,
@@ -107,7 +113,7 @@ async fn run(
                 }
             }
             RuntimeCommand::Start { task } => {
-                match unless_stopped(runner.start(task), &mut commands, &mut next).await {
+                match unless_stopped(pacer.start(runner.start(task)), &mut commands, &mut next).await {
                     Some(Ok(running)) => Some(started(running)),
                     Some(Err(error)) => {
                         Some(RuntimeEvent::StartFailed { reason: error.message, exit_code: error.exit_code })

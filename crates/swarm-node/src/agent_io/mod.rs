@@ -3,6 +3,7 @@
 
 mod lanes;
 mod link;
+mod pacer;
 mod task_files;
 
 pub use lanes::Lanes;

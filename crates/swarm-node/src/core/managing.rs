@@ -100,6 +100,9 @@ impl RunningManager {
         let config = ManagerConfig { raft_id, node_id: identity.node, raft, seed: seed() };
         let mut manager = Manager::new(context.now(), config, state).map_err(|error| error.to_string())?;
         manager.set_tick(context.now(), context.options.tick);
+        if let Some(per_node) = context.options.runner.max_tasks() {
+            manager.limit_tasks(per_node);
+        }
         static GENERATION: AtomicU64 = AtomicU64::new(1);
         let generation = GENERATION.fetch_add(1, Ordering::Relaxed);
         let writer = RaftWriter::start(log, generation, context.written.clone())
