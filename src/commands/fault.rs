@@ -25,13 +25,13 @@ pub fn run(args: Args) -> ExitCode {
     let active = || ActiveLab::open(args.target.labs.path()).ok().filter(|_| args.target.cluster.is_none());
     args.target.act("fault", |cluster| match args.action {
         FaultAction::Ls { format } => {
-            Ok(host_command::list(&cluster.broken()?, format, active().is_some_and(|active| active.hides_down_node())))
+            host_command::list(cluster, format, active().is_some_and(|active| active.hides_down_node()))
         }
         _ => args.action.run(cluster),
     })
 }
 
-/// The cluster that a `fault` or `backup` command acts on.
+/// The cluster that a `fault`, `backup` or `logs` command acts on.
 #[derive(Debug, clap::Args)]
 pub(super) struct Target {
     /// Use this playground cluster (see `swarmlab cluster up`) instead of the open lab
@@ -42,11 +42,16 @@ pub(super) struct Target {
 }
 
 impl Target {
+    /// Attaches to the cluster.
+    pub fn open(&self) -> Result<Box<dyn Cluster>, CliError> {
+        open_cluster(self.cluster.as_deref(), self.labs.path())
+    }
+
     /// Runs `action` on the cluster and prints its output. For the open lab, also records the command in the learner's
     /// progress.
     pub fn act(&self, command: &str, action: impl FnOnce(&dyn Cluster) -> Result<String, EngineError>) -> ExitCode {
         let act = || -> Result<(), CliError> {
-            let cluster = open_cluster(self.cluster.as_deref(), self.labs.path())?;
+            let cluster = self.open()?;
             if self.cluster.is_some() {
                 say!("{}", action(&*cluster)?.trim_end());
                 return Ok(());

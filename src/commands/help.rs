@@ -6,7 +6,7 @@ use clap::Command;
 
 const GROUPS: [(&str, &[&str]); 6] = [
     ("For learners", &["list", "learn", "serve", "run", "start", "status", "stop", "submit", "work"]),
-    ("In an open lab", &["shell", "check", "hint", "solve", "reset", "hand", "cp", "fault", "backup", "net"]),
+    ("In an open lab", &["shell", "check", "hint", "solve", "reset", "hand", "cp", "fault", "backup", "net", "logs"]),
     ("For your own experiments", &["cluster", "console", "image", "node", "export"]),
     ("For teachers", &["class", "grade"]),
     ("For authors", &["new", "record", "verify", "book"]),

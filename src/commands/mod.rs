@@ -29,6 +29,7 @@ pub mod hint;
 mod image;
 pub mod learn;
 pub mod list;
+mod logs;
 mod manual;
 pub mod net;
 mod new;
@@ -99,6 +100,8 @@ enum Command {
     Backup(backup::Args),
     /// Inspect a node's kernel networking
     Net(net::Args),
+    /// Show the log of a node's daemon
+    Logs(logs::Args),
     /// Write and pack your answer sheet from the commands you typed
     Submit(submit::Args),
     /// Move your work between machines and the online book
@@ -183,6 +186,7 @@ pub fn main(args: Vec<OsString>) -> ExitCode {
         Command::Fault(args) => fault::run(args),
         Command::Backup(args) => backup::run(args),
         Command::Net(args) => net::run(args),
+        Command::Logs(args) => logs::run(args),
         Command::Submit(args) => submit::run(args),
         Command::Work(args) => work::run(args),
         Command::Verify(args) => verify::run(args),

@@ -9,6 +9,7 @@ use crate::commands::args::LabsDir;
 use crate::commands::ports::{forward_json, forwards};
 use lab_cluster::engine::{FaultState, Forwards};
 use lab_cluster::host_command::{Format, HIDDEN_NODE, describe_down_node};
+use lab_cluster::problems::{self, Problem};
 use lab_learner::active_lab::ActiveLab;
 use lab_learner::active_lab::homework::{Homework, Notes};
 use lab_learner::progress_file::StepState;
@@ -26,6 +27,13 @@ pub struct Args {
     labs: LabsDir,
 }
 
+/// The state of a running cluster.
+struct ClusterState {
+    forwards: Forwards,
+    broken: FaultState,
+    problems: Vec<Problem>,
+}
+
 /// Runs the command.
 pub fn run(args: Args) -> ExitCode {
     execute(&args).map_or_else(CliError::report, |()| ExitCode::SUCCESS)
@@ -34,7 +42,10 @@ pub fn run(args: Args) -> ExitCode {
 fn execute(args: &Args) -> Result<(), CliError> {
     let active = ActiveLab::open(args.labs.path())?;
     let state = match active.cluster() {
-        Ok(cluster) => Some((forwards(&*cluster)?, cluster.broken()?)),
+        Ok(cluster) => {
+            let broken = cluster.broken()?;
+            Some(ClusterState { forwards: forwards(&*cluster)?, problems: problems::find(&*cluster, &broken), broken })
+        }
         Err(_) => None,
     };
     match args.format {
@@ -44,7 +55,7 @@ fn execute(args: &Args) -> Result<(), CliError> {
     Ok(())
 }
 
-fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&(Forwards, FaultState)>) {
+fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&ClusterState>) {
     let (lab, paint) = (&active.lab, Paint::stdout());
     let optional = active.optional();
     let required: Vec<&Step> = lab.steps.iter().filter(|step| optional.get(step).is_none()).collect();
@@ -64,11 +75,14 @@ fn table(active: &ActiveLab, homework: Option<&Homework>, state: Option<&(Forwar
     let name = if homework.is_some() { String::new() } else { format!(" {}", lab.id) };
     match state {
         None => say!("  The cluster isn't running. Run `swarmlab start{name}` to resume where you left off."),
-        Some((forwards, broken)) => {
+        Some(ClusterState { forwards, broken, problems }) => {
             let on = if active.engine == "embedded" { String::new() } else { format!(", on {}", active.engine) };
             say!("  {}{on}", lab.cluster.nodes().join(", "));
             for forward in &forwards.ports {
                 say!("  {forward}");
+            }
+            for problem in problems {
+                say!("  problem: {problem}");
             }
             for fault in &broken.faults {
                 say!("  fault: {fault}");
@@ -155,7 +169,7 @@ fn note(step: &Step) -> String {
     }
 }
 
-fn document(active: &ActiveLab, state: Option<&(Forwards, FaultState)>) -> Value {
+fn document(active: &ActiveLab, state: Option<&ClusterState>) -> Value {
     let optional = active.optional();
     let step = |step: &Step| {
         json!({
@@ -164,11 +178,11 @@ fn document(active: &ActiveLab, state: Option<&(Forwards, FaultState)>) -> Value
             "optional": optional.get(step),
         })
     };
-    let ports: Vec<Value> = state.iter().flat_map(|(forwards, _)| &forwards.ports).map(forward_json).collect();
+    let ports: Vec<Value> = state.iter().flat_map(|state| &state.forwards.ports).map(forward_json).collect();
     let class = active.progress_file.student(now());
     let class =
         class.map(|student| json!({ "title": student.title, "name": student.name, "hand": student.hand() > 0 }));
-    let broken = state.map(|(_, broken)| broken);
+    let broken = state.map(|state| &state.broken);
     json!({
         "format_version": 1,
         "chapter": active.lab.id,
@@ -181,6 +195,7 @@ fn document(active: &ActiveLab, state: Option<&(Forwards, FaultState)>) -> Value
         "ports": ports,
         "faults": broken.map_or_else(Vec::new, |broken| broken.faults.clone()),
         "down": broken.filter(|_| !active.hides_down_node()).map_or_else(Vec::new, |broken| broken.nodes.clone()),
+        "problems": state.map_or(&[][..], |state| &state.problems),
         "steps": active.lab.steps.iter().map(step).collect::<Vec<_>>(),
     })
 }

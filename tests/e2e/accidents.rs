@@ -1,9 +1,19 @@
 //! A lab survives typos, crashes and full disks, and says what is wrong.
 #![allow(clippy::unwrap_used)]
 
-use crate::support::{Cluster, users};
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+
+use crate::support::{Cluster, eventually, users};
 
 const TOOLS: &str = "swarmlab/tools:1.0";
+
+fn await_fault_list(c: &Cluster, expected: &str) {
+    eventually(expected, || {
+        let list = c.user.ok(&["fault", "--cluster", "c", "ls"]);
+        if list.contains(expected) { Ok(()) } else { Err(list) }
+    });
+}
 
 fn await_replicas(c: &Cluster, expected: &str) {
     c.until("manager1 service ls --format {{.Replicas}}", |replicas| replicas == expected);
@@ -49,4 +59,30 @@ fn a_huge_service_runs_up_to_the_container_limit() {
     c.ok(&format!("{create} --mode replicated-job {TOOLS} sleep 600"));
     await_replicas(&c, "4/100000 (0/100000 completed)");
     assert_eq!(c.ok("manager1 service ps -q typo").lines().count(), 5);
+}
+
+#[test]
+fn a_crashed_daemon_is_reported_until_a_restart_succeeds() {
+    needs!(Namespaces);
+    for c in Cluster::each(1, 0) {
+        c.ok(&format!("manager1 service create -d {TOOLS} sleep 600"));
+        await_replicas(&c, "1/1");
+        let container = c.ok("manager1 ps -q");
+
+        let path = c.socket("manager1").with_file_name("daemon.json");
+        let config = std::fs::read(&path).unwrap();
+        std::fs::write(&path, "damaged").unwrap();
+        kill(Pid::from_raw(c.daemon("manager1")), Signal::SIGKILL).unwrap();
+        await_fault_list(&c, "manager1: the daemon isn't responding");
+        eventually("the log shows the crash and a failed start", || {
+            let log = c.user.ok(&["logs", "--cluster", "c", "manager1"]);
+            if log.contains("exited with code 137;") && log.contains("exited with code 1;") { Ok(()) } else { Err(log) }
+        });
+
+        std::fs::write(&path, config).unwrap();
+        await_replicas(&c, "1/1");
+        await_fault_list(&c, "Nothing is broken");
+        assert_eq!(c.ok("manager1 ps -q"), container);
+        assert_eq!(c.user.ok(&["logs", "--cluster", "c", "manager1", "-n", "2"]).lines().count(), 2);
+    }
 }

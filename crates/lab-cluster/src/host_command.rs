@@ -10,8 +10,9 @@ use std::time::{Instant, SystemTime, UNIX_EPOCH};
 use clap::error::ErrorKind::{DisplayHelp, DisplayHelpOnMissingArgumentOrSubcommand, DisplayVersion};
 use clap::{Parser, Subcommand};
 
-use crate::engine::{Cluster, Direction, EngineError, ExecResult, Fault, FaultState, Port, riddle};
+use crate::engine::{Cluster, Direction, EngineError, ExecResult, Fault, Port, riddle};
 use crate::host_http;
+use crate::problems::{self, Problem};
 
 /// A `lab$` command line, including the program name.
 #[derive(Debug, Parser)]
@@ -322,7 +323,7 @@ impl FaultAction {
             Self::Pause { node } => cluster.pause_node(node).map(|()| format!("{node}: frozen\n")),
             Self::Start { node } => cluster.start_node(node).map(|()| format!("{node}: running\n")),
             Self::Heal { node } => heal(cluster, node.as_deref()),
-            Self::Ls { format } => Ok(list(&cluster.broken()?, *format, false)),
+            Self::Ls { format } => list(cluster, *format, false),
             Self::Block { .. } | Self::Partition { .. } | Self::Loss { .. } | Self::Delay { .. } => {
                 let fault = self.fault(cluster)?;
                 cluster.fault(&fault).map(|()| format!("{fault}\n"))
@@ -414,15 +415,24 @@ pub const HIDDEN_NODE: &str =
     "a node is switched off; the exercise asks you to find that node, so its name isn't shown";
 
 /// Formats the output of `swarmlab fault ls`. If `hides_nodes` is set, the names of nodes that are down are left out.
-pub fn list(broken: &FaultState, format: Format, hides_nodes: bool) -> String {
+pub fn list(cluster: &dyn Cluster, format: Format, hides_nodes: bool) -> Result<String, EngineError> {
+    let broken = cluster.broken()?;
+    let problems = problems::find(cluster, &broken);
+
     if format == Format::Json {
         let nodes = if hides_nodes { &[][..] } else { &broken.nodes };
-        return format!("{:#}\n", serde_json::json!({ "format_version": 1, "faults": broken.faults, "nodes": nodes }));
+        let mut document = serde_json::json!({ "format_version": 1, "faults": broken.faults, "nodes": nodes });
+        if !problems.is_empty() {
+            document["problems"] = serde_json::json!(problems);
+        }
+        return Ok(format!("{document:#}\n"));
     }
+
     let nodes =
         broken.nodes.iter().map(|down| if hides_nodes { HIDDEN_NODE.to_owned() } else { describe_down_node(down) });
-    let text: String = broken.faults.iter().map(Fault::to_string).chain(nodes).map(|line| line + "\n").collect();
-    if text.is_empty() { "Nothing is broken.\n".to_owned() } else { text }
+    let lines = broken.faults.iter().map(Fault::to_string).chain(nodes).chain(problems.iter().map(Problem::to_string));
+    let text: String = lines.map(|line| line + "\n").collect();
+    Ok(if text.is_empty() { "Nothing is broken.\n".to_owned() } else { text })
 }
 
 #[cfg(test)]

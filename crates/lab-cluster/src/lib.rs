@@ -17,6 +17,7 @@ pub mod machine;
 pub mod netview;
 mod platform;
 pub mod probe;
+pub mod problems;
 pub mod speed;
 pub mod stand_ins;
 pub mod trial;

@@ -52,6 +52,7 @@ pub mod probe;
 mod process;
 mod program;
 mod protocol;
+mod restart;
 mod root;
 pub mod share;
 pub mod state;

@@ -1,5 +1,5 @@
 //! A node's init process, which is PID 1 of the node's namespaces. It finishes setting up the node, runs programs for
-//! clients of the node's `init.sock`, and reaps orphans.
+//! clients of the node's `init.sock`, restarts its daemon, and reaps orphans.
 //!
 //! Each connection runs one program: the client sends `Spawn` with the program's file descriptors and receives
 //! `Started`, then `Exited`. Closing the connection kills the program's session, unless `keep` was set.
@@ -24,6 +24,7 @@ use crate::host::{self, Host};
 use crate::node_root::{self, Part};
 use crate::process::{NETWORK_READY, READY, open_null};
 use crate::protocol::{Reply, Request, Who};
+use crate::restart::{Daemon, Invocation};
 use crate::{NodeSpec, SandboxError, SandboxSpec, io_error, process, protocol, root};
 
 const PATH: &str = "/swarmlab/bin:/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
@@ -92,7 +93,7 @@ fn prepare(
     let signals = SignalFd::with_flags(&mask, SfdFlags::SFD_CLOEXEC | SfdFlags::SFD_NONBLOCK)
         .map_err(io_error("create signalfd"))?;
     let data = spec.data_at.clone();
-    Ok(Server { hostname: node.name.clone(), host, data, signals, listener, clients: Vec::new() })
+    Ok(Server { hostname: node.name.clone(), host, data, signals, listener, clients: Vec::new(), daemon: None })
 }
 
 fn await_go(mut go: &std::fs::File) -> Result<(), SandboxError> {
@@ -117,6 +118,7 @@ struct Server {
     signals: SignalFd,
     listener: OwnedFd,
     clients: Vec<Client>,
+    daemon: Option<Daemon>,
 }
 
 impl Server {
@@ -129,12 +131,22 @@ impl Server {
             for client in &self.clients {
                 fds.push(PollFd::new(client.socket.as_fd(), PollFlags::POLLIN));
             }
-            match nix::poll::poll(&mut fds, PollTimeout::NONE) {
+            let unattended = self.daemon.as_ref().and_then(Daemon::unattended_socket);
+            fds.extend(unattended.map(|socket| PollFd::new(socket, PollFlags::POLLIN)));
+            let next_start = self.daemon.as_ref().and_then(Daemon::next_start);
+
+            match nix::poll::poll(&mut fds, next_start.map_or(PollTimeout::NONE, protocol::poll_timeout)) {
                 Ok(_) => {}
                 Err(Errno::EINTR) => continue,
                 Err(_) => return,
             }
             let ready: Vec<bool> = fds.iter().map(|fd| fd.any().unwrap_or(false)).collect();
+
+            if let (Some(socket), Some(true)) = (unattended, ready.last()) {
+                drop(protocol::accept(socket));
+            }
+            self.restart_daemon_if_due();
+
             let clients = std::mem::take(&mut self.clients);
             for (mut client, readable) in clients.into_iter().zip(&ready[2..]) {
                 if !readable || self.on_client(&mut client) {
@@ -154,6 +166,21 @@ impl Server {
         }
     }
 
+    fn restart_daemon_if_due(&mut self) {
+        let is_due = |daemon: &mut Daemon| daemon.next_start().is_some_and(|wait| wait.is_zero());
+        let Some(mut daemon) = self.daemon.take_if(is_due) else { return };
+        match self.program(&daemon.invocation, Who::Daemon).start(None, &daemon.files) {
+            Ok((pid, _)) => daemon.started(pid),
+            Err(error) => daemon.failed(&format!("the daemon didn't start: {error}")),
+        }
+        self.daemon = Some(daemon);
+    }
+
+    fn program<'a>(&'a self, Invocation { argv, env, cwd }: &'a Invocation, who: Who) -> Program<'a> {
+        let withheld = self.daemon.as_ref().map_or(&[][..], |daemon| &daemon.files);
+        Program { argv, env, cwd, who, withheld, host: self.host.as_ref(), data: &self.data, hostname: &self.hostname }
+    }
+
     /// Handles one request and returns whether to keep the connection open.
     fn on_client(&mut self, client: &mut Client) -> bool {
         let (request, files) = match protocol::recv::<Request>(client.socket.as_fd()) {
@@ -163,12 +190,14 @@ impl Server {
         let socket = client.socket.as_fd();
         match request {
             Request::Spawn { argv, env, cwd, who, tty, keep } if client.program.is_none() => {
-                let host = self.host.as_ref();
-                let program = Program { argv, env, cwd, who, host, data: &self.data, hostname: &self.hostname };
-                match program.start(tty, &files) {
+                let invocation = Invocation { argv, env, cwd };
+                match self.program(&invocation, who).start(tty, &files) {
                     Ok((pid, master)) => {
                         client.program = Some(pid);
                         client.keep = keep;
+                        if keep && who == Who::Daemon {
+                            self.daemon = Some(Daemon::new(invocation, files, pid));
+                        }
                         let files: Vec<_> = master.iter().map(AsFd::as_fd).collect();
                         protocol::send(socket, &Reply::Started { fresh: true }, &files).is_ok()
                     }
@@ -201,6 +230,11 @@ impl Server {
                 WaitStatus::StillAlive => break,
                 _ => continue,
             };
+            if let Some(daemon) = self.daemon.as_mut().filter(|daemon| daemon.has_pid(pid)) {
+                // End the daemon's helpers. Containers keep running, because their shims have their own sessions.
+                let _ = nix::sys::signal::killpg(pid, Signal::SIGKILL);
+                daemon.failed(&format!("the daemon exited with code {code}"));
+            }
             if let Some(at) = self.clients.iter().position(|c| c.program == Some(pid)) {
                 let client = self.clients.swap_remove(at);
                 let _ = protocol::send(client.socket.as_fd(), &Reply::Exited { code }, &[]);
@@ -210,10 +244,12 @@ impl Server {
 }
 
 struct Program<'a> {
-    argv: Vec<String>,
-    env: Vec<(String, String)>,
-    cwd: PathBuf,
+    argv: &'a [String],
+    env: &'a [(String, String)],
+    cwd: &'a std::path::Path,
     who: Who,
+    /// The daemon's files, which must not enter the namespaces of the node's users, even until the exec.
+    withheld: &'a [OwnedFd],
     host: Option<&'a Host>,
     data: &'a std::path::Path,
     hostname: &'a str,
@@ -255,6 +291,10 @@ impl Program<'_> {
             //
             // SAFETY: This only duplicates a descriptor of this process.
             let report = unsafe { libc::fcntl(failure_write.as_raw_fd(), libc::F_DUPFD_CLOEXEC, 64) };
+            for file in self.withheld {
+                // SAFETY: The child never uses or drops these descriptors.
+                unsafe { libc::close(file.as_raw_fd()) };
+            }
             let errno = match self.enter_namespaces(number_write) {
                 Ok(()) => execute(&candidates, &argv, &envp, &cwd, &stdio, pty.is_some()),
                 Err(errno) => errno,
@@ -321,7 +361,7 @@ impl Program<'_> {
             all.push(("HOME".into(), "/".into()));
             all.push((container_runtime::HOST.into(), host.pid.to_string()));
         }
-        for (key, value) in &self.env {
+        for (key, value) in self.env {
             all.retain(|(known, _)| known != key);
             all.push((key.clone(), value.clone()));
         }

@@ -205,7 +205,7 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
         tick: config.election_timeout_ms.map_or(TICK, tick),
         ..NodeOptions::new(config.state_dir.clone(), runner.clone())
     };
-    let (handle, running) = core::start(node).map_err(|error| error.to_string())?;
+    let (handle, mut running) = core::start(node).map_err(|error| error.to_string())?;
     runner.set_node(handle.clone());
     // Don't wait for a leader after restoring a checkpoint, because the cluster may not have had a leader when the
     // checkpoint was taken. Only the process that started this daemon knows whether to expect a leader.
@@ -225,6 +225,8 @@ async fn serve_node(ConfigFile { config, registries, max_containers }: ConfigFil
             served.map_err(|error| format!("the API socket failed: {error}"))
         }
         served = serve_if_any(inherited, api) => served.map_err(|error| format!("the inherited API socket failed: {error}")),
+        // After a panic in the event loop, only a new daemon can serve the swarm.
+        _ = &mut running => return Err("the swarm's event loop has crashed".to_owned()),
         _ = terminate.recv() => Ok(()),
         _ = interrupt.recv() => Ok(()),
     };

@@ -120,7 +120,7 @@ impl Cluster {
         self.user.ok(&["cluster", "node", "c", node, action]);
     }
 
-    /// Kills the node's daemon from the host and starts a new one.
+    /// Kills the node's daemon from the host and waits for the new one.
     pub fn restart_daemon(&self, node: &str) {
         let daemon = self.daemon(node);
         kill(Pid::from_raw(daemon), Signal::SIGKILL).unwrap();

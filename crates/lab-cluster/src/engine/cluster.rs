@@ -371,6 +371,11 @@ impl Cluster for SandboxCluster {
         self.node(node).map(|node| self.socket_path(&node.name))
     }
 
+    fn daemon_log(&self, node: &str) -> Result<Option<PathBuf>, EngineError> {
+        self.node(node)?;
+        Ok(Some(self.sandbox.node_dir(node).join("daemon.log")).filter(|log| log.exists()))
+    }
+
     fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError> {
         self.node(node)?;
         let started = Instant::now();
@@ -456,6 +461,8 @@ impl Cluster for SandboxCluster {
             && let Some(starting) = daemon::start(&*self.daemon, &self.sandbox, node)?
         {
             starting.await_ready()?;
+        } else if self.daemon_log(&node.name)?.is_some() {
+            daemon::await_restart(&self.sandbox, &node.name)?;
         }
         self.save_faults()
     }

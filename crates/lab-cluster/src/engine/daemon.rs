@@ -5,6 +5,7 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::PermissionsExt;
 use std::os::unix::net::{UnixListener, UnixStream};
 use std::path::{Path, PathBuf};
+use std::time::{Duration, Instant};
 
 use nix::poll::{PollFd, PollFlags};
 
@@ -13,6 +14,9 @@ use lab_sandbox::{Running, Sandbox, SandboxError, SpawnSpec, Who};
 
 /// The number of log lines to include in the error when a daemon fails.
 const LOG_LINES: usize = 12;
+
+/// How long to keep trying a daemon that is being restarted. This is enough for several starts.
+const RESTART_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The environment variables that are passed on to the daemons. They control logging, the timeouts between nodes, and
 /// which kernel features are used.
@@ -69,7 +73,7 @@ pub struct Starting {
     log: PathBuf,
 }
 
-/// Starts a node's daemon, which runs until the node is killed.
+/// Starts a node's daemon, which the node's init process keeps running until the node is killed.
 pub fn start(daemon: &dyn Daemon, sandbox: &Sandbox, node: &NodePlan) -> Result<Option<Starting>, EngineError> {
     let dir = sandbox.node_dir(&node.name);
     let Some(Start { argv, config }) = daemon.command(node)? else {
@@ -120,10 +124,24 @@ pub fn run_beside(sandbox: &Sandbox, node: &str, argv: Vec<String>) -> Result<()
     }
 }
 
-/// Returns `true` if nothing listens on the node's socket, which means that its daemon was killed.
+/// Returns `true` if nothing listens on the node's socket, which means that no daemon will be restarted there.
 pub fn has_ended(sandbox: &Sandbox, node: &NodePlan) -> bool {
     let listening = UnixStream::connect(sandbox.node_dir(&node.name).join("docker.sock"));
     listening.is_err_and(|error| error.kind() == std::io::ErrorKind::ConnectionRefused)
+}
+
+/// Waits until a daemon responds that the node's init process may be restarting.
+pub fn await_restart(sandbox: &Sandbox, node: &str) -> Result<(), EngineError> {
+    let dir = sandbox.node_dir(node);
+    let deadline = Instant::now() + RESTART_TIMEOUT;
+    while let Err(error) = api::call(&dir.join("docker.sock"), "GET", "/_ping", None, READY_TIMEOUT) {
+        if Instant::now() >= deadline {
+            let why = format!("the daemon's Docker socket isn't responding: {error}");
+            return Err(EngineError::Node { node: node.to_owned(), why, log: log_tail(&dir.join("daemon.log")) });
+        }
+        std::thread::sleep(Duration::from_millis(50));
+    }
+    Ok(())
 }
 
 impl Starting {

@@ -449,6 +449,11 @@ pub trait Cluster: Send + Sync {
     /// Returns the path of a node's Docker socket, as seen from outside the sandbox.
     fn socket(&self, node: &str) -> Result<PathBuf, EngineError>;
 
+    /// Returns the path of a node's daemon log, or `None` if the lab hasn't started a daemon there.
+    fn daemon_log(&self, _node: &str) -> Result<Option<PathBuf>, EngineError> {
+        Ok(None)
+    }
+
     /// Runs a command in the node and waits for it.
     fn exec(&self, node: &str, command: &Command, options: &ExecOptions) -> Result<ExecResult, EngineError>;
 
@@ -487,7 +492,7 @@ pub trait Cluster: Send + Sync {
     fn pause_node(&self, node: &str) -> Result<(), EngineError>;
 
     /// Resumes a paused node, or boots a killed node from its disk and waits until it responds. If the node is running
-    /// but its daemon was killed, restarts the daemon.
+    /// but its daemon was killed, waits for the new daemon.
     fn start_node(&self, node: &str) -> Result<(), EngineError>;
 
     /// Backs up the swarm state of a manager that is powered off. Only the latest backup is kept, and the nodes can't
