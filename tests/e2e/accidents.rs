@@ -1,6 +1,8 @@
 //! A lab survives typos, crashes and full disks, and says what is wrong.
 #![allow(clippy::unwrap_used)]
 
+use nix::mount::{MntFlags, MsFlags, mount, umount2};
+use nix::sched::{CloneFlags, unshare};
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 
@@ -85,4 +87,42 @@ fn a_crashed_daemon_is_reported_until_a_restart_succeeds() {
         assert_eq!(c.ok("manager1 ps -q"), container);
         assert_eq!(c.user.ok(&["logs", "--cluster", "c", "manager1", "-n", "2"]).lines().count(), 2);
     }
+}
+
+#[test]
+fn a_full_disk_is_named_and_the_lab_recovers() {
+    needs!(Namespaces, Root);
+    let c = Cluster { user: users().pop().unwrap() };
+    let disk = c.user.state();
+
+    // Only this thread and its children see the small disk.
+    unshare(CloneFlags::CLONE_NEWNS).unwrap();
+    mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_PRIVATE, None::<&str>).unwrap();
+    let options = format!("size=32m,mode=755,uid={0},gid={0}", c.user.uid().unwrap());
+    mount(Some("disk"), &disk, Some("tmpfs"), MsFlags::empty(), Some(options.as_str())).unwrap();
+
+    c.user.ok(&["cluster", "up", "c", "--managers", "1", "--workers", "0"]);
+    c.ok(&format!("manager1 run -d --name idle {TOOLS} sleep 600"));
+    c.ok(&format!("manager1 run -d --name talk {TOOLS} sleep 600"));
+    let filler = disk.join("filler");
+    std::io::copy(&mut std::io::repeat(0), &mut std::fs::File::create(&filler).unwrap()).unwrap_err();
+
+    let write = c.feed("manager1 config create large -", &[b'x'; 100_000]);
+    assert!(write.err.contains("The disk is full"), "{write:?}");
+    c.refused("manager1 service ls", 1, "The disk is full");
+    c.refused(&format!("manager1 run {TOOLS} true"), 125, "the disk is full");
+    await_fault_list(&c, "is full; free some space");
+    c.ok("manager1 exec talk sh -c 'seq 30000 >/proc/1/fd/1'");
+    c.ok("manager1 stop -t 0 idle");
+
+    std::fs::remove_file(filler).unwrap();
+    await_fault_list(&c, "Nothing is broken");
+    c.until("manager1 node ls --format {{.Status}}", |status| status == "Ready");
+    c.ok(&format!("manager1 service create -d {TOOLS} sleep 600"));
+    await_replicas(&c, "1/1");
+    c.ok("manager1 exec talk sh -c 'echo alive >/proc/1/fd/1'");
+    c.until("manager1 logs talk", |log| log.ends_with("alive"));
+
+    c.user.ok(&["cluster", "down", "c"]);
+    umount2(&disk, MntFlags::MNT_DETACH).unwrap();
 }

@@ -77,8 +77,7 @@ impl Engine {
     /// Stops a container. Returns `false` if it isn't running.
     pub async fn stop(&self, id: &ContainerId, signal: Option<i32>, grace: Option<Duration>) -> Result<bool> {
         let entry = self.entry(id)?;
-        entry.record().stopped_by_user = true;
-        self.save(id)?;
+        self.mark_stopped(id, &entry);
         if self.cancel_restart(&entry) {
             return Ok(true);
         }
@@ -90,6 +89,15 @@ impl Engine {
         self.unplug_ended(id, &entry).await;
         self.emit_container_event(id, "stop", &[]);
         Ok(true)
+    }
+
+    /// Records that the restart policy no longer applies. A failed write isn't an error, because the container to stop
+    /// may be the one that fills the disk.
+    fn mark_stopped(&self, id: &ContainerId, entry: &Entry) {
+        entry.record().stopped_by_user = true;
+        if let Err(error) = self.save(id) {
+            tracing::warn!(container = %id, "{error}");
+        }
     }
 
     /// Stops a container and starts it again.
@@ -120,8 +128,7 @@ impl Engine {
             ));
         }
         if signal == 9 || signal == inspect.stop_signal {
-            entry.record().stopped_by_user = true;
-            self.save(id)?;
+            self.mark_stopped(id, &entry);
         }
         self.inner.runtime.kill(id, signal).await?;
         if signal == 9 {

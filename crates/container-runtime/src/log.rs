@@ -111,7 +111,11 @@ impl LogWriter {
         self.record.extend_from_slice(&now.to_le_bytes());
         self.record.extend_from_slice(&self.pending[slot]);
         self.pending[slot].clear();
-        self.file.write_all(&self.record)?;
+        if let Err(error) = self.file.write_all(&self.record) {
+            // Part of a record would make all later ones unreadable.
+            self.file.set_len(self.size)?;
+            return Err(error);
+        }
         self.size += self.record.len() as u64;
         Ok(())
     }

@@ -62,6 +62,10 @@ impl CliError {
             return ExitCode::from(NEEDS_CONSENT);
         }
         eprintln!("swarmlab: {self}");
+        // A full disk can be behind almost any error, and it also keeps the logs from saying so.
+        if let Some(problem) = lab_cluster::problems::full_disk() {
+            eprintln!("swarmlab: {problem}");
+        }
         ExitCode::from(2)
     }
 }

@@ -24,17 +24,23 @@ impl BoundedLog {
     pub fn of_stderr() -> io::Result<Self> {
         Ok(Self { file: File::from(io::stderr().as_fd().try_clone_to_owned()?), max_bytes: MAX_BYTES })
     }
-}
 
-impl Write for BoundedLog {
-    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+    fn append(&mut self, bytes: &[u8]) -> io::Result<()> {
         let metadata = self.file.metadata()?;
         // A terminal or a pipe needs no limit.
         if metadata.is_file() && metadata.len() >= self.max_bytes {
             self.file.set_len(0)?;
             self.file.write_all(b"(log truncated: size limit reached)\n")?;
         }
-        self.file.write(bytes)
+        self.file.write_all(bytes)
+    }
+}
+
+impl Write for BoundedLog {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        // Drop the line if the disk is full. The logger would report the error to this same file, and panic.
+        let _ = self.append(bytes);
+        Ok(bytes.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -287,7 +287,7 @@ impl Shim {
             // A full disk must not stop the container. Drop the output and log the failure to `shim.log` once.
             let stored = self.log.write(stream, &buf[..n], durable::now_nanos()).unwrap_or_else(|e| {
                 if !std::mem::replace(&mut self.log_failed, true) {
-                    eprintln!("failed to write the container's log: {e}; some output was lost");
+                    report(&format!("failed to write the container's log: {e}; some output was lost"));
                 }
                 false
             });
@@ -319,7 +319,7 @@ impl Shim {
         let oom = code == 137 && group.is_some_and(cgroup::oom_killed);
         let exit = ExitState { code, oom, at, error: None };
         if let Err(e) = durable::write(&self.dir.join(Paths::EXIT), &exit) {
-            eprintln!("failed to record the container's exit status: {e}");
+            report(&format!("failed to record the container's exit status: {e}"));
         }
         group.map(cgroup::remove);
         let _ = std::fs::remove_file(self.dir.join(Paths::SOCKET));
@@ -547,4 +547,9 @@ fn send_signal(pid: i32, signal: i32) -> Result<()> {
         0 => Ok(()),
         _ => Err(Error::conflict(format!("cannot send signal {signal}: {}", nix::errno::Errno::last()))),
     }
+}
+
+/// Writes a line to `shim.log`. Unlike `eprintln!`, this doesn't panic if the disk is full.
+fn report(line: &str) {
+    let _ = nix::unistd::write(std::io::stderr(), format!("{line}\n").as_bytes());
 }

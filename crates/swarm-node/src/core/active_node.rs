@@ -55,6 +55,8 @@ pub(super) struct ActiveNode {
     pub renewal: Renewal,
     /// The error that keeps the node from working, if any.
     pub error: Option<String>,
+    /// When to try the disk again, after a failed write.
+    pub disk_retry: Option<Timestamp>,
     leaving: Option<(Timestamp, Option<Reply<()>>)>,
     left: bool,
     /// The pending init or join request, answered once the node is active.
@@ -135,6 +137,7 @@ impl ActiveNode {
             group_join: GroupJoin::default(),
             renewal,
             error: None,
+            disk_retry: None,
             leaving: None,
             left: false,
             activation_reply: None,
@@ -190,7 +193,7 @@ impl ActiveNode {
                 self.credentials.subscribe(),
             ) {
                 Ok(managing) => self.managing = Some(managing),
-                Err(error) => self.fail(error),
+                Err(error) => self.start_failed(error),
             },
             None => self.group_join.at = Some(self.context.now()),
         }
@@ -256,13 +259,16 @@ impl ActiveNode {
     /// manager again.
     pub fn fail(&mut self, reason: String) {
         error!("{reason}");
+        if let Some(managing) = &mut self.managing {
+            managing.fail_requests(&messages::manager_stopped(&reason));
+        }
         self.drop_manager(self.context.now());
         self.error = Some(reason);
     }
 
     pub fn store_identity(&mut self) {
         if let Err(error) = self.identity.store(&self.context.dir) {
-            self.fail(error.to_string());
+            self.storage_failed(&error);
         }
     }
 
@@ -275,6 +281,14 @@ impl ActiveNode {
         self.role() == NodeRole::Manager
     }
 
+    /// Returns the error for a request that needs a running manager.
+    pub fn not_managing(&self) -> NodeError {
+        match &self.error {
+            Some(reason) if self.is_manager() => messages::manager_stopped(reason),
+            _ => messages::not_a_manager(),
+        }
+    }
+
     /// Returns whether this node is the leader.
     pub fn leads(&self) -> bool {
         self.managing.as_ref().is_some_and(|managing| managing.manager.is_leader())
@@ -285,7 +299,7 @@ impl ActiveNode {
         let manager = self.managing.as_ref().map(|managing| managing.manager.poll_timeout());
         let leaving = self.leaving.as_ref().map(|(until, _)| *until);
         let times = [manager, leaving, self.agent.poll_timeout(), self.renewal.deadline(), self.group_join.at];
-        times.into_iter().chain([self.activation_deadline, self.held.deadline()]).flatten().min()
+        times.into_iter().chain([self.activation_deadline, self.held.deadline(), self.disk_retry]).flatten().min()
     }
 
     /// Adjusts deadlines after the system clock jumped by `offset_nanos`. See
@@ -297,7 +311,8 @@ impl ActiveNode {
         self.agent.clock_set(offset_nanos);
         self.held.clock_set(offset_nanos);
         let leaving = self.leaving.as_mut().map(|(until, _)| until);
-        let waiting = [leaving, self.activation_deadline.as_mut(), self.group_join.at.as_mut()];
+        let waiting =
+            [leaving, self.activation_deadline.as_mut(), self.group_join.at.as_mut(), self.disk_retry.as_mut()];
         waiting.into_iter().flatten().for_each(|at| *at = at.moved(offset_nanos));
         self.renewal.clock_set(&self.credentials.borrow().facts);
     }
@@ -315,6 +330,9 @@ impl ActiveNode {
         }
         if due(self.renewal.deadline()) {
             self.renew(now);
+        }
+        if due(self.disk_retry) {
+            self.retry_disk(now);
         }
         if due(self.group_join.at) {
             self.join_group();
@@ -380,14 +398,13 @@ impl ActiveNode {
         let Some(managing) = self.managing.as_mut().filter(|managing| managing.generation == generation) else {
             return;
         };
-        let result = match written {
+        match written {
             Written::Through(number) => {
-                managing.manager.persisted(self.context.now(), number).map_err(|error| error.to_string())
+                if let Err(error) = managing.manager.persisted(self.context.now(), number) {
+                    self.fail(error.to_string());
+                }
             }
-            Written::Failed(error) => Err(format!("failed to write the Raft log: {error}")),
-        };
-        if let Err(reason) = result {
-            self.fail(reason);
+            Written::Failed(error) => self.storage_failed(&error),
         }
     }
 
@@ -466,7 +483,7 @@ impl ActiveNode {
                 if unlock_key.is_some() { "needs" } else { "does not need" }
             );
             if let Err(error) = self.identity.store_lock(&self.context.dir) {
-                self.fail(error.to_string());
+                self.storage_failed(&error);
             }
         } else if cluster.spec.raft != self.identity.raft {
             self.identity.raft.clone_from(&cluster.spec.raft);

@@ -12,7 +12,7 @@ use tokio::time::Instant;
 use super::active_node::ActiveNode;
 use super::handle::Reply;
 use super::managing::{RunningManager, Waiting};
-use super::{LoopEvent, NodeError, NodeErrorKind, messages};
+use super::{LoopEvent, NodeError, NodeErrorKind};
 use crate::transport::wire::{MAX_HOPS, Request};
 use crate::transport::{TransportError, dial};
 
@@ -40,7 +40,7 @@ pub(super) enum Route {
 impl ActiveNode {
     /// Decides whether to handle a request locally or forward it to the leader.
     pub fn route(&self, hops: u8) -> Result<Route, NodeError> {
-        let Some(managing) = &self.managing else { return Err(messages::not_a_manager()) };
+        let Some(managing) = &self.managing else { return Err(self.not_managing()) };
         if managing.manager.is_leader() {
             return Ok(Route::Here);
         }

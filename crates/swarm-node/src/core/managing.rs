@@ -19,7 +19,7 @@ use super::identity::Identity;
 use super::log_broker::{CONNECT_TIMEOUT, LogBroker};
 use super::{Context, LoopEvent, NodeErrorKind, SwarmEvent, messages, seed};
 use crate::ca::{Credentials, Peer};
-use crate::storage::{RaftLog, RaftWriter, SealKey};
+use crate::storage::{RaftLog, RaftWriter, SealKey, StorageError};
 use crate::transport::wire::{Answer as WireAnswer, Issued, Joined, ManagerFrame};
 use crate::transport::{Connection, RaftLink, Receiving, Sending, Spare};
 
@@ -47,6 +47,19 @@ pub(super) struct RunningManager {
     pub leader: watch::Sender<Option<NodeId>>,
     /// An idle connection for forwarding read-only requests to the leader.
     pub spare: Spare,
+}
+
+/// The reason why a manager didn't start.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum StartError {
+    #[error("the Raft log key must be 32 bytes long")]
+    Key,
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Consensus(#[from] ConsensusError),
+    #[error("failed to start the Raft log writer thread: {0}")]
+    Thread(std::io::Error),
 }
 
 /// An agent's connection.
@@ -89,24 +102,23 @@ impl RunningManager {
         raft_id: u64,
         known_members: BTreeMap<u64, ManagerPeer>,
         credentials: watch::Receiver<Arc<Credentials>>,
-    ) -> Result<Self, String> {
-        let key = SealKey::new(&identity.raft_key).ok_or("the Raft log key must be 32 bytes long")?;
+    ) -> Result<Self, StartError> {
+        let key = SealKey::new(&identity.raft_key).ok_or(StartError::Key)?;
         let dir = context.dir.join("raft");
-        let (log, state, repairs) = RaftLog::open(&dir, key).map_err(|error| error.to_string())?;
+        let (log, state, repairs) = RaftLog::open(&dir, key)?;
         for repair in repairs {
             warn!("{repair}");
         }
         let raft = identity.raft.clone();
         let config = ManagerConfig { raft_id, node_id: identity.node, raft, seed: seed() };
-        let mut manager = Manager::new(context.now(), config, state).map_err(|error| error.to_string())?;
+        let mut manager = Manager::new(context.now(), config, state)?;
         manager.set_tick(context.now(), context.options.tick);
         if let Some(per_node) = context.options.runner.max_tasks() {
             manager.limit_tasks(per_node);
         }
         static GENERATION: AtomicU64 = AtomicU64::new(1);
         let generation = GENERATION.fetch_add(1, Ordering::Relaxed);
-        let writer = RaftWriter::start(log, generation, context.written.clone())
-            .map_err(|error| format!("failed to start the Raft log writer thread: {error}"))?;
+        let writer = RaftWriter::start(log, generation, context.written.clone()).map_err(StartError::Thread)?;
         Ok(Self {
             manager,
             generation,
@@ -199,6 +211,13 @@ impl RunningManager {
                 waiting.fail(ControlError::new(NodeErrorKind::Internal, error.to_string()));
                 Err(error.to_string())
             }
+        }
+    }
+
+    /// Answers all pending requests with `error`.
+    pub fn fail_requests(&mut self, error: &ControlError) {
+        for waiting in std::mem::take(&mut self.waiting).into_values() {
+            waiting.fail(error.clone());
         }
     }
 
@@ -343,9 +362,7 @@ impl RunningManager {
 
 impl Drop for RunningManager {
     fn drop(&mut self) {
-        for waiting in std::mem::take(&mut self.waiting).into_values() {
-            waiting.fail(super::messages::not_a_manager());
-        }
+        self.fail_requests(&messages::not_a_manager());
     }
 }
 

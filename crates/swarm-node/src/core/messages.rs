@@ -23,6 +23,11 @@ pub fn not_a_manager() -> NodeError {
     )
 }
 
+/// A request was sent to a manager that an error has stopped.
+pub(super) fn manager_stopped(reason: &str) -> NodeError {
+    NodeError::new(NodeErrorKind::Unavailable, format!("This manager has stopped: {reason}"))
+}
+
 /// The node was asked to leave but isn't in a swarm.
 pub fn no_swarm() -> NodeError {
     NodeError::new(NodeErrorKind::Unavailable, "This node is not part of a swarm")

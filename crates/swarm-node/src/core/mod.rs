@@ -14,11 +14,13 @@
 //! - `raft_group`: adding managers to the Raft group.
 //! - `joining`: creating and joining a swarm.
 //! - `locking`: autolock.
+//! - `disk_failure`: recovering from failed writes.
 //! - `force_new_cluster`: recovering from a loss of quorum.
 //! - `logs`: task logs from all nodes.
 
 mod active_node;
 mod address;
+mod disk_failure;
 mod first_certificate;
 mod force_new_cluster;
 mod forwarding;

@@ -138,7 +138,7 @@ impl ActiveNode {
 
     pub fn group_joined(&mut self, now: Timestamp, result: Result<GroupJoined, NodeError>) {
         self.group_join.in_flight = false;
-        if self.role() != NodeRole::Manager {
+        if self.role() != NodeRole::Manager || self.disk_retry.is_some() {
             return;
         }
         let joined = match result {
@@ -162,16 +162,18 @@ impl ActiveNode {
             self.drop_manager(now);
         }
         info!("this node is now a manager, with {} others", joined.members.len().saturating_sub(1));
+        if let Err(error) = fresh_raft_dir(&self.context.dir.join("raft")) {
+            return self.storage_failed(&error);
+        }
         self.identity.raft_id = Some(joined.raft_id);
         self.identity.raft.clone_from(&joined.raft);
-        if let Err(error) = fresh_raft_dir(&self.context.dir.join("raft")) {
-            return self.fail(error.to_string());
+        if let Err(error) = self.identity.store(&self.context.dir) {
+            return self.storage_failed(&error);
         }
-        self.store_identity();
         let credentials = self.credentials.subscribe();
         match RunningManager::restore(&self.context, &self.identity, joined.raft_id, joined.members, credentials) {
             Ok(managing) => self.managing = Some(managing),
-            Err(error) => self.fail(error),
+            Err(error) => self.start_failed(error),
         }
     }
 }

@@ -70,7 +70,7 @@ impl ActiveNode {
                     let context = self.context.clone();
                     managing.add_session(&context, peer, addr.ip().to_string(), connection);
                 }
-                None => refuse(connection, messages::not_a_manager()),
+                None => refuse(connection, self.not_managing()),
             },
             (Request::Logs(request), Some(_)) => self.logs_for(*request, hops, connection),
             (Request::LogStream { stream }, Some(peer)) => {

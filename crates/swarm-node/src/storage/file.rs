@@ -106,6 +106,8 @@ impl CheckedFile {
 pub(crate) fn write_new(path: &Path, content: &[u8]) -> Result<File, StorageError> {
     let open = OpenOptions::new().write(true).create(true).truncate(true).mode(0o600).open(path);
     let mut file = open.map_err(StorageError::io("create", path))?;
+    #[cfg(test)]
+    super::full_disk::check(path)?;
     let header = format!("{MAGIC}{FORMAT} {:08x} {}\n", crc32fast::hash(content), content.len());
     let written = file.write_all(header.as_bytes()).and_then(|()| file.write_all(content));
     written.map_err(StorageError::io("write", path))?;

@@ -15,6 +15,8 @@ mod writer;
 #[cfg(test)]
 mod crash_tests;
 #[cfg(test)]
+pub(crate) mod full_disk;
+#[cfg(test)]
 mod tests;
 
 use std::io;

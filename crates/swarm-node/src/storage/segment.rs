@@ -56,6 +56,8 @@ impl Segment {
             .mode(0o600)
             .open(&path)
             .map_err(io("create"))?;
+        #[cfg(test)]
+        super::full_disk::check(&path)?;
         file.write_all(&header(number)).map_err(io("write"))?;
         file.sync_all().map_err(io("sync"))?;
         sync_dir_of(&path)?;
@@ -100,6 +102,8 @@ impl Segment {
             bytes[start..start + 4].copy_from_slice(&length);
             bytes[start + 4..start + 8].copy_from_slice(&crc);
         }
+        #[cfg(test)]
+        super::full_disk::check(&self.path)?;
         if let Err(error) = self.file.write_all_at(&bytes, self.length) {
             self.file.set_len(self.length).map_err(io("undo a failed write to"))?;
             return Err(io("write")(error));

@@ -5,6 +5,7 @@ mod authority;
 mod backup;
 mod clock;
 mod external_ca;
+mod failed_writes;
 mod fake_runner;
 mod force_new_cluster;
 mod locking;
