@@ -41,22 +41,23 @@ fn service_logs_name_the_node_whose_lines_are_missing() {
 fn a_huge_service_runs_up_to_the_container_limit() {
     needs!(Namespaces);
     let mut c = Cluster { user: users().pop().unwrap() };
-    c.user.env.push(("SWARMLAB_MAX_CONTAINERS", "2".into()));
-    c.user.ok(&["cluster", "up", "c", "--managers", "1", "--workers", "1"]);
+    c.user.env.push(("SWARMLAB_MAX_CONTAINERS", "5".into()));
+    c.user.ok(&["cluster", "up", "c", "--managers", "1", "--workers", "0"]);
     let create = "manager1 service create -d --name typo --stop-grace-period 0s --replicas 100000";
 
     c.refused(&format!("{create} {TOOLS} sleep 600"), 0, "at most 4 of the 100000 replicas will run");
     await_replicas(&c, "4/100000");
     let tasks = c.until("manager1 service ps --no-trunc --format {{.Name}}:{{.Error}} typo", |tasks| {
-        tasks.contains("container limit reached on 2 nodes")
+        tasks.contains("container limit reached on 1 node")
     });
     assert_eq!(tasks.lines().count(), 5, "{tasks}");
-    c.refused(&format!("worker1 run --rm {TOOLS} true"), 125, "limit of 2 running containers");
+    c.ok(&format!("manager1 run -d {TOOLS} sleep 600"));
+    c.refused(&format!("manager1 run --rm {TOOLS} true"), 125, "limit of 5 running containers");
 
     // The limit outlasts a restart, and the room is free again after the removal.
     c.power("manager1", "kill");
     c.power("manager1", "start");
-    c.until("manager1 ps -q", |containers| containers.lines().count() == 2);
+    c.until("manager1 ps -q", |containers| containers.lines().count() == 4);
     c.ok("manager1 service rm typo");
     c.ok(&format!("{create} --mode replicated-job {TOOLS} sleep 600"));
     await_replicas(&c, "4/100000 (0/100000 completed)");

@@ -135,7 +135,7 @@ impl LocalNode {
         let groups = Groups::create(state_dir);
         let config = serde_json::json!({
             "node_name": name, "state_dir": state_dir, "socket": socket, "cgroup_parent": groups.as_ref().map(Groups::path),
-            "max_containers": crate::engine::container_limit::per_node(1)?,
+            "max_containers": crate::engine::container_limit::of_machine()?,
             "labels": options.labels, "insecure-registries": options.insecure_registries,
             "registries": if lab_images::is_offline() { Outside::NoDockerHub } else { Outside::Direct },
         });

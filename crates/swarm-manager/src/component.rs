@@ -45,6 +45,12 @@ pub trait Component {
     }
 }
 
+/// Returns how many tasks of one service may run on a node that can run `per_node` tasks. A fifth is held back, so that
+/// other containers can start while a runaway service runs or stops.
+pub fn service_share(per_node: u32) -> u32 {
+    per_node - per_node / 5
+}
+
 /// The maximum number of actions in one proposal.
 ///
 /// A component with more actions returns the first batch and is polled again after that batch is applied. SwarmKit

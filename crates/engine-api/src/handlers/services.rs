@@ -6,6 +6,7 @@ use std::sync::Arc;
 use docker_api::query::{InspectService, ListServices, UpdateService};
 use http::StatusCode;
 use serde_json::{Value, json};
+use swarm_manager::component::service_share;
 use swarm_manager::control_api::{ControlRequest, ControlResponse, ServiceFilters, TaskFilters};
 use swarm_types::{DesiredState, Object, SecretString, Service, ServiceId, ServiceMode, ServiceSpec, Task, TaskState};
 
@@ -131,12 +132,12 @@ async fn node_warnings(call: &Call, spec: &ServiceSpec) -> Vec<String> {
 /// Returns a warning if the service has more replicas than all nodes together may run.
 async fn capacity_warning(call: &Call, spec: &ServiceSpec) -> Option<String> {
     let ServiceMode::Replicated { replicas } = spec.mode else { return None };
-    let per_node = call.api.engine.max_containers()?;
+    let per_node = service_share(call.api.engine.max_containers()?);
     let capacity = u64::from(per_node) * call.api.swarm.info().await.nodes;
     (replicas > capacity).then(|| {
         format!(
-            "at most {capacity} of the {replicas} replicas will run, because swarmlab limits each node to {per_node} \
-             containers. Scale the service down, or restart swarmlab with a higher SWARMLAB_MAX_CONTAINERS"
+            "at most {capacity} of the {replicas} replicas will run, because swarmlab limits a service to {per_node} \
+             containers per node. Scale it down, or restart swarmlab with a higher SWARMLAB_MAX_CONTAINERS"
         )
     })
 }

@@ -8,7 +8,7 @@ use super::pass::Pass;
 use super::slot::{SlotKey, is_active, must_leave};
 use super::update::UpdateProgress;
 use super::{global, jobs, replicated};
-use crate::component::Component;
+use crate::component::{Component, service_share};
 use crate::store::{Event, Store, StoreAction};
 
 /// The maximum number of services that get new tasks in one proposal. The proposal contains the spec of each of these
@@ -116,7 +116,7 @@ impl ServiceOrchestrator {
     /// Returns how many slots of a service to fill: all that the nodes can run, and one whose task explains the rest.
     /// More pending tasks would only slow down every pass, task list and snapshot.
     fn max_slots(&self, store: &Store) -> u64 {
-        self.max_tasks_per_node.map_or(u64::MAX, |max| u64::from(max) * store.nodes().len() as u64 + 1)
+        self.max_tasks_per_node.map_or(u64::MAX, |max| u64::from(service_share(max)) * store.nodes().len() as u64 + 1)
     }
 
     fn reconcile(&mut self, pass: &mut Pass<'_>, id: ServiceId) {

@@ -86,7 +86,7 @@ impl Requirements {
         if self.max_replicas != 0 && u64::from(info.tasks_of(self.service)) >= self.max_replicas {
             return Err(Filter::MaxReplicas);
         }
-        if info.is_full() {
+        if info.is_full_for(self.service) {
             return Err(Filter::Capacity);
         }
         Ok(())
@@ -96,7 +96,7 @@ impl Requirements {
     /// on which tasks are already on the node.
     pub fn still_fits(&self, info: &NodeInfo) -> bool {
         info.usage.has_room(info.offered(), &self.demand)
-            && !info.is_full()
+            && !info.is_full_for(self.service)
             && info.usage.ports_free(&self.demand)
             && (self.max_replicas == 0 || u64::from(info.tasks_of(self.service)) < self.max_replicas)
     }

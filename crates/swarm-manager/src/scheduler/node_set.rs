@@ -9,6 +9,7 @@ use std::time::Duration;
 use swarm_types::*;
 
 use super::demand::{Demand, Usage};
+use crate::component::service_share;
 
 /// How long the scheduler remembers that a task failed on a node. SwarmKit avoids a node after five failures in five
 /// minutes.
@@ -49,8 +50,8 @@ pub(super) struct NodeInfo {
 }
 
 impl NodeInfo {
-    pub fn is_full(&self) -> bool {
-        self.max_tasks.is_some_and(|max| self.tasks >= max)
+    pub fn is_full_for(&self, service: ServiceId) -> bool {
+        self.max_tasks.is_some_and(|max| self.tasks >= max || self.tasks_of(service) >= service_share(max))
     }
 
     pub fn tasks_of(&self, service: ServiceId) -> u32 {
