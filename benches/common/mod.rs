@@ -44,6 +44,11 @@ impl Cluster {
         Self::with_nodes(engine, images, 1, 4)
     }
 
+    /// Boots five nodes that share 2 GiB of memory. This needs root.
+    pub fn strict() -> BenchResult<(Self, Duration)> {
+        Self::boot("embedded", true, 1, 4, &["--strict"])
+    }
+
     /// Boots three managers with a shorter election timeout than Docker's.
     pub fn with_fast_elections(engine: &'static str) -> BenchResult<(Self, Duration)> {
         Self::boot(engine, false, 3, 0, &["--election-timeout", "700ms"])
