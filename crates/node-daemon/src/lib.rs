@@ -54,6 +54,10 @@ const MIN_TICK: Duration = Duration::from_millis(20);
 /// threads mostly process images.
 const THREAD_KEEP_ALIVE: Duration = Duration::from_secs(2);
 
+/// How many tasks Tokio polls before it checks sockets and timers. Its default of 61 assumes short polls, but ours
+/// often wait for the kernel.
+const POLLS_PER_IO_CHECK: u32 = 4;
+
 /// The maximum number of blocking threads. A node has few disks and even fewer CPUs.
 const BLOCKING_THREADS: usize = 8;
 
@@ -156,6 +160,7 @@ fn read_config(path: &Path) -> Result<ConfigFile, String> {
 fn run(config: ConfigFile) -> Result<(), String> {
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
+        .event_interval(POLLS_PER_IO_CHECK)
         .max_blocking_threads(BLOCKING_THREADS)
         .thread_keep_alive(THREAD_KEEP_ALIVE)
         .thread_stack_size(BLOCKING_STACK_BYTES)

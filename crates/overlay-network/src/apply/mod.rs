@@ -7,7 +7,7 @@ use std::fs::File;
 use std::net::IpAddr;
 use std::os::fd::AsFd;
 use std::path::Path;
-use std::sync::OnceLock;
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use netlink::{Family, Socket, route};
@@ -80,7 +80,7 @@ impl NetError {
 /// A handle to a network namespace and its netlink sockets. It keeps the namespace alive.
 pub struct NetNamespace {
     /// The rtnetlink socket.
-    socket: Socket,
+    socket: Arc<Socket>,
     /// The namespace file, or `None` for the calling thread's namespace.
     file: Option<File>,
     /// The netfilter socket, opened on first use.
@@ -91,7 +91,7 @@ impl NetNamespace {
     /// Opens the caller's own namespace.
     pub fn current() -> Result<Self, NetError> {
         let socket = Socket::open(Family::Route).map_err(netlink("open netlink socket"))?;
-        Ok(Self { socket, file: None, filter: OnceLock::new() })
+        Ok(Self { socket: Arc::new(socket), file: None, filter: OnceLock::new() })
     }
 
     /// Opens the namespace of a process.
@@ -107,7 +107,7 @@ impl NetNamespace {
 
     fn of_file(file: File, what: String) -> Result<Self, NetError> {
         let socket = within(&file, || Socket::open(Family::Route))?.map_err(netlink(what))?;
-        Ok(Self { socket, file: Some(file), filter: OnceLock::new() })
+        Ok(Self { socket: Arc::new(socket), file: Some(file), filter: OnceLock::new() })
     }
 
     /// Returns the socket for nftables and conntrack. The socket is kept open, because closing it blocks until all
@@ -150,6 +150,23 @@ impl NetNamespace {
         match self.socket.execute(&route::delete_link(name)) {
             Err(error) if !error.is_not_found() => Err(netlink(format!("delete link {name}"))(error)),
             _ => Ok(()),
+        }
+    }
+
+    /// Deletes a container's veth pair on another thread. While many containers exit, each deletion can wait for a tenth
+    /// of a second, because the kernel holds a global lock to clean up their namespaces.
+    pub(crate) async fn delete_veth(&self, name: &str) -> Result<(), NetError> {
+        let socket = self.socket.clone();
+        let request = route::delete_link(name);
+        let (done, result) = tokio::sync::oneshot::channel();
+
+        // Tokio's blocking pool may be busy with images for minutes.
+        let _ = std::thread::Builder::new().spawn(move || drop(done.send(socket.execute(&request))));
+        match result.await {
+            Ok(Err(error)) if !error.is_not_found() => Err(netlink(format!("delete link {name}"))(error)),
+            Ok(_) => Ok(()),
+            // The process limit didn't allow another thread.
+            Err(_) => self.delete_link(name).await,
         }
     }
 

@@ -180,7 +180,7 @@ impl BridgeDriver {
 
     /// Deletes the endpoint's veth pair and releases its addresses. Idempotent.
     pub async fn detach(&mut self, network: &str, endpoint: &str) -> Result<(), NetError> {
-        self.namespace.delete_link(&veth_name(network, endpoint)).await?;
+        self.namespace.delete_veth(&veth_name(network, endpoint)).await?;
         match self.networks.get_mut(network) {
             Some(known) => known.leases.release(endpoint),
             None => Ok(()),

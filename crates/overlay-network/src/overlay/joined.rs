@@ -206,7 +206,7 @@ impl Joined {
     }
 
     pub async fn detach(&mut self, config: &OverlayConfig, endpoint: &str) -> Result<(), NetError> {
-        self.namespace.delete_link(&veth_name(endpoint)).await.map_err(self.context())?;
+        self.namespace.delete_veth(&veth_name(endpoint)).await.map_err(self.context())?;
         self.inside.remove(endpoint);
         if let Some(gone) = self.desired.ports.remove(endpoint)
             && self.desired.is_claimed(&gone)
