@@ -230,7 +230,7 @@ impl Block<'_> {
             };
             match c {
                 _ if offset < skip_to => {}
-                // Remove `sudo`: nodes don't have it, and every command already runs as the root user.
+                // Remove `sudo`: every command already runs as the root user.
                 's' if syntax && starts("sudo") && after_sudo(rest).is_some() => {
                     skip_to = text.len() - after_sudo(rest).map_or(0, str::len);
                 }

@@ -220,10 +220,7 @@ fn replayed(lines: &[Line]) -> Vec<(usize, Line)> {
 }
 
 fn is_replayed(line: &Line) -> bool {
-    // Leave out a failed `sudo` command. The nodes have no `sudo`, so the command did nothing in the lab. During
-    // grading it would take effect, because the grader strips a leading `sudo`.
-    let failed_sudo = line.line.starts_with("sudo ") && line.status.is_some_and(|status| status != 0);
-    let never_ran = (failed_sudo || line.status == Some(NOT_FOUND)) && shell::calls(&line.line).len() == 1;
+    let never_ran = line.status == Some(NOT_FOUND) && shell::calls(&line.line).len() == 1;
     !line.line.is_empty() && (line.node == LAB_NODE || !never_ran && !classify::only_displays(&line.line))
 }
 
