@@ -107,6 +107,7 @@ fn a_chapter_is_finished_offline_after_a_crash() {
     browser.until_text(".wb-chapter-score", "12/");
     browser.go(&publisher.url("chapter-7.html"));
     shell(&mut browser, "echo second:$tea", "second:sencha");
+    browser.until_text(".wb-score", "12 of ");
     browser.work_through(20);
 
     std::thread::sleep(CRASH_WINDOW);
@@ -159,6 +160,7 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     publisher.publish_new_machine();
     browser.reload();
     browser.expect_error("Your progress and files are back");
+    browser.until_text(".wb-score", "2 of ");
     browser.work_through(3);
     shell(&mut browser, "cat tea.yml", "price: 4");
 
@@ -269,11 +271,14 @@ fn work_that_cannot_be_stored_is_reported_and_can_be_exported() {
     choose_in_your_work(&mut browser, "Export");
     let exported = browser.downloaded("swarmlab-work.json");
 
-    // There's room for the download, but not for a snapshot as well.
-    let mut browser = browser.reopen_with_quota(22_000_000);
+    drop(browser);
+    let mut browser = Browser::open_with_little_storage(&publisher.url("chapter-7.html"));
     browser.until("window.isAlive");
     browser.give_file("work.json", &exported);
     browser.expect_error("has been imported");
+    browser.click_text(".wb-bar button", "Start lab");
+    shell(&mut browser, "head -c 8000000 /dev/urandom >/tmp/noise; echo wrote:$?", "wrote:0");
+    browser.until_text(".wb-score", "1 of ");
     browser.work_through(2);
     browser.until_text(".wb-unsaved", "Your progress and files are saved, but your cluster isn't");
 

@@ -101,16 +101,17 @@ impl Browser {
         Self::launch(profile, address.as_str().unwrap())
     }
 
-    /// Like [`Self::crash_and_reopen`], but the page's origin may then store only this many bytes.
-    pub fn reopen_with_quota(mut self, bytes: u64) -> Self {
-        let origin = self.value("location.origin");
-        let setting = format!("user_pref('dom.quotaManager.temporaryStorage.fixedLimit', {});", bytes / 1024);
-        std::fs::write(self.profile.path().join("user.js"), setting).unwrap();
+    /// Opens a page whose origin may store only 10 MiB, which is the least that Firefox can be set to.
+    pub fn open_with_little_storage(address: &str) -> Self {
+        let profile = tempfile::tempdir().unwrap();
+        let setting = "user_pref('dom.quotaManager.temporaryStorage.fixedLimit', 51200);";
+        std::fs::write(profile.path().join("user.js"), setting).unwrap();
 
-        let mut browser = self.crash_and_reopen();
+        let mut browser = Self::launch(Arc::new(profile), "about:blank");
         if !browser.is_firefox {
-            browser.call("Storage.overrideQuotaForOrigin", json!({ "origin": origin, "quotaSize": bytes }));
+            browser.call("Storage.overrideQuotaForOrigin", json!({ "origin": address, "quotaSize": 10 << 20 }));
         }
+        browser.go(address);
         browser
     }
 

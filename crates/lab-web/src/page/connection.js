@@ -151,13 +151,18 @@ function openWebSocket() {
 function receive({ reply, ...changes }, board) {
   const entries = Object.entries({ ...board, ...changes }).filter(([, value]) => value !== null);
   const error = state.error === NOT_CONNECTED ? null : state.error;
-  update({ board: Object.fromEntries(entries), connection: "connected", loading: null, error });
+  update({ board: Object.fromEntries(entries), connection: "connected", error });
 
   if (reply && pending.has(reply.id)) {
     pending.get(reply.id)?.resolve(reply);
     pending.delete(reply.id);
   } else if (reply?.error) {
     update({ error: reply.error });
+  }
+
+  // The request that loaded the online book's machine may not have begun to start the lab.
+  if (!pending.size || (state.board.lab?.state ?? "off") !== "off") {
+    update({ loading: null });
   }
 }
 
