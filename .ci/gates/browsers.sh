@@ -1,6 +1,9 @@
 # shellcheck shell=bash
 # Gates for `serve`, `console` and the online book.
 
+# Set by .ci/run.
+: "${scratch:?}"
+
 # Chapters and homework by mouse and by keyboard, a random walk, and axe-core.
 pages() {
   npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts

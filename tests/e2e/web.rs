@@ -169,7 +169,7 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     let exported = browser.downloaded("swarmlab-work.json");
     installed.write("online.json", &exported);
     installed.expect("work import online.json", 0, &["chapter-7"]);
-    installed.expect("start", 0, &["3 steps"]);
+    installed.expect("start", 0, &["Step 4:"]);
     installed.expect_on_manager("sed -i s/4/5/ tea.yml; tail -n 1 tea.yml", "price: 5");
     installed.expect("work export back.json", 0, &[]);
 

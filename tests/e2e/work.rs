@@ -27,7 +27,7 @@ fn files_return_to_a_rebuilt_lab_and_replace_work_only_with_consent() {
 
     after.expect("work import work.json --yes", 0, &["Imported chapter-7"]);
     after.expect("work import work.json", 0, &["already have everything"]);
-    after.expect("start", 0, &["Replaying earlier work"]);
+    after.expect("start", 0, &["chapter-7: Volumes"]);
     after.expect_on_manager("echo $(ls) $(od -An -tx1 a/차) $(stat -c %a a/차)", "a ff 00 700");
 }
 
@@ -38,7 +38,7 @@ fn version_1_from_the_online_book_continues_and_is_handed_in() {
     account.write("work.json", format!("\u{feff}{}", VERSION_1.replace('\n', "\r\n")));
     let printed = account.expect("work import work.json", 0, &["chapter-7"]);
 
-    account.expect("start", 0, &["Replaying earlier work: 2 steps"]);
+    account.expect("start", 0, &["Step 3:"]);
     account.expect_on_manager("cat tea.txt", "oolong");
 
     account.cwd = printed.split_once("a handout to ").unwrap().1.trim().trim_end_matches('.').into();

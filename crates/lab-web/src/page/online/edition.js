@@ -105,22 +105,32 @@ export async function download(path, { bytes, onProgress } = {}) {
     return stored;
   }
 
-  let received = 0;
-  const counter = new TransformStream({
-    transform(chunk, output) {
-      received += chunk.length;
-      onProgress?.(received);
-      output.enqueue(chunk);
-    },
-  });
-  const content = await new Response((await get(address)).body?.pipeThrough(counter)).arrayBuffer().catch(() => null);
-  if (!content || content.byteLength !== (bytes ?? received)) {
+  const content = await readBody(await get(address), onProgress).catch(() => null);
+  if (!content || (bytes && content.byteLength !== bytes)) {
     throw new Error(BROKEN_OFF);
   }
 
   // Without room for it, the file is downloaded again next time.
   await cache?.put(address, new Response(content)).catch(() => {});
   return content;
+}
+
+/**
+ * @param {Response} response
+ * @param {(received: number) => void} [onProgress]
+ * @returns {Promise<ArrayBuffer>}
+ */
+async function readBody(response, onProgress) {
+  const reader = response.body?.getReader();
+  const chunks = [];
+  let received = 0;
+
+  for (let chunk = await reader?.read(); chunk?.value; chunk = await reader?.read()) {
+    chunks.push(chunk.value);
+    received += chunk.value.length;
+    onProgress?.(received);
+  }
+  return new Blob(chunks).arrayBuffer();
 }
 
 /** @param {string} path A file from `download` that turned out to be damaged. */

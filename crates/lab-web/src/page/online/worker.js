@@ -55,7 +55,8 @@ async function respond(request, event) {
     return stored;
   }
 
-  const fetched = fetch(request, { cache: hasHashedName ? "default" : "no-cache" }).then((response) => {
+  // The page says when the HTTP cache has a file that it loaded before this worker started.
+  const fetched = fetch(request, { cache: request.cache === "force-cache" ? request.cache : "no-cache" }).then((response) => {
     if (cache && response.ok) {
       event.waitUntil(cache.put(address, response.clone()).catch(() => {}));
     }
