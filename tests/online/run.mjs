@@ -1,5 +1,4 @@
-// Runs a chapter in the machine that readers of the online book download. It uses their emulator, but no browser.
-// Run it on a free CPU: without the page's slowing clock, starved managers lose their leader.
+// Runs a chapter in the machine that readers of the online book download. It uses their emulator and its clock, but no browser.
 //
 //   node tests/online/run.mjs SITE CHAPTER     # SITE is the output of `book build --online`
 
@@ -8,8 +7,10 @@ import { resolve } from "node:path";
 import { pathToFileURL } from "node:url";
 import { gunzipSync } from "node:zlib";
 import { Line, serialPort } from "../../crates/lab-web/src/page/online/line.js";
+import { clock, giveTurns } from "../../crates/lab-web/src/page/turns.js";
 
 const TIMEOUT_MINUTES = 30;
+const JIT_MAX_PAGES = 1;
 const [site, chapter] = process.argv.slice(2);
 let output = "";
 
@@ -29,7 +30,11 @@ function finish(exitCode) {
 
 const { labs, machine } = JSON.parse(readFileSync(resolve(site, "edition.json")));
 const path = (part) => resolve(site, "machine", machine[part].file);
+
+performance.now = clock();
 const { V86 } = await import(pathToFileURL(path("script")));
+delete performance.now;
+
 const emulator = new V86({
   wasm_fn: async (imports) => (await WebAssembly.instantiate(gunzipSync(readFileSync(path("wasm"))), imports)).instance.exports,
   memory_size: machine.memory,
@@ -42,7 +47,12 @@ const emulator = new V86({
 
 setTimeout(() => fail(`not finished after ${TIMEOUT_MINUTES} minutes`), TIMEOUT_MINUTES * 60_000);
 emulator.add_listener("emulator-loaded", () => {
-  const line = new Line(serialPort(emulator, () => {}), [], (message) => {
+  globalThis.window = globalThis;
+  emulator.v86.cpu.wm.exports.set_jit_config(JIT_MAX_PAGES, 1);
+  const stir = giveTurns(emulator.v86);
+  setInterval(stir, 1000);
+
+  const line = new Line(serialPort(emulator, stir), [], (message) => {
     const { reply } = JSON.parse(message);
     if (reply?.error) fail(reply.error);
     if (reply) emulator.serial0_send(`swarmlab run ${chapter} --format plain </dev/null; echo FINISHED $?\n`);
