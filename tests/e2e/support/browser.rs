@@ -4,7 +4,7 @@
 mod keyboard;
 mod workbench;
 
-use std::io::{BufRead as _, BufReader};
+use std::io::{BufRead as _, BufReader, Write as _};
 use std::os::unix::process::CommandExt as _;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
@@ -366,6 +366,10 @@ fn chromium(profile: &Path) -> Command {
 }
 
 fn firefox(profile: &Path) -> Command {
+    // The list of downloads would take the keyboard's focus from the page.
+    let mut settings = std::fs::File::options().create(true).append(true).open(profile.join("user.js")).unwrap();
+    settings.write_all(b"user_pref('browser.download.alwaysOpenPanel', false);").unwrap();
+
     let mut command = Command::new("firefox");
     command.args(["--headless", "--no-remote", "--remote-debugging-port=0", "--profile"]).arg(profile);
     command.env("HOME", profile).env("MOZ_HEADLESS_WIDTH", "1400").env("MOZ_HEADLESS_HEIGHT", "1000");
