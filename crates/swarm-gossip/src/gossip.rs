@@ -198,10 +198,10 @@ impl Gossip {
         self.ledger.acknowledged(network, id)
     }
 
-    /// Returns whether a member may be about to be declared down.
+    /// Returns whether a member is suspected, or is down and in its grace period.
     #[cfg(test)]
-    pub(crate) fn has_suspects(&self) -> bool {
-        self.membership.has_suspects()
+    pub(crate) fn may_evict(&self) -> bool {
+        self.membership.has_suspects() || !self.missing.is_empty()
     }
 
     /// Returns the counters of rejected input.

@@ -172,9 +172,9 @@ fn take(net: &mut Net, step: &Step) {
     }
 }
 
-/// Equal records aren't final while a member is under suspicion, which may expire before the member can refute it.
+/// Equal records aren't final while an eviction is pending: its deadline may pass before the member is contacted again.
 fn is_settled(net: &Net) -> bool {
-    net.converged() && net.nodes.iter().flatten().all(|node| !node.has_suspects())
+    net.converged() && net.nodes.iter().flatten().all(|node| !node.may_evict())
 }
 
 #[test]
