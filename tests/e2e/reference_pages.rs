@@ -85,7 +85,7 @@ fn every_reference_page_is_covered() {
 
 #[test]
 fn the_pages_without_a_test_have_no_commands() {
-    for name in ["workbench", "your-work", "picture", "terminal", "glossary", "timetable", "editions"] {
+    for name in ["workbench", "picture", "terminal", "glossary", "timetable", "editions"] {
         assert_eq!(Page::new(text(name)).rest(), [] as [&str; 0]);
     }
 }
@@ -100,6 +100,15 @@ fn install() {
         .except("docker run --rm -it", "it needs Docker and a release's image");
 
     Reader::new().follow(page.rest());
+}
+
+#[test]
+fn your_work() {
+    let mut reader = Reader::new();
+    reader.account.write("swarmlab-work.json", include_str!("../fixtures/work-1/swarmlab-work.json"));
+    reader.follow(Page::new(text("your-work")).rest());
+
+    assert!(fs::read_to_string(reader.account.home.join("for-the-browser.json")).unwrap().contains("oolong"));
 }
 
 #[test]
