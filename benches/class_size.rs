@@ -23,6 +23,7 @@ fn write_class(folder: &Path, students: usize) -> BenchResult<()> {
          Last modified (grade),Feedback comments\n",
     );
     let mut download = zip::ZipWriter::new(File::create(folder.join("download.zip"))?);
+
     for number in 1..=students {
         let name = format!("Given{number} Family{number}");
         worksheet += &format!(
@@ -32,12 +33,14 @@ fn write_class(folder: &Path, students: usize) -> BenchResult<()> {
             format!("{name}_{number}_assignsubmission_file/sheet.md"),
             zip::write::SimpleFileOptions::default(),
         )?;
+
         let answer = format!(
             "docker service create -d --name once --restart-condition none swarmlab/tools:1.0 echo n{}",
             number % 20
         );
         write!(download, "# Homework\n\n```console {{step=restart-never}}\nmanager1$ {answer}\n```\n")?;
     }
+
     download.finish()?;
     Ok(fs::write(folder.join("roster.csv"), worksheet)?)
 }
@@ -80,25 +83,34 @@ fn refuse(folder: &Path) -> BenchResult<f64> {
     Ok(began.elapsed().as_secs_f64())
 }
 
+/// Times grading a class of this size, once its replays are cached.
+fn measure_class(folder: &Path, students: usize, label: &'static str) -> BenchResult<Figure> {
+    write_class(folder, students)?;
+    grade(folder)?;
+
+    let times = (0..RUNS).map(|_| grade(folder)).collect::<BenchResult<_>>()?;
+    Ok(Figure::new(label, "s", times))
+}
+
 fn main() -> BenchResult<()> {
     if !is_bench_run() {
         return Ok(());
     }
+
     let folder = tempfile::tempdir()?;
     fs::write(folder.path().join("assignment.toml"), ASSIGNMENT)?;
     fs::write(folder.path().join("secret.txt"), "correct horse battery staple")?;
-    let measure = |students, label| -> BenchResult<Figure> {
-        write_class(folder.path(), students)?;
-        grade(folder.path())?;
-        Ok(Figure::new(label, "s", (0..RUNS).map(|_| grade(folder.path())).collect::<BenchResult<_>>()?))
-    };
-    let (small, large) = (measure(200, "200 students")?, measure(2000, "2,000 students")?);
+
+    let small = measure_class(folder.path(), 200, "200 students")?;
+    let large = measure_class(folder.path(), 2000, "2,000 students")?;
     let ratio = Figure::new("ratio", "", vec![large.median() / small.median()]).goal(Goal::AtMost(12.0));
     let mut figures = vec![small, large, ratio];
+
     for (count, label) in [(100_001, "refusing 100,001 entries"), (2_000_000, "refusing 2 million entries")] {
         write_entries(folder.path(), count)?;
         let times = (0..RUNS).map(|_| refuse(folder.path())).collect::<BenchResult<_>>()?;
         figures.push(Figure::new(label, "s", times).goal(Goal::AtMost(1.0)));
     }
+
     report("reading and reporting", "class_size.json", &figures, &[])
 }

@@ -16,7 +16,7 @@
 
 mod common;
 
-use std::io::{BufRead, BufReader, Read, Write};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpStream;
 use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
@@ -56,6 +56,7 @@ fn stack(cluster: &Cluster, services: usize) -> BenchResult<Duration> {
     };
     let file = tempfile::NamedTempFile::new()?;
     std::fs::write(&file, format!("services:\n{}", (1..=services).map(service).collect::<String>()))?;
+
     let began = Instant::now();
     cluster.docker(&["stack", "deploy", "-d", "-c", &file.path().display().to_string(), "shop"])?;
     for n in 1..=services {
@@ -66,30 +67,37 @@ fn stack(cluster: &Cluster, services: usize) -> BenchResult<Duration> {
 
 /// Returns the CPU usage of `swarmlab console`, in percent of one CPU, while its web page shows an idle cluster.
 fn console(cluster: &Cluster) -> BenchResult<f64> {
-    const WARM_UP: Duration = Duration::from_secs(10);
-    const MEASUREMENT: Duration = Duration::from_secs(20);
     let mut console = Command::new(&*SWARMLAB)
         .args(["console", &cluster.name, "--port", "0"])
         .env_remove("DOCKER_HOST")
         .stdout(Stdio::piped())
         .spawn()?;
-    let measured = (|| -> BenchResult<f64> {
-        let lines = BufReader::new(console.stdout.take().ok_or("no output")?).lines();
-        let address = lines.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
-        let address = address.ok_or("the console printed no address")?;
-        let (host, path) = address.split_once('/').ok_or("the address has no path")?;
-        let mut page = TcpStream::connect(host)?;
-        write!(page, "GET /{path}live HTTP/1.1\r\nHost: {host}\r\n\r\n")?;
-        std::thread::spawn(move || while page.read(&mut [0; 1 << 16]).is_ok_and(|count| count > 0) {});
-        let cpu_seconds = || cpu_time(format!("/proc/{}", console.id()).into()).ok_or("the console has exited");
-        std::thread::sleep(WARM_UP);
-        let before = cpu_seconds()?;
-        std::thread::sleep(MEASUREMENT);
-        Ok((cpu_seconds()? - before) / MEASUREMENT.as_secs_f64() * 100.0)
-    })();
+
+    let measured = watch_console(&mut console);
     console.kill()?;
     console.wait()?;
     measured
+}
+
+/// Connects to a running console as its page does, and returns the percentage of a CPU that it uses.
+fn watch_console(console: &mut std::process::Child) -> BenchResult<f64> {
+    const WARM_UP: Duration = Duration::from_secs(10);
+    const MEASUREMENT: Duration = Duration::from_secs(20);
+
+    let lines = BufReader::new(console.stdout.take().ok_or("no output")?).lines();
+    let address = lines.map_while(Result::ok).find_map(|line| Some(line.split_once("http://")?.1.to_owned()));
+    let address = address.ok_or("the console printed no address")?;
+    let (host, path) = address.split_once('/').ok_or("the address has no path")?;
+
+    let mut page = TcpStream::connect(host)?;
+    write!(page, "GET /{path}live HTTP/1.1\r\nHost: {host}\r\n\r\n")?;
+    std::thread::spawn(move || std::io::copy(&mut page, &mut std::io::sink()));
+
+    let cpu_seconds = || cpu_time(format!("/proc/{}", console.id()).into()).ok_or("the console has exited");
+    std::thread::sleep(WARM_UP);
+    let before = cpu_seconds()?;
+    std::thread::sleep(MEASUREMENT);
+    Ok((cpu_seconds()? - before) / MEASUREMENT.as_secs_f64() * 100.0)
 }
 
 fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
@@ -101,13 +109,16 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
     let mut idle_console = Figure::new("CPU usage of an idle console", "%", Vec::new()).goal(Goal::AtMost(1.0));
     let mut node = Figure::new("memory of an idle node", "MiB", Vec::new());
     let mut shim = Figure::new("memory of a container's shim", "MiB", Vec::new());
+
     Cluster::pack_images(engine)?;
     for _ in 0..RUNS {
         let (cluster, took) = Cluster::up(engine, false)?;
         boot.values.push(took.as_secs_f64());
+
         // Wait for the daemons to release the memory that they needed at startup.
         std::thread::sleep(IDLE_AFTER);
         node.values.extend(node_memory(&cluster.name));
+
         cluster.load_images()?;
         ten.values.push(tasks(&cluster, "ten", 10)?.as_secs_f64());
         fifty.values.push(tasks(&cluster, "fifty", 50)?.as_secs_f64());
@@ -118,11 +129,13 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
             idle_console.values.push(console(&cluster)?);
         }
     }
+
     let mut figures = vec![boot, ten, fifty, rolling, application, idle_console, node, shim];
     if engine == "embedded" {
         let fifty_nodes = (0..RUNS).map(|_| Ok(Cluster::with_nodes(engine, false, 3, 47)?.1.as_secs_f64()));
         let fifty_nodes = fifty_nodes.collect::<BenchResult<_>>()?;
         figures.push(Figure::new("fifty nodes booted and joined", "s", fifty_nodes).goal(Goal::AtMost(3.0)));
+
         let lists = (0..21).map(|_| Ok(list()?.as_secs_f64() * 1000.0)).collect::<BenchResult<_>>()?;
         figures.push(Figure::new("swarmlab list", "ms", lists).goal(Goal::AtMost(20.0)));
     }

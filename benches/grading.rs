@@ -23,7 +23,7 @@ use std::{fs, thread};
 use common::book::{chosen_chapters, exercises};
 use common::report::{Figure, Goal, is_bench_run, report};
 use common::{BenchResult, SWARMLAB};
-use lab::{Example, ExampleKind};
+use lab::{Example, ExampleKind, Step};
 
 /// The number of sheets for which the goal is stated.
 const STUDENTS: usize = 120;
@@ -68,7 +68,8 @@ fn choose(answers: &[Example], student: usize, position: usize) -> &Example {
 /// Formats an answer as a code block of an answer sheet. A last command writes the student's number to a file, so
 /// that no two answers have the same effect.
 fn block(answer: &Example, student: usize) -> BenchResult<String> {
-    let (mut block, mut copied) = (String::new(), Vec::<(&String, &str)>::new());
+    let mut block = String::new();
+    let mut copied = Vec::<(&String, &str)>::new();
     for command in &answer.commands {
         let line =
             copied.iter().fold(command.line.clone(), |line, (name, value)| line.replace(&format!("${name}"), value));
@@ -79,6 +80,7 @@ fn block(answer: &Example, student: usize) -> BenchResult<String> {
             copied.push((name, value));
         }
     }
+
     let last = answer.commands.iter().rfind(|command| command.node != lab::LAB_NODE);
     writeln!(block, "{}$ echo {student} > /tmp/student", last.map_or("manager1", |command| &command.node))?;
     Ok(block)
@@ -117,66 +119,88 @@ fn grade(chapter: &str, sheets: usize) -> BenchResult<Measured> {
     let folder = folder.path();
     swarmlab(folder, &["class", "new", "bench", "--chapters", chapter])?;
     swarmlab(folder, &["class", "handout", "bench"])?;
-    let sheet = fs::read_to_string(folder.join("bench/handout/bench/sheet.md"))?;
+
+    let blank = fs::read_to_string(folder.join("bench/handout/bench/sheet.md"))?;
     fs::create_dir(folder.join("sheets"))?;
     for student in 0..sheets {
-        let mut filled = sheet.replace("- Student:", &format!("- Student: s{student}"));
-        for (position, (step, answers)) in exercises.iter().enumerate() {
-            let (exercise, block) = (&step.id, block(choose(answers, student, position), student)?);
-            // In the blank answer sheet, each exercise's code block starts with an empty prompt. Replace that line with
-            // the answer.
-            let fence = format!("```console {{step={exercise}}}\n");
-            let (before, after) = filled.split_once(&fence).ok_or("the sheet lacks an exercise")?;
-            let (_, after) = after.split_once('\n').ok_or("the sheet is truncated")?;
-            filled = format!("{before}{fence}{block}{after}");
-        }
-        fs::write(folder.join(format!("sheets/s{student}.md")), filled)?;
+        fs::write(folder.join(format!("sheets/s{student}.md")), fill_sheet(&blank, &exercises, student)?)?;
     }
-    let (before, finished) = (available_memory(), AtomicBool::new(false));
+
+    let measured = run_grader(folder, sheets * exercises.len())?;
+    let Measured { took, cpu_seconds_per_answer, mib_per_answer } = measured;
+    eprintln!("chapter {chapter}: {took:.0?}; per answer {cpu_seconds_per_answer:.2} CPU s, {mib_per_answer:.0} MiB");
+
+    let misjudged = wrong_verdicts(folder, &exercises, sheets)?;
+    if !misjudged.is_empty() {
+        eprintln!("{misjudged}");
+        return Err(format!("chapter {chapter}: wrong verdicts").into());
+    }
+    Ok(measured)
+}
+
+fn fill_sheet(blank: &str, exercises: &[(Step, Vec<Example>)], student: usize) -> BenchResult<String> {
+    let mut filled = blank.replace("- Student:", &format!("- Student: s{student}"));
+    for (position, (step, answers)) in exercises.iter().enumerate() {
+        let block = block(choose(answers, student, position), student)?;
+
+        // Each exercise's code block starts with an empty prompt, which the answer replaces.
+        let fence = format!("```console {{step={}}}\n", step.id);
+        let (before, after) = filled.split_once(&fence).ok_or("the sheet lacks an exercise")?;
+        let (_, after) = after.split_once('\n').ok_or("the sheet is truncated")?;
+        filled = format!("{before}{fence}{block}{after}");
+    }
+    Ok(filled)
+}
+
+fn run_grader(folder: &Path, answers: usize) -> BenchResult<Measured> {
+    let finished = AtomicBool::new(false);
+    let memory_before = available_memory();
     let cpu_before = cpu_seconds()?;
     let began = Instant::now();
-    let (done, mib_per_answer) = thread::scope(|scope| {
-        let watch = scope.spawn(|| {
-            let mut peak = 0.0_f64;
-            while !finished.load(Ordering::SeqCst) {
-                let entries = fs::read_dir(folder.join("state")).into_iter().flatten().flatten();
-                let clusters =
-                    entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("grade-")).count();
-                if clusters >= 5 {
-                    peak = peak.max(before.saturating_sub(available_memory()) as f64 / 1024.0 / clusters as f64);
-                }
-                thread::sleep(Duration::from_millis(250));
-            }
-            peak
-        });
-        let done = swarmlab(folder, &["grade", "sheets", "--assignment", "bench", "--out", "out"]);
-        finished.store(true, Ordering::SeqCst);
-        (done, watch.join().unwrap_or(0.0))
-    });
-    done?;
-    let took = began.elapsed();
-    let cpu_seconds_per_answer = (cpu_seconds()? - cpu_before) / (sheets * exercises.len()) as f64;
 
-    let grades: serde_json::Value = serde_json::from_slice(&fs::read(folder.join("out/grades.json"))?)?;
-    let mut misjudged = String::new();
-    for grade in grades["grades"].as_array().filter(|all| all.len() == sheets).ok_or("not every sheet was graded")? {
+    let mib_per_answer = thread::scope(|scope| {
+        let watcher = scope.spawn(|| peak_mib_per_cluster(folder, memory_before, &finished));
+        let graded = swarmlab(folder, &["grade", "sheets", "--assignment", "bench", "--out", "out"]);
+        finished.store(true, Ordering::SeqCst);
+        graded.map(|()| watcher.join().unwrap_or(0.0))
+    })?;
+
+    let cpu_seconds_per_answer = (cpu_seconds()? - cpu_before) / answers as f64;
+    Ok(Measured { took: began.elapsed(), cpu_seconds_per_answer, mib_per_answer })
+}
+
+fn peak_mib_per_cluster(folder: &Path, kib_before: u64, finished: &AtomicBool) -> f64 {
+    let mut peak = 0.0_f64;
+    while !finished.load(Ordering::SeqCst) {
+        let entries = fs::read_dir(folder.join("state")).into_iter().flatten().flatten();
+        let clusters = entries.filter(|entry| entry.file_name().to_string_lossy().starts_with("grade-")).count();
+        if clusters >= 5 {
+            let used_mib = kib_before.saturating_sub(available_memory()) as f64 / 1024.0;
+            peak = peak.max(used_mib / clusters as f64);
+        }
+        thread::sleep(Duration::from_millis(250));
+    }
+    peak
+}
+
+/// Returns a line for each answer that didn't get its expected verdict.
+fn wrong_verdicts(folder: &Path, exercises: &[(Step, Vec<Example>)], sheets: usize) -> BenchResult<String> {
+    let report: serde_json::Value = serde_json::from_slice(&fs::read(folder.join("out/grades.json"))?)?;
+    let grades = report["grades"].as_array().filter(|all| all.len() == sheets).ok_or("not every sheet was graded")?;
+
+    let mut lines = String::new();
+    for grade in grades {
         let student: usize = grade["student"]["id"].as_str().unwrap_or_default().trim_start_matches('s').parse()?;
         for (position, (step, answers)) in exercises.iter().enumerate() {
-            let (answer, got) = (choose(answers, student, position), &grade["exercises"][position]);
-            if got["status"] != if is_wrong(answer) { "fail" } else { "pass" } {
-                writeln!(misjudged, "s{student}: {}: {}: {got}", step.id, answer.name)?;
+            let answer = choose(answers, student, position);
+            let expected = if is_wrong(answer) { "fail" } else { "pass" };
+            let got = &grade["exercises"][position];
+            if got["status"] != expected {
+                writeln!(lines, "s{student}: {}: {}: {got}", step.id, answer.name)?;
             }
         }
     }
-    eprintln!(
-        "chapter {chapter}: {:.0} s; per answer {cpu_seconds_per_answer:.2} CPU s, {mib_per_answer:.0} MiB\n{misjudged}",
-        took.as_secs_f64()
-    );
-    if misjudged.is_empty() {
-        Ok(Measured { took, cpu_seconds_per_answer, mib_per_answer })
-    } else {
-        Err(format!("chapter {chapter}: wrong verdicts").into())
-    }
+    Ok(lines)
 }
 
 fn main() -> BenchResult<()> {

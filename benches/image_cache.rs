@@ -31,40 +31,49 @@ fn digest(content: &[u8]) -> String {
 fn serve(context: &Path) -> BenchResult<String> {
     let files = context.join("registry");
     fs::create_dir(&files)?;
-    let store = |media_type: &str, content: &[u8]| -> BenchResult<Value> {
-        fs::write(files.join(digest(content)), content)?;
-        let media_type = format!("application/vnd.oci.image.{media_type}");
-        Ok(json!({ "mediaType": media_type, "digest": digest(content), "size": content.len() }))
-    };
-    let (mut layers, mut diff_ids) = (Vec::new(), Vec::new());
+    let store = |media_type: &str, content: &[u8]| store_blob(&files, media_type, content);
+
+    let mut layers = Vec::new();
+    let mut diff_ids = Vec::new();
     for archive in LAYERS.map(|layer| context.join(format!("{layer}.tar.gz"))) {
         layers.push(store("layer.v1.tar+gzip", &fs::read(&archive)?)?);
         diff_ids.push(digest(&output(Command::new("gzip").arg("-dc").arg(&archive))?));
     }
+
     let architecture = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
     let config =
         json!({ "architecture": architecture, "os": "linux", "rootfs": { "type": "layers", "diff_ids": diff_ids } });
     let config = store("config.v1+json", config.to_string().as_bytes())?;
     let manifest = json!({ "schemaVersion": 2, "config": config, "layers": layers }).to_string();
     store("manifest.v1+json", manifest.as_bytes())?;
+
     let listener = TcpListener::bind("127.0.0.1:0")?;
     let address = listener.local_addr()?.to_string();
     let latest = digest(manifest.as_bytes());
-    std::thread::spawn(move || {
-        for mut client in listener.incoming().flatten() {
-            let mut head = BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
-            let request = head.next().unwrap_or_default();
-            head.for_each(drop);
-            let name = request.split(' ').nth(1).and_then(|path| path.rsplit('/').next()).unwrap_or_default();
-            let name = if name == "latest" { &latest } else { name };
-            let body = fs::read(files.join(name)).unwrap_or_default();
-            let headers =
-                format!("Docker-Content-Digest: {name}\r\nContent-Length: {}\r\nConnection: close", body.len());
-            let _ = write!(client, "HTTP/1.1 200 OK\r\n{headers}\r\n\r\n");
-            std::thread::spawn(move || client.write_all(if request.starts_with("HEAD") { &[] } else { &body }));
-        }
-    });
+    std::thread::spawn(move || listener.incoming().flatten().for_each(|client| respond(client, &files, &latest)));
     Ok(address)
+}
+
+/// Writes `content` under its digest, and returns its descriptor.
+fn store_blob(files: &Path, media_type: &str, content: &[u8]) -> BenchResult<Value> {
+    fs::write(files.join(digest(content)), content)?;
+    let media_type = format!("application/vnd.oci.image.{media_type}");
+    Ok(json!({ "mediaType": media_type, "digest": digest(content), "size": content.len() }))
+}
+
+/// Sends the file that the last segment of the request's path names.
+fn respond(mut client: std::net::TcpStream, files: &Path, latest: &str) {
+    let mut head = BufReader::new(&client).lines().map_while(Result::ok).take_while(|line| !line.is_empty());
+    let request = head.next().unwrap_or_default();
+    head.for_each(drop);
+
+    let name = request.split(' ').nth(1).and_then(|path| path.rsplit('/').next()).unwrap_or_default();
+    let name = if name == "latest" { latest } else { name };
+    let body = fs::read(files.join(name)).unwrap_or_default();
+
+    let headers = format!("Docker-Content-Digest: {name}\r\nContent-Length: {}\r\nConnection: close", body.len());
+    let _ = write!(client, "HTTP/1.1 200 OK\r\n{headers}\r\n\r\n");
+    std::thread::spawn(move || client.write_all(if request.starts_with("HEAD") { &[] } else { &body }));
 }
 
 /// Returns the disk usage of a directory in KiB.

@@ -21,18 +21,22 @@ fn measure(engine: &'static str, context: &Path) -> BenchResult<Vec<Figure>> {
     Cluster::pack_images(engine)?;
     let (cluster, _) = Cluster::up(engine, false)?;
     cluster.load_images()?;
+
     cluster.docker(&["run", "-d", "--name", "registry", "-p", "5000:5000", "swarmlab/registry:1.0"])?;
     let folder = context.display().to_string();
     cluster.docker(&["build", "-q", "-t", IMAGE, &folder])?;
     cluster.docker(&["push", "-q", IMAGE])?;
+
     let mut pull = Figure::new("pulled and unpacked, 300 MB in 3 layers", "s", Vec::new());
     let mut speed = Figure::new("speed relative to tar -x", "times", Vec::new());
     if engine == "embedded" {
         speed = speed.goal(Goal::AtLeast(0.7));
     }
+
     for _ in 0..RUNS {
         cluster.docker(&["rmi", IMAGE])?;
         let baseline = time_tar_extract(context, &LAYERS)?;
+
         let began = Instant::now();
         cluster.docker(&["pull", "-q", IMAGE])?;
         let took = began.elapsed();

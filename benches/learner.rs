@@ -47,18 +47,22 @@ fn main() -> BenchResult<()> {
     if !is_bench_run() {
         return Ok(());
     }
-    let (mut starts, mut checks) = (Vec::new(), Vec::new());
+
+    let mut starts = Vec::new();
+    let mut checks = Vec::new();
     for chapter in chosen_chapters() {
         let home = tempfile::tempdir()?;
         for (step, _) in exercises(&chapter)? {
             let measured = measure(home.path(), &chapter, &step);
             swarmlab(home.path(), &["stop", "--discard"])?;
+
             let (start, check) = measured?;
             eprintln!("{chapter} {}: start {start:.2} s, check {check:.3?} s", step.id);
             starts.push(start);
             checks.extend(check);
         }
     }
+
     let slowest = |times: &[f64]| vec![times.iter().copied().fold(0.0, f64::max)];
     let figures = [
         Figure::new("start --at, slowest", "s", slowest(&starts)).goal(Goal::AtMost(5.0)),

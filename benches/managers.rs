@@ -36,6 +36,7 @@ fn writes(socket: &str, clients: usize) -> BenchResult<(Vec<f64>, f64)> {
         let clients: Vec<_> = (0..clients).map(|number| scope.spawn(move || client(number))).collect();
         clients.into_iter().map(|client| client.join().map_err(|_| "a client panicked")?).collect::<BenchResult<_>>()
     })?;
+
     let rate = WRITES as f64 / began.elapsed().as_secs_f64();
     let mut times: Vec<f64> = times.concat().iter().map(|took| took.as_secs_f64() * 1e3).collect();
     times.sort_by(f64::total_cmp);
@@ -70,16 +71,20 @@ fn measure(engine: &'static str) -> BenchResult<Vec<Figure>> {
     let mut failover = Figure::new("leader failover", "s", Vec::new());
     let mut fast_failover =
         Figure::new("leader failover, 700 ms election timeout", "s", Vec::new()).goal(Goal::AtMost(1.0));
+
     for _ in 0..RUNS {
         let (cluster, _) = Cluster::with_nodes(engine, false, 3, 0)?;
         let manager = socket(&cluster.name, "manager1")?;
+
         let (times, _) = writes(&manager, 1)?;
         p50.values.extend(times.get(WRITES / 2));
         p99.values.extend(times.get(WRITES * 99 / 100));
+
         let (times, rate) = writes(&manager, CLIENTS)?;
         throughput.values.push(rate);
         concurrent_p50.values.extend(times.get(WRITES / 2));
         concurrent_p99.values.extend(times.get(WRITES * 99 / 100));
+
         failover.values.push(failover_time(&cluster)?.as_secs_f64());
         drop(cluster);
         if engine == "embedded" {

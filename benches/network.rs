@@ -68,6 +68,7 @@ impl Testbed {
         let (cluster, _) = Cluster::up(engine, false)?;
         cluster.load_images()?;
         cluster.docker(&["network", "create", "-d", "overlay", "--subnet", "10.50.0.0/16", NETWORK])?;
+
         let published = format!("{PUBLISHED}:{PORT}");
         for (name, node) in [("server", SERVER), ("client", CLIENT)] {
             let constraint = format!("node.hostname=={node}");
@@ -79,6 +80,7 @@ impl Testbed {
             create.extend([IMAGE, "sleep", "infinity"]);
             cluster.docker(&create)?;
         }
+
         let server = Task::of(&cluster, "server", SERVER, NETWORK)?;
         let client = Task::of(&cluster, "client", CLIENT, NETWORK)?;
         Ok(Self { cluster, server, client })
@@ -138,6 +140,7 @@ fn wants(wanted: &[String], part: &str) -> bool {
 async fn measure(engine: &'static str, bare: &Bare, wanted: &[String]) -> BenchResult<Vec<Figure>> {
     let wants = |part| wants(wanted, part);
     let testbed = Testbed::new(engine)?;
+
     let mut figures = Vec::new();
     if wants("throughput") {
         figures.extend(throughput(&testbed, bare)?);

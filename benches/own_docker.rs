@@ -37,7 +37,8 @@ fn main() -> BenchResult<()> {
     if !is_bench_run() {
         return Ok(());
     }
-    let (mut nodes, mut containers) = (Vec::new(), Vec::new());
+    let mut nodes = Vec::new();
+    let mut containers = Vec::new();
     for _ in 0..ROUNDS {
         nodes.push(Cluster::up("docker", true)?.1.as_secs_f64());
         let images = docker(&["images", "--quiet", "swarmlab/machine"])?;

@@ -62,7 +62,8 @@ impl Page {
     /// Runs a command as if the learner had clicked it in the browser, and waits for it to finish. Returns the
     /// milliseconds until its first output.
     fn click(&mut self, step: &str, command: usize) -> BenchResult<f64> {
-        let (began, mut first) = (Instant::now(), None);
+        let began = Instant::now();
+        let mut first = None;
         self.send(&json!({ "do": "run", "chapter": "chapter-2", "step": step, "command": command }))?;
         loop {
             let Message::Text(text) = self.0.read()? else { continue };

@@ -35,14 +35,17 @@ fn exercises() -> Vec<(String, Step, Examples)> {
 #[test]
 fn every_check_catches_a_wrong_answer_and_every_exercise_has_an_alternative() {
     let mut missing = Vec::new();
+
     for (name, step, examples) in exercises() {
         let kinds = || examples.answers.iter().map(|answer| &answer.kind);
         let catches = |number: &usize| {
             kinds().any(|kind| matches!(kind, ExampleKind::Wrong { fails, .. } if fails.contains(number)))
         };
         missing.extend((1..=step.checks.len()).filter(|number| !catches(number)).map(|n| format!("{name}: check {n}")));
-        missing
-            .extend(kinds().all(|kind| *kind != ExampleKind::Alternative).then(|| format!("{name}: an alternative")));
+
+        if !kinds().any(|kind| *kind == ExampleKind::Alternative) {
+            missing.push(format!("{name}: an alternative"));
+        }
     }
     assert_eq!(missing, [""; 0]);
 }

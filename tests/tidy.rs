@@ -22,9 +22,11 @@ fn edges() -> BTreeMap<String, BTreeSet<String>> {
         .output()
         .unwrap();
     assert!(output.status.success(), "cargo metadata: {}", String::from_utf8_lossy(&output.stderr));
+
     let metadata: serde_json::Value = serde_json::from_slice(&output.stdout).unwrap();
     let packages = metadata["packages"].as_array().unwrap();
     let names: BTreeSet<&str> = packages.iter().filter_map(|package| package["name"].as_str()).collect();
+
     let siblings = |package: &serde_json::Value| {
         let normal = |dep: &&serde_json::Value| dep["kind"].is_null();
         let name =
@@ -181,6 +183,7 @@ fn crates_depend_only_in_the_directions_of_the_architecture() {
             &["lab-learner", "lab-runner", "lab-cluster", "lab-sandbox", "lab", "classroom", "versioned-file"],
         ),
     ]);
+
     // The binary is the top layer and may depend on any crate.
     for (package, siblings) in edges().into_iter().filter(|(package, _)| package != "swarmlab") {
         let allowed = allowed.get(package.as_str());

@@ -80,10 +80,12 @@ impl Cluster {
             command.env("SWARMLAB_BENCH_WITHOUT_IMAGES", "1");
         }
         command.stdout(Stdio::null());
+
         let mut tries = BOOT_ATTEMPTS;
         let took = loop {
             // Remove any cluster that a killed run left behind, or that is still shutting down on a busy machine.
             let _ = Command::new(&*SWARMLAB).args(["cluster", "down", &name]).output();
+
             let began = Instant::now();
             let up = command.output()?;
             tries -= 1;
@@ -94,6 +96,7 @@ impl Cluster {
                 return Err(format!("cluster up: {}", String::from_utf8_lossy(&up.stderr)).into());
             }
         };
+
         let socket = socket(&name, "manager1")?;
         Ok((Self { engine, name, socket }, took))
     }
@@ -220,18 +223,18 @@ pub struct Process {
 
 /// Returns all processes in `/proc`.
 pub fn processes() -> Vec<Process> {
-    let read = |entry: std::fs::DirEntry| -> Option<Process> {
-        let id = entry.file_name().to_str()?.parse().ok()?;
-        let command = std::fs::read(entry.path().join("cmdline")).ok()?;
-        let stat = std::fs::read_to_string(entry.path().join("stat")).ok()?;
-        let parent = stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()?;
-        Some(Process {
-            id,
-            parent,
-            command: String::from_utf8_lossy(&command).replace('\0', " ").trim_end().to_owned(),
-        })
-    };
-    std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(read).collect()
+    std::fs::read_dir("/proc").into_iter().flatten().flatten().filter_map(|entry| read_process(&entry)).collect()
+}
+
+fn read_process(entry: &std::fs::DirEntry) -> Option<Process> {
+    let id = entry.file_name().to_str()?.parse().ok()?;
+    let command = std::fs::read(entry.path().join("cmdline")).ok()?;
+    let command = String::from_utf8_lossy(&command).replace('\0', " ").trim_end().to_owned();
+
+    // The name in parentheses may contain spaces. The state and the parent follow it.
+    let stat = std::fs::read_to_string(entry.path().join("stat")).ok()?;
+    let parent = stat.rsplit_once(')')?.1.split_whitespace().nth(1)?.parse().ok()?;
+    Some(Process { id, parent, command })
 }
 
 /// Returns the PIDs of the nodes' init processes. The process tree has three levels: a guard process supervises the

@@ -98,15 +98,18 @@ pub fn report(title: &str, file: &str, ours: &[Figure], docker_engine: &[Figure]
     let width = ours.iter().map(|figure| figure.label.len()).max().unwrap_or(0).max(title.len()) + 2;
     let mut lines = Vec::new();
     println!("{title:<width$}{:>16}{:>16}{:>8}  goal", "swarmlab", "docker", "ratio");
+
     for figure in ours {
         let other = docker_engine.iter().find(|other| other.label == figure.label && !other.values.is_empty());
         let text = |value: f64| format!("{value:.2} {}", figure.unit).trim_end().to_owned();
         let median = figure.median();
+
         let others = other.map_or("-".to_owned(), |other| text(other.median()));
         let ratio = other.map_or("-".to_owned(), |other| format!("{:.2}", median / other.median()));
         let line =
             format!("{:<width$}{:>16}{others:>16}{ratio:>8}  {}", figure.label, text(median), figure.goal.text(median));
         println!("{}", line.trim_end());
+
         let goal = match figure.goal {
             Goal::None => None,
             Goal::AtLeast(goal) | Goal::AtMost(goal) => Some(goal),
@@ -119,6 +122,7 @@ pub fn report(title: &str, file: &str, ours: &[Figure], docker_engine: &[Figure]
             "goal": goal, "met": figure.goal.met(median),
         }));
     }
+
     let dir = Path::new(env!("CARGO_MANIFEST_DIR")).join("target/bench");
     std::fs::create_dir_all(&dir)?;
     std::fs::write(dir.join(file), serde_json::to_vec_pretty(&lines)?)?;

@@ -33,7 +33,9 @@ pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> BenchResult<F
     cluster.docker(&["service", "create", "-d", "--name", SERVICE, "--network", network, "--replicas", "1", image])?;
     cluster.until_running(SERVICE, 1)?;
     let to = SocketAddr::new(virtual_ip(cluster, SERVICE, network)?, PORT);
-    let (responses, stop) = (FirstResponses::default(), AtomicBool::new(false));
+
+    let responses = FirstResponses::default();
+    let stop = AtomicBool::new(false);
     let values = std::thread::scope(|scope| {
         let poller = scope.spawn(|| client.netns.run(|| poll_service(to, &responses, &stop)));
         let values = add_tasks(cluster, &responses);
@@ -41,6 +43,7 @@ pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> BenchResult<F
         poller.join().map_err(|_| "a thread panicked")??;
         values
     })?;
+
     cluster.docker(&["service", "rm", SERVICE])?;
     Ok(Figure::new("a new task's first response after RUNNING", "ms", values).goal(Goal::AtMost(100.0)))
 }
@@ -49,16 +52,19 @@ pub fn measure(cluster: &Cluster, client: &Task, network: &str) -> BenchResult<F
 fn add_tasks(cluster: &Cluster, responses: &FirstResponses) -> BenchResult<Vec<f64>> {
     let scale = |replicas: usize| cluster.docker(&["service", "scale", "-d", &format!("{SERVICE}={replicas}")]);
     let mut values = Vec::new();
+
     for _ in 0..ADDED {
         let before: Vec<String> = cluster.running(SERVICE)?.iter().filter_map(host).collect();
         scale(2)?;
         let running = cluster.until_running(SERVICE, 2)?;
         let new = running.iter().find(|task| host(task).is_some_and(|host| !before.contains(&host)));
         let new = new.ok_or("no new task")?;
+
         let since: Timestamp =
             new["Status"]["Timestamp"].as_str().ok_or("the task status has no timestamp")?.parse()?;
         let answered = wait_for_first_response(responses, &host(new).ok_or("the task has no container")?)?;
         values.push(answered.duration_since(since).as_secs_f64() * 1000.0);
+
         scale(1)?;
         let began = Instant::now();
         while cluster.running(SERVICE)?.len() > 1 {

@@ -46,8 +46,11 @@ fn cidr(address: IpAddr) -> Cidr {
 impl Bare {
     /// Creates the namespaces and the tunnel. Must be called within a tokio runtime.
     pub async fn new() -> BenchResult<Self> {
-        let (middle, client, server) = (NetNs::new()?, NetNs::new()?, NetNs::new()?);
+        let middle = NetNs::new()?;
+        let client = NetNs::new()?;
+        let server = NetNs::new()?;
         let ends = [(1, 2, &client), (2, 1, &server)];
+
         let mut links = vec![LinkPlan::new("lab0", LinkKind::Bridge)];
         for (number, _, netns) in ends {
             let peer_namespace = Namespace::Path(file(netns));
@@ -58,13 +61,17 @@ impl Bare {
         }
         let inside = NetNamespace::at(&file(&middle))?;
         inside.apply(&NetPlan { links, ..NetPlan::default() }).await?;
+
         for (local, remote, netns) in ends {
             let mut eth0 = LinkPlan::new("eth0", LinkKind::Existing);
             eth0.addresses.push(cidr(underlay(local)));
+
             let kind = LinkKind::Vxlan(VxlanPlan { vni: 99, port: 4789, local: underlay(local) });
             let mut vxlan = LinkPlan::new("vxlan0", kind);
-            (vxlan.mac, vxlan.mtu) = (Some(Mac::of_ip(overlay_v4(local))), Some(1450));
+            vxlan.mac = Some(Mac::of_ip(overlay_v4(local)));
+            vxlan.mtu = Some(1450);
             vxlan.addresses.push(cidr(overlay(local)));
+
             let mac = Mac::of_ip(overlay_v4(remote));
             let plan = NetPlan {
                 links: vec![LinkPlan::new("lo", LinkKind::Existing), eth0, vxlan],

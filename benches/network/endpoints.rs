@@ -56,6 +56,7 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     let service = ["service", "create", "-d", "--name", "everywhere", "--network", NETWORK, "--mode", "global"];
     cluster.docker(&[&service[..], &["swarmlab/tools:1.0", "sleep", "infinity"]].concat())?;
     cluster.until_running("everywhere", NODES.len())?;
+
     let network = network_id(cluster, NETWORK)?;
     let nodes: Vec<Node> = NODES.iter().map(|name| Node::find(cluster, name)).collect::<BenchResult<_>>()?;
     let namespaces: Vec<NetNamespace> =
@@ -66,39 +67,37 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     let mut members = Vec::new();
     for (number, node) in (0..).zip(&nodes) {
         let member = Gossiper::for_node(node, number, network.parse()?)?;
-        let (started, ready) = (started.clone(), ready.clone());
+        let started = started.clone();
+        let ready = ready.clone();
         members.push(std::thread::spawn(move || member.run(&ready, started)));
     }
     for _ in &members {
         let member = tokio::time::timeout(TIMEOUT, ready_rx.recv()).await;
         member.map_err(|_| "timed out waiting for the gossip members to join")?.ok_or("no members")??;
     }
+
     let before = (daemon_memory(&cluster.name), kernel_memory());
     let cpu_before = daemon_cpu_time(&cluster.name);
     let watches: Vec<Watch> =
         nodes.iter().map(|node| Watch::start(&NetNs::at(&node.overlay(&network))?)).collect::<BenchResult<_>>()?;
+
     let began = Instant::now();
     go.send(true)?;
     let mut last = Duration::ZERO;
     for (namespace, watch) in namespaces.iter().zip(&watches) {
-        // Reading may fail if a table is being replaced at that moment, so retry on errors.
-        while let Some(missing) =
-            namespace.inspect().await.map_or_else(|error| Some(error.to_string()), |view| missing(&view))
-        {
-            if began.elapsed() > TIMEOUT {
-                return Err(format!("a node's tables are still incomplete after {TIMEOUT:?}: {missing}").into());
-            }
-            tokio::time::sleep(Duration::from_millis(100)).await;
-        }
+        wait_until_complete(namespace, began).await?;
         last = last.max(watch.last().duration_since(began));
     }
+
     let cpu_used =
         cpu_before.iter().zip(daemon_cpu_time(&cluster.name)).map(|(before, after)| after - before).collect();
     let after = (daemon_memory(&cluster.name), kernel_memory());
+
     go.send(false)?;
     for member in members {
         member.join().map_err(|_| "a thread panicked")?;
     }
+
     let count = f64::from(SERVICES * TASKS);
     let per_endpoint = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
     let kernel = (after.1 - before.1) / (count * nodes.len() as f64);
@@ -108,6 +107,22 @@ pub async fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
         Figure::new("daemon memory per endpoint and node", "KiB", per_endpoint),
         Figure::new("kernel memory per endpoint and node", "KiB", vec![kernel]),
     ])
+}
+
+async fn wait_until_complete(namespace: &NetNamespace, began: Instant) -> BenchResult<()> {
+    loop {
+        let missing = match namespace.inspect().await {
+            Ok(view) => missing(&view),
+            // Reading may fail if a table is being replaced at that moment.
+            Err(error) => Some(error.to_string()),
+        };
+        let Some(missing) = missing else { return Ok(()) };
+
+        if began.elapsed() > TIMEOUT {
+            return Err(format!("a node's tables are still incomplete after {TIMEOUT:?}: {missing}").into());
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
 }
 
 /// Returns the kernel memory of the whole machine in KiB, including that of unrelated processes.
@@ -153,8 +168,10 @@ impl Gossiper {
     }
 
     fn record(&self, index: u16) -> EndpointRecord {
-        let (overall, service) = (self.number * RECORDS_PER_MEMBER + index, index % SERVICES);
+        let overall = self.number * RECORDS_PER_MEMBER + index;
+        let service = index % SERVICES;
         let host = |third: u16, last: u16| IpAddr::from([10, 60, third as u8, last as u8]);
+
         EndpointRecord {
             network: self.network,
             id: format!("{overall:064x}"),
@@ -199,6 +216,7 @@ impl Gossiper {
         let everywhere = IpAddr::from([0, 0, 0, 0]);
         let (gossip, mut events) = GossipHandle::start(me, everywhere, PORT, self.facts.keys.clone()).await?;
         gossip.seeds(vec![SocketAddr::new(self.facts.address, 7946)]);
+
         let mut known = 1;
         while known < 2 * NODES.len() {
             match events.recv().await.ok_or("gossip has stopped")? {
@@ -208,10 +226,12 @@ impl Gossiper {
             }
         }
         ready.send(Ok(()))?;
+
         started.wait_for(|go| *go).await?;
         for index in 0..RECORDS_PER_MEMBER {
             gossip.publish(self.record(index));
         }
+
         // Ignore the error, so that this member also leaves the gossip cluster if the sender of `started` is dropped.
         let _ = started.wait_for(|go| !go).await;
         gossip.leave().await;
@@ -227,18 +247,14 @@ struct Watch {
 
 impl Watch {
     fn start(netns: &NetNs) -> BenchResult<Self> {
-        let (last, stop) = (Arc::new(Mutex::new(Instant::now())), Arc::new(AtomicBool::new(false)));
-        let open = |protocol, groups| -> nix::Result<_> {
-            let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
-            // Failing to enlarge the receive buffer is harmless. Only the time of the last change matters, and a buffer
-            // overflow wakes the reader just as a notification does.
-            let _ = setsockopt(&socket, sockopt::RcvBufForce, &(1 << 20));
-            bind(std::os::fd::AsRawFd::as_raw_fd(&socket), &NetlinkAddr::new(0, groups))?;
-            Ok(socket)
-        };
-        let (routes, filter) = (SockProtocol::NetlinkRoute, SockProtocol::NetlinkNetFilter);
-        let sockets = netns.run(|| Ok::<_, nix::Error>([open(routes, NEIGHBOURS)?, open(filter, RULES)?]))??;
+        let routes = netns.run(|| Self::subscribe(SockProtocol::NetlinkRoute, NEIGHBOURS))??;
+        let filter = netns.run(|| Self::subscribe(SockProtocol::NetlinkNetFilter, RULES))??;
+        let sockets = [routes, filter];
+
+        let last = Arc::new(Mutex::new(Instant::now()));
+        let stop = Arc::new(AtomicBool::new(false));
         let watch = Self { last: Arc::clone(&last), stop: Arc::clone(&stop) };
+
         std::thread::spawn(move || {
             use std::os::fd::{AsFd, AsRawFd};
             let mut buffer = vec![0; 1 << 16];
@@ -253,6 +269,15 @@ impl Watch {
             }
         });
         Ok(watch)
+    }
+
+    fn subscribe(protocol: SockProtocol, groups: u32) -> nix::Result<std::os::fd::OwnedFd> {
+        let socket = socket(AddressFamily::Netlink, SockType::Raw, SockFlag::SOCK_CLOEXEC, protocol)?;
+        // Failing to enlarge the receive buffer is harmless. Only the time of the last change matters, and a buffer
+        // overflow wakes the reader just as a notification does.
+        let _ = setsockopt(&socket, sockopt::RcvBufForce, &(1 << 20));
+        bind(std::os::fd::AsRawFd::as_raw_fd(&socket), &NetlinkAddr::new(0, groups))?;
+        Ok(socket)
     }
 
     fn last(&self) -> Instant {

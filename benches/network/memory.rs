@@ -16,6 +16,7 @@ const IDLE_AFTER: Duration = Duration::from_secs(5);
 pub fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     std::thread::sleep(IDLE_AFTER);
     let before = (daemon_memory(&cluster.name), kernel_memory());
+
     let names: Vec<String> = (0..COUNT).map(|number| format!("memory{number}")).collect();
     let mut create = vec!["service", "create", "-d", "--name", "memory", "--mode", "global"];
     for name in &names {
@@ -25,11 +26,13 @@ pub fn measure(cluster: &Cluster) -> BenchResult<Vec<Figure>> {
     create.extend(["swarmlab/tools:1.0", "sleep", "infinity"]);
     cluster.docker(&create)?;
     cluster.until_running("memory", NODES.len())?;
+
     std::thread::sleep(IDLE_AFTER);
     let after = (daemon_memory(&cluster.name), kernel_memory());
     let count = COUNT as f64;
     let per_network = before.0.iter().zip(&after.0).map(|(before, after)| (after - before) * 1024.0 / count).collect();
     let kernel = (after.1 - before.1) / (count * NODES.len() as f64);
+
     Ok(vec![
         Figure::new("daemon memory per network and node", "KiB", per_network),
         Figure::new("kernel memory per network and node", "KiB", vec![kernel]),

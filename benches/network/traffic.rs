@@ -168,12 +168,15 @@ impl<'a> Route<'a> {
                 let mut stream = accept(&listener)?;
                 let mut buffer = vec![0; BLOCK];
                 let mut total = 0;
-                let (began, before) = (Instant::now(), cpu_seconds());
+
+                let began = Instant::now();
+                let before = cpu_seconds();
                 while let size @ 1.. = stream.read(&mut buffer)? {
                     total += size;
                 }
                 Ok(Rate::of(total as f64 * 8.0, began, before))
             });
+
             let mut stream = self.connect()?;
             let writing = scope.spawn(move || -> io::Result<()> {
                 pin_to_cpu(0);
@@ -184,6 +187,7 @@ impl<'a> Route<'a> {
                 }
                 Ok(())
             });
+
             writing.join().map_err(|_| "a thread panicked")??;
             Ok(reading.join().map_err(|_| "a thread panicked")??)
         })
@@ -197,17 +201,21 @@ impl<'a> Route<'a> {
         let stop = Arc::new(AtomicBool::new(false));
         let servers: Vec<_> = (0..CLIENTS)
             .map(|_| {
-                let (listener, stop) = (Arc::clone(&listener), Arc::clone(&stop));
+                let listener = Arc::clone(&listener);
+                let stop = Arc::clone(&stop);
                 std::thread::spawn(move || serve(&listener, &stop))
             })
             .collect();
-        let (began, before) = (Instant::now(), cpu_seconds());
+
+        let began = Instant::now();
+        let before = cpu_seconds();
         let clients: BenchResult<Vec<()>> = std::thread::scope(|scope| {
             let client = || -> BenchResult<()> { self.client.run_here(|| send_requests(self.to, CONNECTIONS)) };
             let clients: Vec<_> = (0..CLIENTS).map(|_| scope.spawn(client)).collect();
             clients.into_iter().map(|client| client.join().map_err(|_| "a thread panicked")?).collect()
         });
         let rate = Rate::of((CLIENTS * CONNECTIONS) as f64, began, before);
+
         stop.store(true, Ordering::Relaxed);
         for server in servers {
             server.join().map_err(|_| "a thread panicked")??;
@@ -245,6 +253,7 @@ fn serve(listener: &TcpListener, stop: &AtomicBool) -> io::Result<()> {
     let mut page = format!("HTTP/1.0 200 OK\r\nContent-Length: {}\r\n\r\n", RESPONSE_SIZE - 43).into_bytes();
     page.resize(RESPONSE_SIZE, b'.');
     let timeout = PollTimeout::from(10u8);
+
     while !stop.load(Ordering::Relaxed) {
         poll(&mut [PollFd::new(listener.as_fd(), PollFlags::POLLIN)], timeout)?;
         let mut stream = match listener.accept() {
@@ -253,6 +262,7 @@ fn serve(listener: &TcpListener, stop: &AtomicBool) -> io::Result<()> {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => continue,
             Err(error) => return Err(error),
         };
+
         stream.set_nonblocking(false)?;
         stream.set_read_timeout(Some(IO_TIMEOUT))?;
         let mut request = [0; REQUEST.len()];

@@ -4,7 +4,7 @@
 use std::os::unix::fs::MetadataExt;
 
 use crate::server::Server;
-use crate::support::{Account, has_xterm_js, users};
+use crate::support::{Account, has_web_libraries, users};
 
 /// The key that release 0.2.0 printed for both `console` and `serve`.
 const SHARED_KEY: &str = include_str!("../fixtures/release-0.2.0/page.key");
@@ -12,7 +12,7 @@ const SHARED_KEY: &str = include_str!("../fixtures/release-0.2.0/page.key");
 #[test]
 fn each_page_accepts_only_its_own_key_and_none_accepts_the_released_one() {
     needs!(Namespaces);
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
 

@@ -20,6 +20,7 @@ fn archive(entries: &[Entry<'_>]) -> Vec<u8> {
         if *kind != FILE {
             old.linkname[..text.len()].copy_from_slice(text.as_bytes());
         }
+
         header.set_entry_type(*kind);
         header.set_mode(0o644);
         header.set_uid(0);
@@ -27,10 +28,12 @@ fn archive(entries: &[Entry<'_>]) -> Vec<u8> {
         header.set_mtime(1_700_000_000);
         header.set_size(content.len() as u64);
         header.set_cksum();
+
         archive.extend_from_slice(header.as_bytes());
         archive.extend_from_slice(content);
         archive.resize(archive.len().next_multiple_of(512), 0);
     }
+
     archive.resize(archive.len() + 1024, 0);
     archive
 }
@@ -81,6 +84,7 @@ fn failed_build_leaves_nothing_behind() {
     for c in Cluster::each(1, 0) {
         let state = || (c.ok("manager1 images -aq"), c.ok("manager1 ps -aq"), c.ok("manager1 system df"));
         let before = state();
+
         let link = tar::EntryType::Symlink;
         for (dockerfile, more, says) in [
             (
@@ -98,12 +102,14 @@ fn failed_build_leaves_nothing_behind() {
             assert!(done.code == Some(1) && done.err.contains(says), "{dockerfile}: {done:?}");
             assert_eq!(state(), before, "{dockerfile}");
         }
+
         // Killing the client stops the running build step.
         let lines = context("FROM swarmlab/tools:1.0\nRUN echo x > /x\nRUN sleep 1000", &[]);
         let mut build =
             c.command("manager1", &["build", "-"]).stdin(Stdio::piped()).stdout(Stdio::null()).spawn().unwrap();
         std::io::Write::write_all(&mut build.stdin.take().unwrap(), &lines).unwrap();
         c.until("manager1 ps --no-trunc --format {{.Command}}", |out| out.contains("sleep 1000"));
+
         build.kill().unwrap();
         build.wait().unwrap();
         c.until("manager1 ps -aq", str::is_empty);
@@ -167,15 +173,18 @@ fn failed_step_keeps_earlier_steps_cached() {
         );
         c.feed("manager1 build -t it:1 -", &context(&lines, &[]))
     };
+
     let failed = build("exit 3");
     assert!(
         failed.code == Some(3) && failed.err.contains("'/bin/sh -c exit 3' returned a non-zero code: 3"),
         "{failed:?}"
     );
     assert!(!failed.out.contains("Using cache"), "{failed:?}");
+
     let done = build("cat /a /x > /both");
     assert_eq!((done.code, done.out.matches("Using cache").count()), (Some(0), 3), "{done:?}");
     assert_eq!(c.ok("manager1 run --rm it:1 cat /both"), "a\nx");
+
     // As with Docker, the first stage of the multi-stage build is left behind as a dangling image.
     assert_eq!(c.ok("manager1 images -aq --filter dangling=true").lines().count(), 1);
     assert_eq!(c.ok("manager1 ps -aq"), "");

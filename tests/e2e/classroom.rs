@@ -39,12 +39,14 @@ fn class(user: &User, ids: &[&str]) -> PathBuf {
     for (path, content) in forty::folder().iter() {
         write(&home.join(path), content);
     }
+
     let assignment = forty::assignment(&book());
     let mut times = String::new();
     for student in forty::students().iter().filter(|student| ids.contains(&student.id.as_str())) {
         let Some(parcel) = forty::parcel(student, &assignment) else { continue };
         let to = home.join("submissions").join(&parcel.name);
         times.push_str(&format!("{},{}\n", parcel.name, parcel.submitted.unwrap()));
+
         match parcel.content {
             Content::File(bytes) => write(&to, &bytes),
             Content::Folder(entries) => {
@@ -60,6 +62,7 @@ fn class(user: &User, ids: &[&str]) -> PathBuf {
             }
         }
     }
+
     write(&home.join("submissions/submitted.csv"), times.as_bytes());
     home
 }
@@ -77,12 +80,8 @@ fn assert_expected_grades(grades: &Value, ids: &[&str]) {
     for student in forty::students().iter().filter(|student| ids.contains(&student.id.as_str())) {
         let own = grades["grades"].as_array().unwrap().iter().find(|one| one["student"]["id"] == *student.id).unwrap();
         let exercises = own["exercises"].as_array().unwrap();
-        let letters = |exercise: &Value| -> String {
-            let checks = exercise["checks"].as_array().unwrap();
-            let letter = |check: &Value| check["status"].as_str().unwrap().chars().next().unwrap();
-            if exercise["answered"] == true { checks.iter().map(letter).collect() } else { "-".into() }
-        };
-        let holds = exercises.iter().map(letters).collect::<Vec<_>>().join(" ");
+        let holds = exercises.iter().map(status_letters).collect::<Vec<_>>().join(" ");
+
         let graded = student.standing.as_deref() == Some("graded");
         let fits: Vec<&str> = own["fits"].as_array().unwrap().iter().filter_map(Value::as_str).collect();
         let printed = own["notes"].to_string();
@@ -91,11 +90,21 @@ fn assert_expected_grades(grades: &Value, ids: &[&str]) {
             && (!graded || Some(&holds) == student.holds.as_ref())
             && fits == student.fits.iter().map(String::as_str).collect::<Vec<_>>()
             && student.says.as_ref().is_none_or(|says| printed.contains(says.as_str()));
+
         if !right {
             wrong.push(format!("{student:#?}\ngot {holds:?}, {} points: {own:#}", own["points"]));
         }
     }
     assert!(wrong.is_empty(), "{} of {} grades differ:\n{}", wrong.len(), ids.len(), wrong.join("\n\n"));
+}
+
+/// Returns the first letter of each check's status, or `-` for an exercise without an answer.
+fn status_letters(exercise: &Value) -> String {
+    if exercise["answered"] != true {
+        return "-".into();
+    }
+    let checks = exercise["checks"].as_array().unwrap();
+    checks.iter().map(|check| &check["status"].as_str().unwrap()[..1]).collect()
 }
 
 #[test]
@@ -104,6 +113,7 @@ fn students_get_their_expected_grades() {
     // These students cover the following cases: correct answers, scripted answers, half correct, wrong, late, hints
     // used, flooding the output, another student's variant, a broken submission and a missing one.
     let ids = ["s01", "s06", "s15", "s20", "s25", "s26", "s30", "s35", "s36", "s40"];
+
     std::thread::scope(|scope| {
         for user in users() {
             scope.spawn(move || {
@@ -113,6 +123,7 @@ fn students_get_their_expected_grades() {
                 for report in ["class.html", "grades.csv", "students/s15.html", "students/s15.md"] {
                     assert!(home.join("grades").join(report).is_file(), "{report}");
                 }
+
                 assert_eq!(grade(&user, &home, &[]), grades, "cached replays give the same grades");
                 assert_expected_grades(&grade(&user, &home, &["--student", "s01", "--again"]), &["s01"]);
             });
@@ -129,6 +140,7 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
     let words = home.to_str().unwrap();
     user.ok(&["class", "handout", words, "--student", "s01", "--out", out.to_str().unwrap()]);
     let own = out.join("s01");
+
     let student = |args: &[&str]| {
         let mut command = user.command(args);
         command.current_dir(&own).env("HOME", &home).env("NO_COLOR", "1");
@@ -139,14 +151,19 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
         let done = CommandResult::of(student(args).output().unwrap());
         assert!(done.code == Some(code) && format!("{}{}", done.out, done.err).contains(part), "{args:?}: {done:?}");
     };
+
     says(&["start", "shpo"], 2, "did you mean `shop`?");
     says(&["start", "shop"], 0, "Open the shop");
     says(&["solve"], 2, "isn't available for the exercises of an assignment");
     says(&["check"], 1, "not yet");
     says(&["check", "4"], 1, "Exercise 4: Open the shop (shop)");
     says(&["status"], 0, "  4  Open the shop");
+
     let values = forty::assignment(&book()).values("s01");
-    let (shop, port, count) = (&values["shop"], &values["port"], &values["count"]);
+    let shop = &values["shop"];
+    let port = &values["port"];
+    let count = &values["count"];
+
     let mut shell = Terminal::open(student(&["shell", "manager1"]), (40, 200));
     shell.until("manager1$");
     shell.types("docker service logs nothing\n");
@@ -159,14 +176,18 @@ fn commands_typed_in_the_lab_are_submitted_and_graded() {
     shell.until("manager1$");
     shell.types("exit\n");
     shell.finish();
+
     // On a busy machine, the swarm takes a while to converge.
     let solved = || CommandResult::of(student(&["check"]).output().unwrap()).out.contains("That was the last exercise");
     assert!((0..10).any(|_| solved()), "it is solved");
+
     says(&["submit"], 0, "3 exercises without an answer.");
     says(&["start"], 0, "nothing in it was changed");
     says(&["stop"], 0, "Shut down the cluster");
+
     let sheet = fs::read_to_string(own.join("sheet.md")).unwrap();
     assert!(sheet.contains(&format!("manager1$ NAME={shop}\n")) && !sheet.contains("logs"), "{sheet}");
+
     let packed = own.join("forty-s01.zip");
     let args = ["grade", packed.to_str().unwrap(), "--trusted", "--assignment", words, "--format", "gradescope"];
     let result: Value = serde_json::from_str(&user.ok(&args)).unwrap();
@@ -188,6 +209,7 @@ fn generated_ci_jobs_grade_repositories() {
     let sheet = home.join("submissions/s24.md");
     let words = home.to_str().unwrap();
     let at = |name: &str| home.join(name).to_str().unwrap().to_owned();
+
     // Imitate the GitHub and GitLab runners, where each student has a repository.
     user.ok(&["class", "ci", words, "--for", "github", "--out", &at("github")]);
     user.ok(&["class", "ci", words, "--for", "gitlab", "--out", &at("gitlab")]);
@@ -196,6 +218,7 @@ fn generated_ci_jobs_grade_repositories() {
     {
         assert!(fs::read_to_string(home.join(file)).unwrap().contains(script), "{file}");
     }
+
     let repository = home.join("week-s24");
     write(&repository.join("sheet.md"), &fs::read(&sheet).unwrap());
     let git = "git init -q && git add . && git -c user.name=s -c user.email=s@x commit -q -m answers --date 2026-10-05T12:00:00Z";
@@ -203,6 +226,7 @@ fn generated_ci_jobs_grade_repositories() {
         .args(["-c", git])
         .env("GIT_COMMITTER_DATE", "2026-10-05T12:00:00Z")
         .current_dir(&repository));
+
     let state = user.state();
     let mut script = Command::new("sh");
     script.arg("github/grade.sh").current_dir(&home).env("SWARMLAB_STATE_DIR", &state);
@@ -269,7 +293,8 @@ fn without_varying_fields(mut value: Value) -> Value {
 #[test]
 fn class_ci_writes_a_repository_whose_program_runs() {
     let user = &users()[0];
-    let (home, out) = (class(user, &[]), user.folder("repository"));
+    let home = class(user, &[]);
+    let out = user.folder("repository");
     user.ok(&["class", "ci", "--for", "github", home.to_str().unwrap(), "--out", out.to_str().unwrap()]);
     for name in [".github/workflows/grade.yml", "grade.sh", "assignment.toml"] {
         assert!(out.join(name).is_file(), "{name}");

@@ -103,6 +103,7 @@ pub fn compare_clients<'a>(program: &str, lines: impl Iterator<Item = &'a str>) 
     c.until("manager1 service ls --format {{.Replicas}}", |out| out.contains("2/2"));
     c.until("manager1 service ps talk --format {{.CurrentState}}", |out| out.starts_with("Complete"));
     c.until("manager1 logs plain", |out| out == "one\ntwo");
+
     let mut different = String::new();
     for line in lines {
         // An age in the output (such as "2 minutes ago") may change between running the two clients, so try up to three
@@ -119,6 +120,7 @@ pub fn compare_clients<'a>(program: &str, lines: impl Iterator<Item = &'a str>) 
         }
         different.extend(difference);
     }
+
     assert!(different.is_empty(), "{different}");
 }
 
@@ -172,8 +174,10 @@ fn copies_and_builds_of_both_clients_are_the_same() {
     needs!(Namespaces, DockerCli);
     let c = Cluster::one(1, 0);
     let mut seen = Vec::new();
+
     for is_ours in [true, false] {
         let run = |line: &str| if is_ours { c.docker(&format!("manager1 {line}")) } else { docker_client(&c, line) };
+
         // The directory is made world-writable, because the two clients run as different users.
         let dir = tempfile::tempdir().unwrap();
         let at = dir.path().to_str().unwrap();
@@ -182,6 +186,7 @@ fn copies_and_builds_of_both_clients_are_the_same() {
             printf 'FROM scratch\\nCOPY . /all/\\nCOPY d/ link /some/\\n' > from/Dockerfile && \
             find from -exec touch -h -d @1700000000 {} +";
         assert!(Command::new("sh").args(["-c", script, at]).status().unwrap().success());
+
         c.ok("manager1 run -d --name one swarmlab/tools:1.0 sleep 1000");
         let mut printed = String::new();
         for line in COPIES.lines() {
@@ -191,16 +196,20 @@ fn copies_and_builds_of_both_clients_are_the_same() {
             let shown: Vec<&str> = shown.lines().filter(|line| !line.starts_with("time=")).collect();
             printed.push_str(&format!("== {line}\n{}\n", shown.join("\n")));
         }
+
         let found = Command::new("find").args([at, "-printf", "%P %y %l\n"]).output().unwrap();
         let mut found: Vec<String> = String::from_utf8_lossy(&found.stdout).lines().map(str::to_owned).collect();
         found.sort();
+
         let built = run(&format!("build --no-cache -q -t built:1 {at}/from"));
         assert_eq!(built.code, Some(0), "{built:?}");
         let layers = c.ok("manager1 inspect -f '{{json .RootFS.Layers}}' built:1");
         seen.push(format!("{printed}\n{}\n{layers}", found.join("\n")));
         c.ok("manager1 rm -f one");
     }
-    let (ours, theirs) = (seen[0].lines(), seen[1].lines());
+
+    let ours = seen[0].lines();
+    let theirs = seen[1].lines();
     let different: Vec<_> = ours.zip(theirs).filter(|(ours, theirs)| ours != theirs).collect();
     assert!(seen[0] == seen[1], "{different:#?}\n{}\n-- docker:\n{}", seen[0], seen[1]);
 }

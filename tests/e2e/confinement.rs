@@ -43,6 +43,7 @@ fn node_root_cannot_reach_the_daemon() {
             let seen = root(&c.user, "manager1", &see);
             assert!(seen.contains("cmdline") && !seen.contains("node-daemon"), "{seen:?}");
         }
+
         let solution = "docker network create --driver overlay";
         let book = format!("grep -c '{solution}' /swarmlab/bin/swarmlab /proc/1/exe");
         assert_eq!(
@@ -50,6 +51,7 @@ fn node_root_cannot_reach_the_daemon() {
             2,
             "the binary on a node contains no solutions"
         );
+
         // `containers` is an empty directory for monitoring stacks to mount, even while a container exists.
         let list = "-mindepth 1 -maxdepth 2 -printf '%P\\n' | sort";
         for find in
@@ -58,10 +60,12 @@ fn node_root_cannot_reach_the_daemon() {
             assert_eq!(root(&c.user, "manager1", &find).trim(), "containers\nvolumes");
         }
         assert_eq!(root(&c.user, "manager1", "find /run -name images.sock"), "", "only the daemon may pull");
+
         let take = "rm -f /run/swarmlab/docker.sock; mount -o remount,bind,rw /run/swarmlab; \
                     touch /run/swarmlab/mine /run/docker/netns/mine; ls /run/swarmlab /run/docker/netns";
         let left = root(&c.user, "manager1", take);
         assert!(left.lines().any(|line| line == "docker.sock") && !left.lines().any(|line| line == "mine"), "{left}");
+
         let before = c.daemon("manager1");
         // This kills every process that the shell can see.
         c.user.run(&["cluster", "exec", "c", "manager1", "sh", "-c", "kill -9 -1"]);
@@ -134,6 +138,7 @@ fn node_root_cannot_forge_check_results() {
     needs!(Namespaces);
     for learner in Learner::all(CHAPTER, LAB) {
         learner.says("start 7", 0);
+
         // Replace every program that a check might run with a script that prints the expected answer, and hide the
         // Docker socket.
         let forge = "printf '#!/bin/sh\necho web\n' > /root/liar; chmod 755 /root/liar; \
@@ -143,6 +148,7 @@ fn node_root_cannot_forge_check_results() {
         assert_eq!(learner.sh("manager1", forge), "web\n", "the forgery works on the node itself");
         let printed = learner.says("check make", 1);
         assert_eq!(printed.matches("not yet:").count(), 3, "{printed}");
+
         // Replace the file that the check reads with a symlink, a FIFO or a directory. Each must cause a failed check,
         // not an infrastructure error.
         for make in ["ln -s /var/lib/swarmlab/node.json", "ln -s /dev/zero", "mkfifo", "mkdir"] {
@@ -172,6 +178,7 @@ fn node_root_cannot_replace_runtime_files_with_links_pipes_or_sockets() {
     for c in Cluster::each(1, 1) {
         let canary = c.user.folder("canary").join("canary");
         fs::write(&canary, "untouched").unwrap();
+
         let files = ["docker.sock", "daemon.log", "daemon.json", "init.sock", "home", "data"];
         let socket = "perl -MSocket -e 'socket(S, AF_UNIX, SOCK_STREAM, 0); bind(S, sockaddr_un(shift)) or die'";
         for make in [socket.to_owned(), "mkfifo".into(), format!("ln -s {}", canary.display())] {
@@ -180,9 +187,11 @@ fn node_root_cannot_replace_runtime_files_with_links_pipes_or_sockets() {
             assert_eq!(root(&c.user, "worker1", "ls -A /run/swarmlab"), "docker.sock\n", "{make}");
         }
         assert_eq!(c.ok("worker1 info --format {{.Name}}"), "worker1", "clients on the host use a separate socket");
+
         c.power("worker1", "kill");
         c.power("worker1", "start");
         c.until("manager1 node ls --format {{.Status}}", |out| out == "Ready\nReady");
+
         c.user.ok(&["cluster", "down", "c"]);
         assert_eq!(fs::read_to_string(&canary).unwrap(), "untouched");
     }
@@ -269,22 +278,27 @@ fn strict_lab_is_limited_or_refuses_to_start() {
             continue;
         }
         assert!(up.status.success(), "{}", String::from_utf8_lossy(&up.stderr));
+
         let run = |script: &str| {
             let done = user.run(&["cluster", "exec", "strict", "manager1", "sh", "-c", script]);
             String::from_utf8_lossy(&done.stdout).into_owned() + &String::from_utf8_lossy(&done.stderr)
         };
+
         let full = run("dd if=/dev/zero of=/root/fill bs=1M count=3000 2>&1; rm /root/fill");
         assert!(full.contains("No space left"), "{full}");
         let files = run("cd /root; seq 300000 | xargs touch 2>&1 | grep -m 1 'No space'; ls | xargs rm");
         assert!(files.contains("No space left"), "{files}");
+
         // Exceed the memory limit by filling a tmpfs that the node mounts itself.
         let memory = run(
             "mkdir /m; mount -t tmpfs -o size=8g none /m; dd if=/dev/zero of=/m/fill bs=1M count=4000; echo so far",
         );
         assert!(!memory.contains("4000+0 records out"), "{memory}");
+
         // This container writes log output endlessly, so its log files have to be rotated.
         run("docker run -d swarmlab/tools:1.0 yes flood");
         run("f() { f | f & }; f; sleep 3");
+
         assert_eq!(other.ok("manager1 node ls --format {{.Status}}"), "Ready");
         user.ok(&["cluster", "down", "strict"]);
         assert_eq!(user.traces(), [] as [String; 0]);
@@ -313,14 +327,17 @@ fn containers_cannot_create_namespaces_by_default() {
         let run = |options: &str, command: &str| {
             c.docker(&format!("manager1 run --rm {options} swarmlab/tools:1.0 {command}"))
         };
+
         for command in ["unshare -U true", "unshare -n true"] {
             assert_ne!(run("", command).code, Some(0), "{command}");
         }
+
         // mount, keyctl and bpf fail with EPERM regardless of their arguments.
         for call in ["165, 0, 0, 0, 0, 0", "250, 0, 0", "321, 0, 0, 0"] {
             let refused = run("", &format!("perl -e 'exit(syscall({call}) == -1 && $!{{EPERM}} ? 7 : 0)'"));
             assert_eq!(refused.code, Some(7), "{call}: {refused:?}");
         }
+
         assert_eq!(run("--security-opt seccomp=unconfined", "unshare -U true").code, Some(0));
         assert_eq!(run("--privileged", "unshare -U -n true").code, Some(0));
         assert_eq!(run("", "bash -c 'sleep 0 | cat; exit 3'").code, Some(3), "creating processes is still allowed");

@@ -39,6 +39,7 @@ fn accepts_requests_as_sdks_send_them() {
         "HostConfig": {"Binds": ["/tmp:/data"], "LogConfig": {"Type": "json-file", "Config":
             {"env": "COLOUR", "labels-regex": "^sh", "tag": "{{.Name}}", "compress": "true", "mode": "non-blocking"}}}
     }"#;
+
     let mut stream = connect(&c);
     let head =
         "POST /containers/create?name=plain HTTP/1.1\r\nHost: d\r\nConnection: close\r\nContent-Type: application/json";
@@ -46,10 +47,13 @@ fn accepts_requests_as_sdks_send_them() {
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     assert!(answer.starts_with("HTTP/1.1 201 "), "{answer}");
+
     let shown = c.ok("manager1 inspect --format '{{json .Config.Env}}{{len .Mounts}}' plain");
     assert!(shown.starts_with(r#"["BARE","COLOUR=red and blue""#) && shown.ends_with("]1"), "{shown}");
+
     c.ok("manager1 start -a plain");
     assert_eq!(c.ok("manager1 logs --details plain"), "COLOUR=red+and+blue,shop=tea,tag=plain word");
+
     let freed = c.ok("manager1 container prune -f");
     assert!(freed.contains("Total reclaimed space: 5kB"), "{freed}");
 }
@@ -59,6 +63,7 @@ fn exec_output_waits_until_the_response_headers_are_read() {
     needs!(Namespaces);
     let c = Cluster::one(1, 0);
     c.ok("manager1 run -d --name plain swarmlab/tools:1.0 sleep 1000");
+
     let ask = |path: &str, more: &str, body: &str| {
         let mut stream = connect(&c);
         let length = body.len();
@@ -69,17 +74,20 @@ fn exec_output_waits_until_the_response_headers_are_read() {
         .unwrap();
         stream
     };
+
     for _ in 0..10 {
         let mut answer = String::new();
         let exec = r#"{"AttachStdout": true, "Cmd": ["echo", "word"]}"#;
         ask("/containers/plain/exec", "Connection: close\r\n", exec).read_to_string(&mut answer).unwrap();
         let id: String = answer.split_once("\"Id\":\"").unwrap().1.chars().take_while(|c| *c != '"').collect();
+
         let mut stream = ask(&format!("/exec/{id}/start"), "Connection: Upgrade\r\nUpgrade: tcp\r\n", "{}");
         // Wait longer than `echo` takes to run.
         std::thread::sleep(Duration::from_millis(60));
         let mut bytes = [0; 4096];
         let length = stream.read(&mut bytes).unwrap();
         assert!(bytes[..length].ends_with(b"\r\n\r\n"), "{:?}", String::from_utf8_lossy(&bytes[..length]));
+
         let mut rest = Vec::new();
         stream.read_to_end(&mut rest).unwrap();
         assert!(rest.ends_with(b"word\n"), "{rest:?}");

@@ -51,10 +51,13 @@ impl Page {
 
 /// Sends an action request, and returns the status line and body of the response.
 fn post_action(console: &Book, origin: &str, action: &Value) -> (String, Value) {
-    let (mut stream, body) = (TcpStream::connect(console.host()).unwrap(), action.to_string());
-    let (path, length) = (console.address.split_once(console.host()).unwrap().1, body.len());
+    let mut stream = TcpStream::connect(console.host()).unwrap();
+    let body = action.to_string();
+    let path = console.address.split_once(console.host()).unwrap().1;
+    let length = body.len();
     let head = format!("POST {path}do HTTP/1.1\r\nHost: {}\r\nOrigin: {origin}\r\n", console.host());
     write!(stream, "{head}Content-Length: {length}\r\n\r\n{body}").unwrap();
+
     let mut answer = String::new();
     stream.read_to_string(&mut answer).unwrap();
     let (head, body) = answer.split_once("\r\n\r\n").unwrap();

@@ -168,14 +168,17 @@ fn redeploying_with_the_other_client_restarts_nothing() {
         healthcheck: {test: 'true', interval: 200ms}\n    deploy: {restart_policy: {delay: 1s}}\n  \
         plain: {image: 'swarmlab/web:2.0'}\nnetworks: {front: , back: }\nvolumes: {data: }\n";
     fs::write(&file, stack).unwrap();
+
     let deploy = format!("stack deploy --detach=true -c {} shop", file.display());
     let template = || c.ok("manager1 service inspect -f '{{json .Spec}}' shop_web shop_plain");
     c.ok(&format!("manager1 {deploy}"));
     c.until("manager1 service ls --format {{.Replicas}}", |out| out == "1/1\n1/1");
     let before = (template(), c.ok("manager1 stack ps -q shop"));
+
     let theirs = docker_client(&c, &deploy);
     assert_eq!(theirs.code, Some(0), "{theirs:?}");
     assert_eq!(template(), before.0);
+
     c.ok(&format!("manager1 {deploy}"));
     assert_eq!((template(), c.ok("manager1 stack ps -q shop")), before);
 }
@@ -186,10 +189,12 @@ fn a_link_gives_its_target_another_name_in_one_container() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 network create local");
     c.ok("manager1 network create -d overlay --attachable wide");
+
     for network in ["bridge", "local", "wide"] {
         let run = format!("manager1 run -d --network {network}");
         c.ok(&format!("{run} --name db-{network} {TOOLS} sleep 1000"));
         c.ok(&format!("{run} --name app-{network} --link db-{network}:store {TOOLS} sleep 1000"));
+
         let resolves_to_target = || {
             let address = c
                 .ok(&format!("manager1 inspect -f {{{{.NetworkSettings.Networks.{network}.IPAddress}}}} db-{network}"));
@@ -199,16 +204,20 @@ fn a_link_gives_its_target_another_name_in_one_container() {
         };
         resolves_to_target();
         c.refused(&format!("manager1 exec db-{network} getent hosts store"), 2, "");
+
         // Another container takes the target's address.
         c.ok(&format!("manager1 kill db-{network}"));
         c.ok(&format!("{run} {TOOLS} sleep 1000"));
         c.ok(&format!("manager1 start db-{network}"));
         resolves_to_target();
     }
+
     assert_eq!(c.ok("manager1 inspect -f {{.HostConfig.Links}} app-bridge"), "[/db-bridge:/app-bridge/store]");
     assert_eq!(c.ok("manager1 inspect -f {{.NetworkSettings.Networks.local.Links}} app-local"), "[db-local:store]");
+
     c.ok("manager1 network connect --link db-local:late local db-bridge");
     c.ok("manager1 exec db-bridge getent hosts late");
+
     c.ok("manager1 kill db-bridge");
     c.refused(
         &format!("manager1 run --rm --link db-bridge {TOOLS} true"),
@@ -225,27 +234,32 @@ fn driver_options_name_and_configure_an_interface() {
     let c = Cluster::one(1, 0);
     c.ok("manager1 network create local");
     c.ok("manager1 network create -d overlay --attachable wide");
+
     let name = "com.docker.network.endpoint.ifname=shop0";
     let sysctl = "com.docker.network.endpoint.sysctls=net.ipv4.conf.IFNAME.log_martians=1";
     let configured =
         |id: &str| c.ok(&format!("manager1 exec {id} cat /proc/sys/net/ipv4/conf/shop0/log_martians")) == "1";
+
     for network in ["local", "wide"] {
         let flag = format!("--network name={network},driver-opt={name},driver-opt={sysctl}");
         let id = c.ok(&format!("manager1 run -d {flag} {TOOLS} sleep 1000"));
         assert!(configured(&id), "{network}");
         assert!(c.ok(&format!("manager1 inspect {id}")).contains("\"shop0\""));
+
         let id = c.ok(&format!("manager1 run -d {TOOLS} sleep 1000"));
         c.ok(&format!("manager1 network connect --driver-opt {name} --driver-opt {sysctl} {network} {id}"));
         assert!(configured(&id), "{network}");
         c.ok(&format!("manager1 restart -t 0 {id}"));
         assert!(configured(&id), "{network}");
     }
+
     assert!(configured(&service(
         &c,
         "web",
         &format!("--network name=wide,driver-opt={name},driver-opt={sysctl}"),
         "sleep 1000"
     )));
+
     for (option, why) in
         [("sysctls=net.ipv4.ip_forward=1", "unrecognised network interface sysctl"), ("ifname=../all", "at most 15")]
     {

@@ -120,7 +120,8 @@ impl Teacher {
         let mut archive = zip::ZipArchive::new(fs::File::open(self.home.join("grades/feedback.zip")).unwrap()).unwrap();
         let count = archive.len();
         let entry = |index| {
-            let (mut file, mut content) = (archive.by_index(index).unwrap(), Vec::new());
+            let mut file = archive.by_index(index).unwrap();
+            let mut content = Vec::new();
             file.read_to_end(&mut content).unwrap();
             (String::from_utf8(file.name_raw().to_vec()).unwrap(), content)
         };
@@ -132,9 +133,11 @@ impl Teacher {
 fn moodles_download_becomes_a_grading_worksheet() {
     needs!(Namespaces);
     let teacher = Teacher::new("[extensions]\n\"cy@example.edu\" = \"2026-10-07\"\n");
+
     let header = "Identifier,Full name,Email address,Status,Grade,Maximum Grade,Grade can be changed,Last modified (submission),\
                   Last modified (grade),Feedback comments";
-    let (on_time, late) = ("Monday, 5 October 2026, 11:30 PM", "Tuesday, 6 October 2026, 9:00 AM");
+    let on_time = "Monday, 5 October 2026, 11:30 PM";
+    let late = "Tuesday, 6 October 2026, 9:00 AM";
     let students = [
         ("Ada Quill", "ada", on_time),
         ("Ada Quill", "ada2", on_time),
@@ -152,6 +155,7 @@ fn moodles_download_becomes_a_grading_worksheet() {
         "worksheet.csv",
         format!("\u{feff}{header}\n{}", students.iter().enumerate().map(row).collect::<String>()),
     );
+
     teacher.write(
         "download.zip",
         zip(&[
@@ -166,6 +170,7 @@ fn moodles_download_becomes_a_grading_worksheet() {
             ("syllabus.pdf", b"%PDF".into()),
         ]),
     );
+
     let printed = teacher.run("grade download.zip --roster worksheet.csv --trusted", 0);
     assert!(printed.contains("syllabus.pdf: ignored") && printed.contains("scaled to its maximum of 10"), "{printed}");
     assert!(teacher.read("grades/moodle.csv").starts_with(header));
@@ -176,6 +181,7 @@ fn moodles_download_becomes_a_grading_worksheet() {
         upload.contains(",'=Eve Moss,") && upload.contains(",-,") && upload.contains("which costs 20%"),
         "{upload}"
     );
+
     let feedback = teacher.feedback();
     assert!(
         feedback.contains_key("eve moss_16_assignsubmission_file_/feedback.html") && feedback.len() == 7,
@@ -338,11 +344,13 @@ fn a_student_cannot_hand_in_for_another() {
     let teacher = Teacher::new("");
     teacher.write("assignment.toml", format!("keep = \"last\"\ngroup_size = 2\n{ASSIGNMENT}"));
     teacher.write("roster.csv", "id,name\nada,Ada Quill\nbob,Bob Ng\ncyd,Cy Reed\neve,Eve Moss\neva,Eve Moss\n");
+
     teacher.write("submissions/ada.md", right());
     teacher.write("submissions/bob.md", sheet("bob, ada", "black"));
     let forged = ["Ada Quill_1_assignsubmission_file/sheet.md", "Bob Ng_2_assignsubmission_file/sheet.md"];
     teacher.write("submissions/cyd.zip", zip(&forged.map(|path| (path, sheet("cyd, ada, bob", "black")))));
     teacher.write("submissions/Eve Moss.md", right());
+
     let printed = teacher.run("grade submissions --trusted", 1);
     for part in [
         "Eve Moss.md: ambiguous (eve, eva)",
@@ -391,6 +399,7 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
         "roster.csv",
         "identifier,github_username,github_id,name\nAda Quill,adaq,1,\nBob Ng,bobn,2,\nCy Reed,cyr,3,\n",
     );
+
     teacher.write("right.md", right());
     teacher.write("wrong.md", wrong());
     let made = teacher.sh(
@@ -399,9 +408,11 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
          commit hw-bobn wrong.md sheet.md 05; commit hw-bobn right.md sheet.md 06; commit hw-bobn wrong.md README.md 20",
     );
     assert_eq!(made.code, Some(0), "{made:?}");
+
     teacher.run("class fetch hw-{} --out local", 0);
     teacher.run("class ci --for github --shards 2", 0);
     assert!(teacher.read("github/.github/workflows/grade.yml").contains("shard: [1, 2]"));
+
     // As in a fresh checkout, the program has to be downloaded, and must be the pinned build.
     let prepare =
         "cp -L github/swarmlab release; rm github/swarmlab; PATH=/usr/bin:/bin; export REPOSITORIES=file://$PWD/hw-{}";
@@ -409,6 +420,7 @@ fn repositories_are_graded_as_they_were_at_the_deadline() {
     let done = teacher.sh(&format!("{prepare} SWARMLAB_URL=file://$PWD/release; {stages}"));
     assert!(done.code == Some(0) && done.err.contains("no submission from Cy Reed: fatal:"), "{done:?}");
     assert_eq!(teacher.column("github/grades/grades.csv", 0, 3), "Ada Quill=5 Bob Ng=4 Cy Reed=0");
+
     let other = teacher.sh("PATH=/usr/bin:/bin SWARMLAB_URL=file://$PWD/right.md sh github/grade.sh merge");
     assert!(other.code == Some(2) && other.err.contains("isn't the build that swarmlab.sha256 pins"), "{other:?}");
 }
@@ -435,6 +447,7 @@ fn a_scaffolded_exercise_and_lab_verify_as_they_are() {
 fn nothing_in_an_untidy_download_is_lost_or_overwritten() {
     needs!(Namespaces);
     let teacher = Teacher::new("[roster]\ngroup = \"Team\"\n");
+
     let names = ["Ada Quill", "Bob Ng", "Cyd Reed", "Dee Moss", "Eli Hale", "Fay Lund"];
     let row = |(number, name): (usize, &&str)| {
         format!("{name},{number},{},CS1,-,{}\n", name[..3].to_lowercase(), if number == 5 { "900" } else { "" })
@@ -444,6 +457,7 @@ fn nothing_in_an_untidy_download_is_lost_or_overwritten() {
         "roster.csv",
         format!("Student,ID,SIS Login ID,Section,Team,Homework (9)\nPoints Possible,,,,,\"1,000.00\"\n{rows}"),
     );
+
     teacher.write(
         "all.zip",
         zip(&[
@@ -587,7 +601,8 @@ fn a_download_without_its_gradebook_says_how_to_get_a_file_to_upload() {
 #[test]
 fn the_teachers_introduction_names_no_students() {
     needs!(Namespaces);
-    let (teacher, introduction) = (Teacher::new(""), "Students: work alone, please.");
+    let teacher = Teacher::new("");
+    let introduction = "Students: work alone, please.";
     teacher.write("assignment.toml", format!("text = \"{introduction}\"\n{ASSIGNMENT}"));
     teacher.write("roster.csv", CLASS);
     teacher.write("in/ada.md", sheet(&format!("ada\n\n{introduction}"), "green"));
@@ -636,19 +651,23 @@ fn work_from_outside_the_roster_is_not_credited_to_a_similar_student() {
     needs!(Namespaces);
     let teacher = Teacher::new("");
     teacher.write("roster.csv", CLASS);
+
     let index = "submission_1:\n  :submitters:\n  - :name: Cy Reed\n    :email: other@example.edu\nsubmission_2:\n";
     teacher.write("in/submission_metadata.yml", index);
     teacher.write("in/submission_1/sheet.md", right());
     for user in ["li_ada", "bob"] {
         teacher.write(&format!("in/Home_work_{user}_attempt_2026-10-04-10-00-00_sheet.md"), right());
     }
+
     let printed = teacher.run("grade in --trusted", 1);
     for part in ["submission_1: unmatched", "ambiguous (ada)", "submission_2: unreadable: Gradescope lists it"] {
         assert!(printed.contains(part), "{part}: {printed}");
     }
     assert!(teacher.column("grades/grades.csv", 0, 3).starts_with("ada=0 bob=5 cy=0 "));
+
     teacher.write("list.csv", "name,email\nAda Quill,other@example.edu\n");
     assert!(teacher.run("grade in --trusted --roster list.csv", 1).contains("but ada@example.edu in the roster"));
+
     teacher.write("in/submission_1/sheet.md", sheet("cy", "green"));
     teacher.run("grade in --trusted", 1);
     assert!(teacher.read("grades/account.txt").contains("submission_1: graded (cy)\n"));

@@ -40,7 +40,8 @@ fn ask(socket: &Path, request: &str, body: &str) -> Option<String> {
 fn client(manager: &str, socket: &Path, acknowledged: &AtomicUsize, end: &Receiver<()>) -> Vec<Written> {
     let mut history = Vec::new();
     for number in 0.. {
-        let (name, began) = (format!("{manager}-{number}"), Instant::now());
+        let name = format!("{manager}-{number}");
+        let began = Instant::now();
         let answer = ask(socket, "POST /configs/create", &format!(r#"{{"Name":"{name}","Data":"eA=="}}"#));
         if answer.is_some_and(|answer| answer.split(' ').nth(1) == Some("201")) {
             history.push(Written { name, began, ended: Instant::now() });
@@ -69,11 +70,14 @@ fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
     by_end.sort_by_key(|write| write.ended);
     let mut by_begin: Vec<&Written> = history.iter().collect();
     by_begin.sort_by_key(|write| write.began);
-    let (mut before, mut newest) = (by_end.into_iter().peekable(), (0, ""));
+
+    let mut before = by_end.into_iter().peekable();
+    let mut newest = (0, "");
     for write in by_begin {
         while let Some(earlier) = before.next_if(|earlier| earlier.ended < write.began) {
             newest = newest.max((log[&earlier.name], &earlier.name));
         }
+
         let index = log[&write.name];
         assert!(
             index > newest.0,
@@ -85,58 +89,66 @@ fn check_order(history: &[Written], log: &BTreeMap<String, u64>) {
     }
 }
 
+/// What happens to a manager in one round.
+#[derive(Debug)]
+enum Fault {
+    Power,
+    Daemon,
+    Partition,
+    /// A second manager loses power too, which breaks the quorum.
+    PowerOfTwo,
+}
+
 #[test]
 #[ignore = "slow: `.ci/run deep` runs it; set SWARMLAB_ROUNDS and SWARMLAB_SEED to control it"]
 fn acknowledged_writes_survive_manager_faults_in_order() {
     let number = |name: &str| std::env::var(name).ok().and_then(|text| text.parse::<u64>().ok());
     let rounds = number("SWARMLAB_ROUNDS").unwrap_or(12);
-    let mut seed = number("SWARMLAB_SEED").unwrap_or_else(|| std::process::id().into());
+    let seed = number("SWARMLAB_SEED").unwrap_or_else(|| std::process::id().into());
     println!("SWARMLAB_SEED={seed}");
-    let mut draw = |below: u64| {
-        // This is Knuth's linear congruential generator, whose upper bits are the most random.
-        seed = seed.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1_442_695_040_888_963_407);
-        (seed >> 33) % below
-    };
+    let mut random = fastrand::Rng::with_seed(seed);
+
     let c = Cluster::one(3, 0);
     c.until("manager1 node ls --format '{{.ManagerStatus}}'", |out| out.matches("Reachable").count() == 2);
     let sockets = MANAGERS.map(|manager| c.socket(manager));
     let acknowledged = MANAGERS.map(|_| AtomicUsize::new(0));
+
     let writes_by = |managers: &[usize]| {
         let before: Vec<usize> = managers.iter().map(|at| acknowledged[*at].load(Relaxed)).collect();
         let done = || managers.iter().zip(&before).all(|(at, before)| acknowledged[*at].load(Relaxed) > before + 1);
         poll(&format!("writes by {managers:?}"), done, |done| *done);
     };
+
     let history = std::thread::scope(|scope| {
         let (ends, clients): (Vec<_>, Vec<_>) = (0..3)
             .map(|at| {
                 let (end, ended) = channel::<()>();
-                let (socket, count) = (&sockets[at], &acknowledged[at]);
+                let socket = &sockets[at];
+                let count = &acknowledged[at];
                 (end, scope.spawn(move || client(MANAGERS[at], socket, count, &ended)))
             })
             .unzip();
+
         writes_by(&[0, 1, 2]);
         for round in 0..rounds {
-            let victim = draw(3) as usize;
+            let victim = random.usize(..3);
             let others = [(victim + 1) % 3, (victim + 2) % 3];
-            let what = draw(4);
-            println!(
-                "round {round}: {} {}",
-                MANAGERS[victim],
-                ["power", "daemon", "partition", "power (two managers)"][what as usize]
-            );
-            match what {
-                0 => {
+            let fault = random.choice([Fault::Power, Fault::Daemon, Fault::Partition, Fault::PowerOfTwo]).unwrap();
+            println!("round {round}: {} {fault:?}", MANAGERS[victim]);
+
+            match fault {
+                Fault::Power => {
                     c.power(MANAGERS[victim], "kill");
                     writes_by(&others);
                     c.power(MANAGERS[victim], "start");
                 }
-                1 => c.restart_daemon(MANAGERS[victim]),
-                2 => {
+                Fault::Daemon => c.restart_daemon(MANAGERS[victim]),
+                Fault::Partition => {
                     c.fault(&format!("partition {}", MANAGERS[victim]));
                     writes_by(&others);
                     c.fault("heal");
                 }
-                _ => {
+                Fault::PowerOfTwo => {
                     let two = [victim, others[0]].map(|at| MANAGERS[at]);
                     two.iter().for_each(|manager| c.power(manager, "kill"));
                     two.iter().for_each(|manager| c.power(manager, "start"));
@@ -144,13 +156,16 @@ fn acknowledged_writes_survive_manager_faults_in_order() {
             }
             writes_by(&[0, 1, 2]);
         }
+
         drop(ends);
         clients.into_iter().flat_map(|client| client.join().unwrap()).collect::<Vec<Written>>()
     });
+
     let logs = || sockets.each_ref().map(|socket| known(socket));
     let [log, ..] = poll("all managers have the same configs", logs, |[one, two, three]| {
         !one.is_empty() && one == two && two == three
     });
+
     for write in &history {
         assert!(log.contains_key(&write.name), "{} was acknowledged and is lost", write.name);
     }

@@ -28,6 +28,7 @@ fn overlay_traffic_is_readable_unless_encrypted() {
             assert!(seen.contains("VXLAN, flags [I] (0x08), vni ") && seen.contains("card-4711"), "as {who}: {seen}");
         }
         c.ok("manager1 service rm bank-open till-open");
+
         c.ok("manager1 network create -d overlay --opt encrypted sealed");
         send_secrets(&c, "sealed");
         for node in ["manager1", "worker1"] {
@@ -39,9 +40,11 @@ fn overlay_traffic_is_readable_unless_encrypted() {
                 assert!(seen.contains(&format!("IP {} > ", address(&c, other))), "as {who}: {seen}");
             }
         }
+
         // The containers' connections survive a daemon restart.
         c.restart_daemon("worker1");
         capture(&c, "manager1", 1, &format!("esp and src {}", address(&c, "worker1")));
+
         let mtu = c.container_of("manager1", "till-sealed");
         assert_eq!(c.ok(&format!("manager1 exec {mtu} cat /sys/class/net/eth0/mtu")), "1416");
     }

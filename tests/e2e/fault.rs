@@ -88,13 +88,16 @@ fn network_faults_survive_a_node_restart() {
         up(&user);
         fault(&user, "partition node1 --from node2");
         assert_eq!(fault(&user, "kill node1"), "node1: power cut\n");
+
         let output: Value = serde_json::from_str(&fault(&user, "ls --format json")).unwrap();
         assert_eq!(output["faults"], json!([{"kind": "partition", "nodes": ["node1"], "from": ["node2"]}]));
         assert_eq!(output["nodes"], json!([{"name": "node1", "paused": false}]));
         refused(&user, "block node1 --port 80", "node1 is switched off: run `swarmlab fault start node1` first");
+
         assert_eq!(fault(&user, "start node1"), "node1: running\n");
         serve(&user);
         assert_eq!((probe(&user, "node2"), probe(&user, "node3")), (false, true));
+
         fault(&user, "pause node1");
         assert!(fault(&user, "heal").contains("node1: frozen; start it with `swarmlab fault start node1`"));
         fault(&user, "start node1");

@@ -33,6 +33,7 @@ impl FakeApi {
         let length = client.read(&mut bytes).unwrap_or(0);
         let request = String::from_utf8_lossy(&bytes[..length]).into_owned();
         let path = request.split(' ').nth(1).unwrap_or_default();
+
         let mut api = self.0.lock().unwrap();
         let node = |addr| json!({"Spec": {"Role": "manager"}, "Status": {"State": "ready", "Addr": addr}});
         let body = match path.split('?').next().unwrap_or_default() {
@@ -46,6 +47,7 @@ impl FakeApi {
             "/nodes" => json!([node("10.77.0.11"), node("10.77.0.12")]),
             _ => json!({"ID": "swarm"}),
         };
+
         let body = body.to_string();
         let _ = write!(client, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{body}", body.len());
     }
@@ -161,6 +163,7 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
         let port = taken.local_addr().unwrap().port();
         web(&user, "node1", port);
         web(&user, "node2", 80);
+
         let own = json!([{"Names": ["/own"], "Ports": [{"IP": "0.0.0.0", "PrivatePort": 80, "PublicPort": 80, "Type": "tcp"}]}]);
         // Both managers belong to one swarm, so they report the same services.
         let services = json!([published("web", "tcp", port)]);
@@ -169,15 +172,18 @@ fn unavailable_port_is_forwarded_from_another_and_reported() {
         eventually("both are forwarded", || {
             if ports(&user).len() == 2 { Ok(()) } else { Err(format!("{:?}", ports(&user))) }
         });
+
         let all = ports(&user);
         let at = |entry: &Value| u16::try_from(entry["port"].as_u64().unwrap()).unwrap();
         assert_ne!(at(&all[0]), port);
         assert!(get((Ipv4Addr::LOCALHOST, at(&all[0]))).unwrap().contains("hostname: node1"));
+
         assert_eq!((&all[1]["node"], &all[1]["published"]), (&json!("node2"), &json!(80)));
         if user.uid().is_some() {
             assert_ne!(at(&all[1]), 80, "an ordinary user may not listen there");
         }
         assert!(get((Ipv4Addr::LOCALHOST, at(&all[1]))).unwrap().contains("hostname: node2"));
+
         let output = user.ok(&["cluster", "ports", "c"]);
         assert!(output.contains(&format!("own  http://localhost:{}  (port 80 of node2)", at(&all[1]))), "{output}");
         user.ok(&["cluster", "down", "c"]);
@@ -191,6 +197,7 @@ fn udp_is_forwarded_in_both_directions() {
     for user in users() {
         up(&user, &[]);
         let api = fake_api(&user, "node1");
+
         let echo = in_node(&user, "node1", || UdpSocket::bind((Ipv4Addr::UNSPECIFIED, 0)).unwrap());
         let port = echo.local_addr().unwrap().port();
         std::thread::spawn(move || {
@@ -199,15 +206,18 @@ fn udp_is_forwarded_in_both_directions() {
                 let _ = echo.send_to(&bytes[..length], from);
             }
         });
+
         api.set(json!([published("dns", "udp", port)]), json!([]));
         eventually("it is forwarded", || if ports(&user).len() == 1 { Ok(()) } else { Err("not yet".into()) });
         let local = u16::try_from(ports(&user)[0]["port"].as_u64().unwrap()).unwrap();
+
         let clients: Vec<UdpSocket> = (0..3).map(|_| UdpSocket::bind((Ipv4Addr::LOCALHOST, 0)).unwrap()).collect();
         for (number, client) in clients.iter().enumerate() {
             client.connect((Ipv4Addr::LOCALHOST, local)).unwrap();
             client.set_read_timeout(Some(Duration::from_secs(10))).unwrap();
             client.send(format!("hello {number}").as_bytes()).unwrap();
         }
+
         for (number, client) in clients.iter().enumerate() {
             let mut bytes = [0; 64];
             let length = client.recv(&mut bytes).unwrap();
@@ -241,6 +251,7 @@ fn other_addresses_are_bound_only_with_listen() {
         let refused = user.run(&["cluster", "up", "c", "--plain", "1", "--engine", "bare", "--listen", "192.0.2.1"]);
         assert_eq!(refused.status.code(), Some(2));
         assert!(String::from_utf8_lossy(&refused.stderr).contains("--listen 192.0.2.1"), "{refused:?}");
+
         // Every address in 127.0.0.0/8 is local.
         let other = Ipv4Addr::new(127, 0, 0, 2);
         for (args, listened) in [(&[] as &[&str], false), (&["--listen", "127.0.0.2"], true)] {
@@ -249,6 +260,7 @@ fn other_addresses_are_bound_only_with_listen() {
             let port = free_port();
             web(&user, "node1", port);
             api.set(json!([published("web", "tcp", port)]), json!([]));
+
             eventually("the port is reachable", || get((Ipv4Addr::LOCALHOST, port)).map(drop));
             assert_eq!(get((other, port)).is_ok(), listened);
             user.ok(&["cluster", "down", "c"]);

@@ -138,6 +138,7 @@ fn enter(shell: &mut Terminal, line: &str) {
 fn edited_files_shell_state_and_interruptions_are_replayed() {
     needs!(Namespaces);
     let student = Student::with("", &[("tea", "tea/label")]);
+
     // Start the lab with SIGINT ignored, as a background job in a script would be. Ctrl-C must still work in the lab.
     let mut start = student.command(&["start"]);
     let ignore = || {
@@ -146,6 +147,7 @@ fn edited_files_shell_state_and_interruptions_are_replayed() {
     };
     // SAFETY: `signal` is async-signal-safe.
     assert!(unsafe { start.pre_exec(ignore) }.output().unwrap().status.success());
+
     let mut shell = student.terminal();
     enter(&mut shell, "mkdir -p app/parts && cd app && FIRST=$(hostname)");
     // `tee` stands in for an editor, because it writes typed input to a file and exists on every machine.
@@ -155,17 +157,21 @@ fn edited_files_shell_state_and_interruptions_are_replayed() {
         enter(&mut shell, &format!("{part}\n\u{4}"));
     }
     student.sh("manager1", "cd /tmp; export A=other");
+
     shell.types("sh -c 'echo $((6*7))waits; exec sleep 600' && B=wrong\n");
     shell.until("42waits");
     shell.types("\u{3}");
     shell.until(PROMPT);
+
     shell.types("echo $((6*7))ready; docker config create typed -\n");
     shell.until("42ready");
     enter(&mut shell, "by hand\n\u{4}");
+
     enter(
         &mut shell,
         "test -f parts/p && docker config inspect typed >/dev/null &&\ndocker node update --label-add tea=$A$B $FIRST",
     );
+
     student.ok(&["check"]);
     let printed = student.submit(&[]);
     assert!(printed.contains("Replay: solved") && printed.contains("# Ctrl-C after"), "{printed}");
@@ -177,24 +183,30 @@ fn newer_work_is_handed_in_and_no_work_is_lost() {
     needs!(Namespaces);
     let student = Student::with("", &[("tea", "tea/label"), ("more", "more/label")]);
     student.ok(&["start"]);
+
     student.sh("manager1", &GREEN.replace("green", "red"));
     assert!(student.submit(&[]).contains("Replay: not solved"));
     student.sh("manager1", GREEN);
     assert!(student.ok(&["check"]).contains("Solved"));
+
     student.ok(&["start", "more"]);
     student.sh("manager1", "echo one > /tmp/a");
     student.submit(&["--no-replay"]);
     fs::write(student.folder.join("sheet.md"), student.sheet().replace("echo one", "echo mine")).unwrap();
+
     student.ok(&["fault", "kill", "manager1"]);
     student.ok(&["fault", "start", "manager1"]);
     student.sh("manager1", &format!("until {GREEN}; do sleep 0.2; done"));
+
     student.ok(&["start", "tea"]);
     student.sh("manager1", "docker node update --label-add just=looking manager1");
+
     let printed = student.submit(&[]);
     assert!(
         printed.contains("This is attempt 1 of 2") && printed.contains("Your edits in sheet.md were kept"),
         "{printed}"
     );
+
     let order = "manager1$ echo mine > /tmp/a\nlab$ swarmlab fault kill manager1\nlab$ swarmlab fault start manager1\nmanager1$ until";
     let sheet = student.sheet();
     let commands: Vec<&str> = sheet.lines().filter(|line| !line.starts_with("#: ")).collect();

@@ -32,6 +32,7 @@ fn bad_requests_get_docker_status_codes_and_change_nothing() {
     let create = "/v1.50/services/create";
     let deep = "[".repeat(100_000);
     let huge = format!("{{\"Name\":\"{}\"}}", "x".repeat(40 << 20));
+
     for (method, path, body, status, words) in [
         ("GET", "/v1.50/nope", "", "404", "page not found"),
         ("DELETE", "/v1.50/info", "", "404", "page not found"),
@@ -62,9 +63,11 @@ fn bad_requests_get_docker_status_codes_and_change_nothing() {
         let matches = answer.starts_with(&format!("HTTP/1.1 {status}")) && answer.contains(words);
         assert!(matches, "{method} {path} {:.40}: {answer:.600}", body);
     }
+
     assert!(exchange(&c, b"\x00\x01garbage\r\n\r\n").starts_with("HTTP/1.1 400"));
     let long = format!("GET /{} HTTP/1.1\r\nHost: d\r\n\r\n", "a".repeat(100_000));
     assert!(exchange(&c, long.as_bytes()).starts_with("HTTP/1.1 4"));
+
     assert_eq!(c.ok("manager1 service ls -q"), "");
     assert_eq!(c.ok("manager1 ps -aq"), "");
 }

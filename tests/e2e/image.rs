@@ -45,6 +45,7 @@ pub fn archive(layer: &[u8], digest: &str) -> Vec<u8> {
         "rootfs": {"type": "layers", "diff_ids": [digest]},
     });
     let manifest = serde_json::json!([{"Config": "config.json", "RepoTags": ["made:1"], "Layers": ["layer.tar"]}]);
+
     let mut tar = tar::Builder::new(Vec::new());
     let mut add = |name: &str, data: &[u8]| {
         let mut header = tar::Header::new_gnu();
@@ -55,6 +56,7 @@ pub fn archive(layer: &[u8], digest: &str) -> Vec<u8> {
         header.set_mtime(1);
         tar.append_data(&mut header, name, data).unwrap();
     };
+
     add("config.json", config.to_string().as_bytes());
     add("layer.tar", layer);
     add("manifest.json", manifest.to_string().as_bytes());

@@ -86,7 +86,8 @@ impl Machine {
 
 /// Returns a layer with one file of this size that belongs to user 101.
 fn data(name: &str, size: usize) -> Vec<u8> {
-    let (mut tar, mut header) = (tar::Builder::new(Vec::new()), tar::Header::new_gnu());
+    let mut tar = tar::Builder::new(Vec::new());
+    let mut header = tar::Header::new_gnu();
     header.set_size(size as u64);
     header.set_mode(0o600);
     header.set_uid(101);
@@ -162,9 +163,11 @@ fn without_a_network_every_command_names_the_way_to_get_an_image() {
 fn a_node_reaches_only_the_registries_that_the_user_allows() {
     needs!(Namespaces);
     let (hub, _) = hub_with_nginx();
-    let (m, other) = (Machine::one(&hub), Hub::start());
+    let m = Machine::one(&hub);
+    let other = Hub::start();
     other.publish("library/tool:1", "amd64", &[&layer(&program(WAIT))]);
     m.says("cluster up c", 0, "");
+
     let tool = format!("manager1 pull {}/library/tool:1", other.address);
     m.c.refused(&tool, 1, "connection refused");
     m.c.refused(&format!("manager1 login -u ann -p secret {}", other.address), 1, "connection refused");
@@ -173,6 +176,7 @@ fn a_node_reaches_only_the_registries_that_the_user_allows() {
     m.c.ok("manager1 pull swarmlab/web:1.0");
     m.says("image pull swarmlab/web:9", 2, "reserved for the built-in images");
     assert_eq!((hub.take_requests(), other.take_requests()), (vec![], vec![]));
+
     m.configure(&format!("allow = [\"{}\"]", other.address));
     m.c.ok(&tool);
     m.configure("alow = []");
@@ -182,9 +186,11 @@ fn a_node_reaches_only_the_registries_that_the_user_allows() {
 #[test]
 fn a_mirror_is_tried_first_and_may_be_down() {
     needs!(Namespaces);
-    let ((hub, _), (mirror, _)) = (hub_with_nginx(), hub_with_nginx());
+    let (hub, _) = hub_with_nginx();
+    let (mirror, _) = hub_with_nginx();
     hub.publish("library/redis:7", "amd64", &[&data("redis", 1)]);
-    let (m, closed) = (Machine::one(&hub), TcpListener::bind("127.0.0.1:0").unwrap());
+    let m = Machine::one(&hub);
+    let closed = TcpListener::bind("127.0.0.1:0").unwrap();
     let down = closed.local_addr().unwrap();
     std::thread::spawn(move || closed.incoming().for_each(drop));
     m.configure(&format!("mirrors = [\"http://{down}\", \"http://{}/\"]", mirror.address));
@@ -289,20 +295,24 @@ fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
     for (name, size) in [("a", 400_000), ("b", 400_000), ("c", 400_000), ("d", 700_000), ("huge", 1_100_000)] {
         hub.publish(&format!("library/{name}:latest"), "amd64", &[&layer(&program(WAIT)), &data(name, size)]);
     }
+
     let m = Machine::one(&hub);
     m.configure("max_size = \"1MB\"");
     m.says("cluster up c", 0, "");
     m.c.ok("manager1 pull a");
     m.says("image pull b c", 0, "");
     assert_eq!(m.names(), ["a:latest", "c:latest"], "a is older than b, but a node has it");
+
     for name in ["huge", "d"] {
         m.says(&format!("image pull {name}"), 2, "limited to 1 MB: remove images with `swarmlab image rm`, or raise");
         assert_eq!(m.copies_of(name), 0);
         assert_eq!(m.names(), ["a:latest", "c:latest"], "evicting c wouldn't have made room");
     }
+
     m.says("image rm a nosuch", 2, "nosuch:latest isn't in the image cache");
     m.says("image rm a", 0, "Labs still use another 400kB");
     m.c.ok("manager1 run -d a");
+
     m.says("cluster down c", 0, "");
     m.says("image prune --all", 0, "");
     assert_eq!((m.names().len(), m.copies_of("layer.json")), (0, 0));
@@ -311,12 +321,14 @@ fn the_cache_evicts_unused_images_to_stay_within_its_limit() {
 #[test]
 fn an_image_is_not_evicted_if_the_new_one_needs_its_layers() {
     needs!(Namespaces);
-    let (hub, base) = (Hub::start(), data("base", 400_000));
+    let hub = Hub::start();
+    let base = data("base", 400_000);
     hub.publish("library/base:latest", "amd64", &[&base]);
     hub.publish("library/other:latest", "amd64", &[&data("other", 400_000)]);
     for (name, size) in [("large", 700_000), ("small", 300_000)] {
         hub.publish(&format!("library/{name}:latest"), "amd64", &[&base, &data(name, size)]);
     }
+
     let m = Machine::one(&hub);
     m.configure("max_size = \"1MB\"");
     m.says("image pull base other", 0, "");
@@ -368,18 +380,22 @@ fn a_node_pulls_an_image_again_after_the_cache_was_emptied_by_hand() {
 fn one_file_takes_images_and_their_digests_to_a_machine_without_a_network() {
     needs!(Namespaces);
     let (hub, digest) = hub_with_nginx();
-    let (teacher, student) = (Machine::new(users().remove(0), &hub), Machine::one(&hub));
+    let teacher = Machine::new(users().remove(0), &hub);
+    let student = Machine::one(&hub);
+
     teacher.says("image pull nginx", 0, "");
     teacher.says("image save -o class.tar nginx redis", 2, "redis:latest isn't in the image cache");
     assert!(!teacher.home.join("class.tar").exists());
     teacher.says("image save -o class.tar nginx", 0, "Wrote class.tar");
     let file = fs::read(teacher.home.join("class.tar")).unwrap();
     hub.take_requests();
+
     for (content, words) in [(&file[..file.len() / 2], "cannot load class.tar"), (&[], "the archive is empty")] {
         student.write("class.tar", content);
         student.says("image load class.tar", 2, words);
         assert_eq!((student.names().len(), student.leftovers()), (0, 0));
     }
+
     student.write("class.tar", &file);
     student.says("image load class.tar", 0, "Loaded nginx:latest");
     student.says("cluster up c", 0, "");
@@ -387,13 +403,15 @@ fn one_file_takes_images_and_their_digests_to_a_machine_without_a_network() {
     student.c.ok("manager1 service create -d --name web nginx");
     student.c.until("manager1 service ls --format {{.Replicas}}", |out| out == "1/1");
     assert_eq!(hub.take_requests(), [] as [&str; 0], "a loaded image is never looked up");
+
     assert!(student.c.feed("manager1 load", &file).out.contains("Loaded image: nginx:latest"));
 }
 
 #[test]
 fn images_are_imported_from_the_users_own_docker() {
     needs!(Namespaces);
-    let (hub, layer) = (Hub::start(), layer(&program(FAIL)));
+    let hub = Hub::start();
+    let layer = layer(&program(FAIL));
     let m = Machine::one(&hub);
     m.says("cluster up c --workers 1", 0, "");
     assert_eq!(m.c.feed("manager1 load", &archive(&layer, &sha256(&layer))).code, Some(0));
@@ -424,6 +442,7 @@ fn grading_uses_exactly_the_images_that_the_assignment_lists() {
     for folder in ["class", "class/exercises", "class/exercises/own", "class/submissions"] {
         m.c.user.folder(&format!("home/{folder}"));
     }
+
     let assignment = |image: &str| {
         format!(
             "format_version = 1\nid = \"week\"\ntitle = \"Week\"\ndue = \"2999-01-01\"\ntime_zone = \"UTC\"\nimages = [\"{image}\"]\n\
@@ -440,6 +459,7 @@ fn grading_uses_exactly_the_images_that_the_assignment_lists() {
          reset = [\"manager1$ docker rm -f web\"]\n[[step.check]]\nkind = \"api\"\npath = \"/containers/web/json\"\n\
          select = \"/State/Status\"\nexpect = \"running\"\nwords = \"It runs.\"\n",
     );
+
     for (student, image) in [("ada", "nginx"), ("bob", "redis")] {
         let sheet = format!(
             "- Assignment: `week`\n- Student: `{student}`\n\n```console {{step=web}}\n\
@@ -447,16 +467,19 @@ fn grading_uses_exactly_the_images_that_the_assignment_lists() {
         );
         m.write(&format!("class/submissions/{student}.md"), sheet);
     }
+
     let grade = "grade class/submissions --trusted --format json";
     m.write("class/assignment.toml", assignment("nginx"));
     m.says(grade, 2, "NAME:TAG@sha256:DIGEST");
     m.write("class/assignment.toml", assignment(&format!("nginx:latest@{digest}")));
     m.says(grade, 2, &format!("swarmlab image pull nginx:latest@{digest}"));
     m.says(&format!("image pull nginx:latest@{digest} redis"), 0, "");
+
     // The tag moves on to an image that exits at once.
     hub.publish("library/nginx:latest", "amd64", &[&layer(&program(FAIL))]);
     hub.take_requests();
     m.says(grade, 0, "");
+
     let grades: serde_json::Value =
         serde_json::from_slice(&fs::read(m.home.join("class/grades/grades.json")).unwrap()).unwrap();
     assert_eq!(
@@ -492,6 +515,7 @@ fn a_full_disk_is_reported_and_leaves_the_cache_valid() {
     let (hub, _) = hub_with_nginx();
     hub.publish("library/big:latest", "amd64", &[&data("big", 3 << 20)]);
     let m = Machine::one(&hub);
+
     // The disk is a tmpfs in a mount namespace that ends with the script.
     let script = "mkdir -p swarmlab/images && mount -t tmpfs -o size=1m none swarmlab/images && \
                   ! ../swarmlab image pull big >&2 && ls -A swarmlab/images/tmp && ../swarmlab image pull nginx >/dev/null && \
@@ -503,6 +527,7 @@ fn a_full_disk_is_reported_and_leaves_the_cache_valid() {
     if let Some(uid) = m.c.user.uid() {
         std::os::unix::process::CommandExt::uid(&mut command, uid);
     }
+
     let done = CommandResult::of(command.output().unwrap());
     assert!(done.code == Some(0) && done.err.contains("No space left on device"), "{done:?}");
     assert!(
@@ -521,7 +546,9 @@ fn a_cache_that_cannot_be_id_mapped_is_copied_to_the_nodes() {
                   ../swarmlab cluster up c --workers 0 >&2; trap '../swarmlab cluster down c >&2' EXIT
                   ../swarmlab cluster exec c manager1 sh -ec 'docker run -d --name one nginx >&2; docker cp one:/page - | tar -tv --numeric-owner'
                   find . \"$SWARMLAB_STATE_DIR\" -name page | wc -l";
-    let (swarmlab, mut command) = (m.c.user.command(&[]), Command::new("unshare"));
+
+    let swarmlab = m.c.user.command(&[]);
+    let mut command = Command::new("unshare");
     command.args(["--mount", "sh", "-ec", script]).current_dir(&m.home);
     command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
     let done = CommandResult::of(command.output().unwrap());

@@ -3,7 +3,7 @@
 #![allow(clippy::unwrap_used)]
 
 use crate::serve::Book;
-use crate::support::{Account, Browser, Terminal, has_xterm_js, users};
+use crate::support::{Account, Browser, Terminal, has_web_libraries, users};
 
 const PAGE: &str = include_str!("../../book/src/first-lab.md");
 /// The pages to which it sends a reader who has no lab yet, or no browser.
@@ -64,7 +64,7 @@ impl Shells for Terminal {
 #[test]
 fn the_first_lab_leads_into_chapter_1_in_a_browser() {
     needs!(Namespaces, Program("chromium"));
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
 

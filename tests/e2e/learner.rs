@@ -416,10 +416,12 @@ expect = { all = { contains = "web:1.0" } }
 always = "they run from the beginning"
 words = "The tasks of `web` are those that were there."
 "#;
+
     let learner = Learner::all(chapter, lab).last().unwrap();
     learner.says("start 7", 0);
     learner.docker("service create -q --name web --replicas 2 swarmlab/web:1.0");
     learner.docker("service update -d -q --label-add a=b --image swarmlab/web:2.0 web");
+
     let printed = learner.says("check mark", 1);
     contains(&printed, &["pass  `web` has its label.", "not yet: The tasks of `web`"]);
     learner.says("stop --discard", 0);
@@ -617,6 +619,7 @@ fn cluster_env_points_docker_at_a_playground() {
             &["worker1 joined the swarm", "eval \"$(swarmlab cluster env mine)\"", "swarmlab cluster down mine"],
         );
         contains(&learner.says("cluster up mine", 2), &["already running"]);
+
         let hosts: Vec<String> = ["cluster env mine", "cluster env mine worker1"]
             .map(|line| {
                 learner.says(line, 0).lines().next().unwrap().strip_prefix("export DOCKER_HOST=").unwrap().to_owned()
@@ -628,10 +631,12 @@ fn cluster_env_points_docker_at_a_playground() {
             let done = CommandResult::of(docker.env("DOCKER_HOST", host).output().unwrap());
             assert_eq!(done.out, format!("{name} active\n"), "{done:?}");
         }
+
         contains(&learner.says("cluster env mine worker7", 2), &["no node `worker7`", "did you mean `worker1`"]);
         contains(&learner.says("cluster env other", 2), &["no cluster named \"other\" is running (running: mine)"]);
         contains(&learner.says("cluster ports mine", 0), &["No ports are published."]);
         contains(&learner.says("cluster ls", 0), &["mine", "embedded", "manager1 worker1"]);
+
         contains(&learner.says("cluster down mine", 0), &["mine is down."]);
         contains(&learner.says("cluster ls", 0), &["No clusters are running."]);
         learner.leaves_nothing();

@@ -203,6 +203,7 @@ fn joining_requires_the_right_certificate_and_secret() {
     let impostor = Class::open(&learner, &other, &["--listen", "127.0.0.1:0"]);
     let (address, code) = class.join.split_once('/').unwrap();
     let (_, elsewhere) = impostor.join.split_once('/').unwrap();
+
     // Try the right certificate with another class's secret, and the right secret with another class's certificate.
     let refused = |class: String| learner.says(&format!("start --class {class} --name Ada"), 2);
     let printed = refused(format!("{address}/{}{}", &code[..14], &elsewhere[14..]));
@@ -210,9 +211,11 @@ fn joining_requires_the_right_certificate_and_secret() {
     let printed = refused(format!("{}/{code}", impostor.join.split_once('/').unwrap().0));
     assert!(printed.contains("doesn't match this class code, so nothing was sent to it"), "{printed}");
     assert!(refused(address.to_owned()).contains("the class address is incomplete"));
+
     let gone = impostor.join.clone();
     drop(impostor);
     assert!(refused(gone).contains("To start the lab without joining a class, omit `--class`"));
+
     // The class code that students join with doesn't give access to the teacher's page, and student requests require
     // TLS.
     for path in [format!("/{code}/"), "/class".to_owned(), "/".to_owned()] {
@@ -223,6 +226,7 @@ fn joining_requires_the_right_certificate_and_secret() {
         stream.read_to_string(&mut answer).unwrap();
         assert!(answer.starts_with("HTTP/1.1 404"), "{path}: {answer}");
     }
+
     let second = CommandResult::of(learner.command(&["class", "open", "7"]).env("HOME", &home).output().unwrap());
     assert!(second.code == Some(2) && second.err.contains("a class is already open"), "{second:?}");
 }
@@ -234,6 +238,7 @@ fn one_machine_serves_two_hundred_concurrent_students() {
     let class = Class::open(&learner, &learner.user.folder("teacher"), &["--listen", "127.0.0.1:0"]);
     let client = Arc::new(client::Client::new(&class.join.parse().unwrap()).unwrap());
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+
     let began = Instant::now();
     let slowest = runtime.block_on(async {
         let mut all = JoinSet::new();
@@ -258,11 +263,13 @@ fn one_machine_serves_two_hundred_concurrent_students() {
         all.join_all().await.into_iter().max().unwrap()
     });
     let all = began.elapsed();
+
     let page = Instant::now();
     let seen = class.sees();
     assert_eq!((&seen["here"], &seen["steps"][0]["solved"]), (&STUDENTS.into(), &STUDENTS.into()));
     let whole = class.get("");
     assert!(whole.contains("<b>20</b> with a hand up") && whole.contains("Ada 199"));
+
     let status = std::fs::read_to_string(format!("/proc/{}/status", class.process.id())).unwrap();
     let most = status.lines().find_map(|line| line.strip_prefix("VmHWM:")?.trim().strip_suffix(" kB")).unwrap();
     let most = most.parse::<usize>().unwrap() / 1024;
@@ -270,6 +277,7 @@ fn one_machine_serves_two_hundred_concurrent_students() {
         "{STUDENTS} students in {all:?}, the last after {slowest:?}; two pages in {:?}; {most} MB",
         page.elapsed()
     );
+
     // Every student must get a response within the client's 5 s timeout. This leaves a wide margin in practice, because
     // a debug build on a busy test machine is about ten times slower than a real class server.
     assert!(slowest < Duration::from_secs(5) && most < 200, "the last after {slowest:?}, {most} MB");

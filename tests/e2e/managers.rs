@@ -119,15 +119,18 @@ fn backup_restores_a_locked_swarm_on_another_node() {
     assert_eq!(c.feed("manager1 secret create code -", b"4711").code, Some(0));
     c.ok("manager1 service create -d --name safe --mode global --secret code swarmlab/tools:1.0 sleep 1000");
     c.until("manager1 service ls --format {{.Replicas}}", |out| out == "4/4");
+
     let backup = |action: &str, node: &str| CommandResult::of(c.user.run(&["backup", action, node, "--cluster", "c"]));
     let refused = |action: &str, node: &str, why: &str| {
         let done = backup(action, node);
         assert!(done.code == Some(2) && done.err.contains(why), "{done:?}");
     };
+
     refused("take", "manager2", "`swarmlab fault kill manager2` first");
     c.power("worker1", "kill");
     refused("take", "worker1", "worker1 isn't a manager");
     refused("restore", "worker1", "this lab has no backup");
+
     c.power("manager2", "kill");
     assert_eq!(backup("take", "manager2").code, Some(0));
     c.ok("manager1 service create -d --name later --replicas 0 swarmlab/tools:1.0 sleep 1000");

@@ -18,15 +18,19 @@ fn bare_node_shows_its_interfaces_and_faults() {
         assert!(has(&page, &["eth0", "veth", "up", "mtu", "1500", "02:42:0a:4d:00:0b", "10.77.0.11/24"]), "{page}");
         assert!(has(&page, &["default", "eth0", "via", "10.77.0.1"]), "{page}");
         assert!(!page.contains("table "), "{page}");
+
         user.ok(&["fault", "--cluster", "c", "block", "node1", "--port", "4789/udp", "--peer", "node2"]);
         let page = user.ok(&["net", "--cluster", "c", "node1"]);
         assert!(page.contains("table inet swarmlab-fault {") && page.contains("udp dport 4789"), "{page}");
         assert!(!page.contains("another program"), "{page}");
+
         let all = user.ok(&["net", "--cluster", "c"]);
         assert!(all.contains("node node1\n") && all.contains("\nnode node2\n"), "{all}");
+
         let unknown = user.run(&["net", "--cluster", "c", "node3"]);
         assert_eq!(unknown.status.code(), Some(2));
         assert!(String::from_utf8_lossy(&unknown.stderr).contains("did you mean `node1`"), "{unknown:?}");
+
         // The `bare` engine has no Docker API to look up networks.
         let network = user.run(&["net", "--cluster", "c", "node1", "web"]);
         assert_eq!(network.status.code(), Some(1));
@@ -46,8 +50,10 @@ fn overlay_kernel_state_is_shown_by_network_name() {
             args.extend(what);
             c.user.ok(&args)
         };
+
         let own = look("manager1", &[]);
         assert!(own.contains("docker_gwbridge") && own.contains("network inside\n"), "{own}");
+
         let vip = c.ok("manager1 service inspect web --format '{{(index .Endpoint.VirtualIPs 0).Addr}}'");
         let vip = vip.split('/').next().unwrap();
         for node in ["manager1", "worker1"] {
@@ -63,13 +69,16 @@ fn overlay_kernel_state_is_shown_by_network_name() {
                 if whole { Ok(()) } else { Err(page) }
             });
         }
+
         let json: Value = serde_json::from_str(&look("manager1", &["inside", "--format", "json"])).unwrap();
         let links = json["view"]["links"].as_array().unwrap();
         let vxlan = links.iter().find(|link| link["kind"] == "vxlan").unwrap();
         assert_eq!((&vxlan["vxlan"]["port"], &vxlan["vxlan"]["local"]), (&4789.into(), &"10.77.0.11".into()));
+
         let task = c.ok("manager1 ps -q -f name=web");
         let page = look("manager1", &["--container", &task]);
         assert!(page.starts_with("container web.") && page.contains("eth0  veth"), "{page}");
+
         let missing = c.user.run(&["net", "--cluster", "c", "manager1", "insid"]);
         assert!(String::from_utf8_lossy(&missing.stderr).contains("did you mean `inside`"), "{missing:?}");
     }

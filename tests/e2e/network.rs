@@ -42,6 +42,7 @@ fn tasks_on_different_nodes_find_and_reach_each_other_by_name() {
         c.ok("manager1 service create -d --name client --network shop --mode global swarmlab/tools:1.0 sleep infinity");
         c.running("web", "4/4");
         c.running("client", "3/3");
+
         for node in ["manager1", "worker1", "worker2"] {
             let client = c.container_of(node, "client");
             let shares = shares(&c, node, &client, "http://web/", 4, 8);
@@ -52,11 +53,13 @@ fn tasks_on_different_nodes_find_and_reach_each_other_by_name() {
             let vip = c.ok(&format!("{node} exec {client} nslookup web"));
             assert_eq!(vip.matches("10.5.0.").count(), 1, "{vip}");
         }
+
         // Scaling down removes the stopped tasks from DNS and the load balancer.
         c.ok("manager1 service scale -d web=1");
         let client = c.container_of("worker1", "client");
         c.until(&format!("worker1 exec {client} nslookup tasks.web"), |out| out.matches("10.5.0.").count() == 1);
         assert_eq!(shares(&c, "worker1", &client, "http://web/", 1, 3).len(), 1);
+
         // Names and addresses on other networks are neither resolvable nor reachable.
         c.ok("manager1 network create -d overlay other");
         c.ok("manager1 service create -d --name lonely --network other --constraint node.hostname==worker1 swarmlab/tools:1.0 sleep infinity");
@@ -64,6 +67,7 @@ fn tasks_on_different_nodes_find_and_reach_each_other_by_name() {
         let lonely = c.container_of("worker1", "lonely");
         assert_ne!(c.docker(&format!("worker1 exec {lonely} nslookup web")).code, Some(0), "as {}", c.user.name());
         assert!(c.fetch("worker1", &lonely, "http://10.5.0.2/").is_none());
+
         c.refused("manager1 network rm shop", 1, "is in use by service");
         c.ok("manager1 service rm web client lonely");
         c.until("manager1 network rm shop other", |out| out == "shop\nother");
@@ -82,38 +86,46 @@ fn every_node_of_a_network_shows_its_services_tasks_and_nodes() {
             "a node without tasks isn't attached"
         );
         c.refused("worker1 network inspect shop", 1, "network shop not found");
+
         // A manager has swarm-scoped `host` and `bridge` networks in addition to its local ones.
         c.refused("manager1 network create host", 1, "network with name host already exists");
         c.refused("manager1 network create -d overlay bridge", 1, "network with name bridge already exists");
         c.refused("manager1 network create none", 1, "operation is not permitted on predefined none network");
         c.refused("worker1 network create host", 1, "operation is not permitted on predefined host network");
+
         c.ok("manager1 service create -d --name web --network shop --replicas 2 --placement-pref spread=node.id --publish 8080:80 swarmlab/web:1.0");
         c.running("web", "2/2");
         let vip = c.ok("manager1 service inspect -f '{{range .Endpoint.VirtualIPs}}{{.Addr}} {{end}}' web");
         let vip = vip.split(' ').find_map(|vip| vip.strip_suffix("/24").filter(|ip| ip.starts_with("10.5."))).unwrap();
         let tasks = "{{with index .Services \"web\"}}{{.VIP}}{{range .Tasks}} {{.Name}}={{.EndpointIP}}{{end}}{{end}}";
         let names = c.ok("manager1 service ps --no-trunc --format '{{.Name}}.{{.ID}}' web");
+
         for node in ["manager1", "worker1"] {
             let inspect = format!("{node} network inspect");
             let all = |out: &str| out.starts_with(&format!("{vip} ")) && names.lines().all(|name| out.contains(name));
             let shown = c.until(&format!("{inspect} -v -f '{tasks}' shop"), all);
             assert_eq!(shown.matches("=10.5.0.").count(), 2, "{shown}");
             c.until(&format!("{inspect} -f '{{{{len .Peers}}}}' shop"), |out| out == "2");
+
             let own = c.container_of(node, "web");
             let row = "{{.Name}} {{.MacAddress}} {{.IPv4Address}},{{end}}";
             let containers = c.ok(&format!("{inspect} -f '{{{{range .Containers}}}}{row}' shop"));
             assert!(containers.contains("shop-endpoint 02:42:0a:05:00:"), "as {}: {containers}", c.user.name());
             assert_eq!(containers.matches("/24,").count(), 2, "{containers}");
+
             assert!(c.ok(&format!("{inspect} shop")).contains(&format!("\"{own}")), "the container by its id");
             assert!(!c.ok(&format!("{inspect} shop")).contains("Services"), "only with --verbose");
             let ports = "{{with index .Services \"web\"}}{{.Ports}}{{end}}";
             assert_eq!(c.ok(&format!("{inspect} -v -f '{ports}' ingress")), "[Target: 80, Publish: 8080]");
         }
+
         let swarm = |node: &str| c.ok(&format!("{node} network ls -f scope=swarm --format '{{{{.Name}}}}'"));
         assert_eq!(swarm("manager1"), "idle\ningress\nshop");
         assert_eq!(swarm("worker1"), "ingress\nshop", "a worker lists only the networks that it's attached to");
+
         c.refused("worker1 network rm shop", 1, "This node is not a swarm manager");
         c.refused("manager1 network rm shop", 1, "is in use by service");
+
         c.ok("manager1 service rm web");
         c.until("worker1 network ls -f scope=swarm --format '{{.Name}}'", |out| out == "ingress");
         c.until("manager1 network inspect -f '{{json .Containers}}' shop", |out| out == "null");
@@ -126,6 +138,7 @@ fn a_published_port_answers_on_every_node_and_spreads_evenly() {
     for c in Cluster::each(1, 2) {
         c.ok("manager1 service create -d --name web --publish 8080:80 --replicas 2 --constraint node.role==worker swarmlab/web:1.0");
         c.running("web", "2/2");
+
         for node in ["manager1", "worker1", "worker2"] {
             c.ok(&format!("{node} run -d --name probe --network host swarmlab/tools:1.0 sleep infinity"));
             let mut addresses = vec!["127.0.0.1", "manager1", "worker1", "worker2"];
@@ -137,6 +150,7 @@ fn a_published_port_answers_on_every_node_and_spreads_evenly() {
                 assert_eq!(shares.values().copied().collect::<Vec<_>>(), [3, 3], "{node} at {address}: {shares:?}");
             }
         }
+
         c.until("manager1 service ls --format '{{.Ports}}'", |out| out == "*:8080->80/tcp");
         c.refused(
             "manager1 service create -d --name other --publish 8080:80 swarmlab/web:1.0",

@@ -4,7 +4,7 @@
 use serde_json::Value;
 
 use crate::serve::Book;
-use crate::support::{Account, Browser, Hub, Terminal, has_xterm_js, users};
+use crate::support::{Account, Browser, Hub, Terminal, has_web_libraries, users};
 
 const CHAPTER: &str = "# Tea
 
@@ -158,7 +158,7 @@ fn the_plain_workbook_explains_an_optional_step_and_pulls_its_image() {
 #[test]
 fn the_page_ends_a_chapter_without_its_optional_steps_and_pulls_their_image() {
     needs!(Namespaces, Program("chromium"));
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
 

@@ -7,7 +7,7 @@ use lab_runner::content::Content;
 use serde_json::{Value, json};
 
 use crate::serve::Book;
-use crate::support::{Browser, Learner, Message, Socket, eventually, has_xterm_js};
+use crate::support::{Browser, Learner, Message, Socket, eventually, has_web_libraries};
 
 const CHAPTER: &str = "# A lab
 
@@ -71,7 +71,7 @@ struct Page {
 
 impl Page {
     fn open(lab: &str, picture: Option<&str>) -> Option<Self> {
-        has_xterm_js().then(|| {
+        has_web_libraries().then(|| {
             let learner = Learner::all(CHAPTER, lab).next().unwrap();
             fs::write(learner.home.join("book.toml"), "[book]\ntitle = \"A book\"\nsrc = \"book/src\"\n").unwrap();
             fs::write(learner.home.join("book/src/SUMMARY.md"), "- [A lab](chapter-7.md)\n").unwrap();
@@ -234,7 +234,7 @@ fn a_riddles_answer_reaches_the_page_only_after_it_is_solved() {
 #[test]
 fn homework_from_the_book_has_the_books_riddles() {
     needs!(Namespaces);
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let learner = Learner::all(CHAPTER, LAB).next().unwrap();

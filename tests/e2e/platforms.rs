@@ -85,9 +85,11 @@ manager1$ netview | grep -e 'fib ' -e 'ip daddr @local' | sort -u | xargs
 ip daddr @local-addresses jump published
 ```
 ";
+
     let settle = "settle = { timeout = \"30s\" }";
     let steps = ["listing", "turns", "no-fib"].map(|id| format!("[[step]]\nid = \"{id}\"\n{settle}\n")).concat();
     let lab = format!("{HEAD}[[step]]\nid = \"create\"\n{steps}");
+
     for learner in Learner::all(chapter, &lab) {
         let without = |args: &[&str]| {
             let mut command = learner.command(args);
@@ -110,12 +112,14 @@ fn a_private_lab_from_windows_runs_under_any_umask() {
          solution = [\"manager1$ touch here\"]\nreset = [\"manager1$ rm here\"]\n\
          [[step.check]]\nkind = \"command\"\nrun = '''\ncd /root\nls\n'''\nexpect = {{ contains = \"here\" }}\nwords = \"It's there.\"\n"
     );
+
     for learner in Learner::all(&chapter.replace('\n', "\r\n"), &lab.replace('\n', "\r\n")) {
         let script = learner.home.join("labs/chapter-7/fixtures/hello.sh");
         fs::create_dir(script.parent().unwrap()).unwrap();
         fs::write(&script, "if true; then\r\n  echo hello \"$1\"\r\nfi\r\numask\r\n").unwrap();
         fs::set_permissions(&script, fs::Permissions::from_mode(0o600)).unwrap();
         chown(&script, learner.user.uid(), learner.user.uid()).unwrap();
+
         let private = |line: &str| {
             let mut command = learner.command(&Vec::from_iter(line.split(' ')));
             // SAFETY: `umask` is async-signal-safe.
@@ -127,11 +131,13 @@ fn a_private_lab_from_windows_runs_under_any_umask() {
             };
             run(command, 0)
         };
+
         assert!(private("run 7 --format plain").contains("2 of 2 steps passed"));
         if learner.user.uid().is_none() {
             private("record 7");
             assert!(script.exists(), "converting the fixtures must leave the author's files alone");
         }
+
         private("start 7");
         let output = private("shell worker1 -- sh /lab/hello.sh there");
         private("stop --discard");
@@ -166,12 +172,14 @@ fn a_slow_machine_gets_longer_and_is_never_the_learners_fault() {
          eventually = {{ timeout = \"1s\" }}\nwords = \"It's there.\"\n\
          [[step]]\nid = \"endless\"\nneeds = []\ntimeout = \"1s\"\n[[step]]\nid = \"wrong\"\nneeds = []\n"
     );
+
     let learner = Learner::all(chapter, &lab).next().unwrap();
     let step = |slowdown: &str, id: &str, code| {
         let mut command = learner.command(&["run", "7", "--step", id, "--format", "plain"]);
         command.env("SWARMLAB_SLOWDOWN", slowdown);
         run(command, code)
     };
+
     step("1", "command", 1);
     step("10", "command", 0);
     step("10", "check", 0);

@@ -18,12 +18,14 @@ fn files_and_directories_are_copied_to_a_node_and_back() {
         symlink("/etc/passwd", home.join("my app/link")).unwrap();
         let large: Vec<u8> = (0..1_000_000u32).flat_map(u32::to_le_bytes).collect();
         fs::write(home.join("a:b"), &large).unwrap();
+
         let cp = |from: &str, to: &str, code: i32, words: &str| {
             let done = CommandResult::of(
                 c.user.command(&["cp", "--cluster", "c", from, to]).current_dir(&home).output().unwrap(),
             );
             assert!(done.code == Some(code) && done.err.contains(words), "as {}: {from} {to}: {done:?}", c.user.name());
         };
+
         cp("my app", "worker1:", 0, "");
         cp("my app/.", "worker1:/tmp", 0, "");
         cp("./a:b", "worker1:~/my app/large", 0, "");
@@ -31,6 +33,7 @@ fn files_and_directories_are_copied_to_a_node_and_back() {
             c.user.sh("worker1", "'my app/실행.sh'; readlink /tmp/link; ls -d /tmp/empty"),
             "ran\n/etc/passwd\n/tmp/empty\n"
         );
+
         cp("worker1:my app", "back", 0, "");
         cp("worker1:my app/large", ".", 0, "");
         assert!(fs::read(home.join("back/large")).unwrap() == large && fs::read(home.join("large")).unwrap() == large);
@@ -50,17 +53,21 @@ fn files_and_directories_are_copied_to_a_node_and_back() {
 fn a_shared_directory_is_writable_on_every_node_and_survives_the_cluster() {
     needs!(Namespaces);
     for user in users() {
-        let (c, is_root) = (Cluster { user }, nix::unistd::geteuid().is_root());
+        let c = Cluster { user };
+        let is_root = nix::unistd::geteuid().is_root();
         let shared = c.user.folder("work, here");
         if is_root && c.user.uid().is_none() {
             // As with `sudo` in a user's directory.
             chown(&shared, Some(1000), Some(1000)).unwrap();
         }
+
         let refused = CommandResult::of(c.user.run(&["cluster", "up", "c", "--share", "/nonexistent"]));
         assert!(refused.code == Some(2) && refused.err.contains("No such file"), "{refused:?}");
+
         c.user.ok(&["cluster", "up", "c", "--workers", "1", "--share", shared.to_str().unwrap()]);
         c.user.sh("manager1", "echo one >/shared/note");
         c.ok("worker1 run --rm -v /shared:/data swarmlab/tools:1.0 sh -c 'echo two >>/data/note'");
+
         c.user.ok(&["cluster", "down", "c"]);
         assert_eq!(fs::read_to_string(shared.join("note")).unwrap(), "one\ntwo\n");
         assert_eq!(shared.join("note").metadata().unwrap().uid(), shared.metadata().unwrap().uid());
@@ -92,18 +99,22 @@ fn only_a_cluster_that_asks_for_it_has_a_route_out() {
             "$@" cluster exec c manager1 docker run --rm swarmlab/tools:1.0 grep -c 10.77.0.3 /etc/resolv.conf || true
             "$@" cluster down c >/dev/null
         done"#;
+
     for user in users() {
         let c = Cluster { user };
-        let (swarmlab, uid) = (c.user.command(&[]), c.user.uid().unwrap_or(0).to_string());
+        let swarmlab = c.user.command(&[]);
+        let uid = c.user.uid().unwrap_or(0).to_string();
         let mut command = Command::new("unshare");
         command.args(["--net", "--mount", "sh", "-c", script, "sh"]).arg(swarmlab.get_program());
         command.args(["setpriv", "--reuid", &uid, "--regid", &uid, "--clear-groups"]).arg(swarmlab.get_program());
         command.envs(swarmlab.get_envs().filter_map(|(name, value)| Some((name, value?))));
         let done = CommandResult::of(command.current_dir(c.user.folder("home")).output().unwrap());
+
         // The router's own address would lead to the machine's loopback interface.
         let expected = "000 000 000 000 000 000 0\n200 200 200 000 000 000 1\n";
         assert_eq!((done.code, &*done.out), (Some(0), expected), "as {}: {done:?}", c.user.name());
     }
+
     eventually("slirp4netns exits", || match processes("--cidr=10.77.0.0/24").as_slice() {
         [] => Ok(()),
         left => Err(format!("{left:?}")),

@@ -11,7 +11,7 @@ use std::fs;
 use std::io::Write;
 
 use crate::private_machine;
-use crate::support::{eventually, has_xterm_js};
+use crate::support::{eventually, has_web_libraries};
 use page::Page;
 use reader::Reader;
 
@@ -322,7 +322,7 @@ fn own_exercises_in_an_assignment() {
 #[test]
 fn own_exercises_in_a_whole_lab() {
     needs!(Namespaces);
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
 

@@ -64,6 +64,7 @@ fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
     let pulled = c.ok("worker1 pull 127.0.0.1:5000/team/made:1");
     let layer = pulled.lines().find_map(|line| line.strip_suffix(": Pulling fs layer")).unwrap();
     let before = c.ok("worker2 images -a --digests");
+
     for (damage, words) in [
         ("printf x | dd of=$f bs=1 seek=20 conv=notrunc", "filesystem layer verification failed for digest sha256:"),
         ("truncate -s 30 $f", ""),
@@ -76,6 +77,7 @@ fn a_layer_that_was_damaged_in_the_registry_is_refused_and_leaves_nothing() {
             .output()
             .unwrap();
         assert!(done.status.success(), "{done:?}");
+
         c.refused("worker2 pull 127.0.0.1:5000/team/made:1", 1, words);
         assert_eq!(c.ok("worker2 images -a --digests"), before);
     }
@@ -86,6 +88,7 @@ fn both_clients_push_and_pull_with_the_same_output() {
     needs!(Namespaces, Program("docker"));
     let c = with_registry("");
     c.ok("manager1 push 127.0.0.1:5000/team/made:1");
+
     for line in [
         "push 127.0.0.1:5000/team/made:1",
         "push 127.0.0.1:5000/team/nosuch",
@@ -103,10 +106,13 @@ fn both_clients_push_and_pull_with_the_same_output() {
         "run --rm --pull never 127.0.0.1:5000/nosuch",
         "run --rm 127.0.0.1:5000/nosuch",
     ] {
-        let (ours, theirs) = (c.docker(&format!("manager1 {line}")), docker_client(&c, line));
+        let ours = c.docker(&format!("manager1 {line}"));
+        let theirs = docker_client(&c, line);
         assert_eq!((ours.code, ours.out, ours.err), (theirs.code, theirs.out, theirs.err), "{line}");
     }
-    let (ours, theirs) = (c.docker("manager1 save made:1"), docker_client(&c, "save made:1"));
+
+    let ours = c.docker("manager1 save made:1");
+    let theirs = docker_client(&c, "save made:1");
     assert!(theirs.code == Some(0) && ours.out == theirs.out);
 }
 

@@ -239,7 +239,8 @@ fn an_open_class_continues_with_its_code_and_students() {
     let mut teacher = account.command(&line.split(' ').collect::<Vec<_>>()).stdout(Stdio::piped()).spawn().unwrap();
     let mut output = BufReader::new(teacher.stdout.take().unwrap());
     let mut look = || -> Result<(Value, String), Box<dyn std::error::Error>> {
-        let (mut first, mut page) = (String::new(), String::new());
+        let mut first = String::new();
+        let mut page = String::new();
         output.read_line(&mut first)?;
         let addresses: Value = serde_json::from_str(&first)?;
         let url = addresses["page"].as_str().unwrap_or_default().trim_start_matches("http://");
@@ -262,6 +263,7 @@ fn every_docker_command_and_flag_is_still_offered() {
     let user = users().remove(0);
     let commands: Vec<_> = text("docker-flags.txt").lines().filter(|line| line.starts_with("docker")).collect();
     assert!(commands.len() > 100);
+
     for (command, flags) in commands.iter().map(|line| line.split_once(':').unwrap()) {
         // Use `--help` to find out which flags the command accepts. This is reliable, because the help text and the
         // parser are generated from the same declarations.
@@ -274,6 +276,7 @@ fn every_docker_command_and_flag_is_still_offered() {
             help.contains(&format!("Usage:  {command} ")) || help.contains(&format!("Usage:  {command}\n")),
             "{help}"
         );
+
         for flag in flags.split_whitespace() {
             let is_listed =
                 |line: &str| line.split([' ', ',']).filter(|word| !word.is_empty()).take(2).any(|word| word == flag);

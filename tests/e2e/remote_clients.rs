@@ -22,20 +22,24 @@ fn certificates(client: &Path) -> rustls::ServerConfig {
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     let authority = params.self_signed(&key).unwrap();
     let issuer = Issuer::new(params, key);
+
     let signed = |name: &str| {
         let key = KeyPair::generate().unwrap();
         let certificate = CertificateParams::new(vec![name.to_owned()]).unwrap().signed_by(&key, &issuer).unwrap();
         (certificate.pem(), key.serialize_pem())
     };
+
     let (certificate, key) = signed("me");
     for (name, text) in [("ca.pem", &authority.pem()), ("cert.pem", &certificate), ("key.pem", &key)] {
         std::fs::write(client.join(name), text).unwrap();
         std::fs::set_permissions(client.join(name), std::fs::Permissions::from_mode(0o644)).unwrap();
     }
+
     let mut roots = RootCertStore::empty();
     roots.add(authority.der().clone()).unwrap();
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(roots.into(), provider.clone()).build().unwrap();
+
     let (certificate, key) = signed("localhost");
     rustls::ServerConfig::builder_with_provider(provider)
         .with_safe_default_protocol_versions()
@@ -53,13 +57,15 @@ fn listen(config: rustls::ServerConfig, socket: PathBuf) -> u16 {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
     listener.set_nonblocking(true).unwrap();
+
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
     let acceptor = tokio_rustls::TlsAcceptor::from(Arc::new(config));
     std::thread::spawn(move || {
         runtime.block_on(async move {
             let listener = tokio::net::TcpListener::from_std(listener).unwrap();
             while let Ok((stream, _)) = listener.accept().await {
-                let (acceptor, socket) = (acceptor.clone(), socket.clone());
+                let acceptor = acceptor.clone();
+                let socket = socket.clone();
                 tokio::spawn(async move {
                     let mut client = acceptor.accept(stream).await?;
                     let mut engine = tokio::net::UnixStream::connect(socket).await?;
@@ -78,6 +84,7 @@ fn remote_swarm_is_reachable_over_tls_and_ssh() {
     c.ok("manager1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
     let home = c.user.folder("home");
     let port = listen(certificates(&home), c.socket("manager1"));
+
     // A fake `ssh` runs the remote command locally.
     let ssh = home.join("ssh");
     let binary = c.user.command(&[]).get_program().to_str().unwrap().to_owned();

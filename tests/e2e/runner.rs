@@ -62,7 +62,9 @@ fn list_is_the_same_with_a_valid_damaged_or_foreign_cache() {
             .stdout
             .clone()
     };
-    let (uncached, cache) = (list(), home.path().join(".cache/swarmlab/outline.json"));
+
+    let uncached = list();
+    let cache = home.path().join(".cache/swarmlab/outline.json");
     assert!(cache.exists() && list() == uncached);
     for content in ["[\"cut off", "[\"another build\", []]"] {
         fs::write(&cache, content).unwrap();
@@ -150,18 +152,21 @@ fn progress_is_shown_and_a_damaged_file_is_reported_and_kept() {
     let progress = r#"{"format_version":1,"open":{"chapter":"chapter-7","engine":"embedded"},
         "chapters":{"chapter-7":{"look":{"state":"done"},"refused":{"state":"skipped"}}}}"#;
     fs::write(&file, progress).unwrap();
+
     swarmlab(labs.path()).arg("status").assert().success().stdout(
         contains("  done      1  Look at the nodes")
             .and(contains("  skipped   2  refused"))
             .and(contains(">           3  Three of a kind    exercise, 2 points"))
             .and(contains("swarmlab start chapter-7")),
     );
+
     swarmlab(labs.path())
         .args(["shell", "worker2"])
         .assert()
         .code(2)
         .stderr(contains("no node `worker2`; did you mean `worker1`?"));
     swarmlab(labs.path()).args(["check", "scle"]).assert().code(2).stderr(contains("did you mean `scale`?"));
+
     fs::write(&file, &progress[..40]).unwrap();
     swarmlab(labs.path()).arg("status").assert().code(2).stderr(contains("progress.json is damaged"));
     assert_eq!(fs::read_to_string(&file).unwrap(), progress[..40]);
@@ -217,9 +222,11 @@ fn the_preprocessor_speaks_mdbooks_protocol_and_says_what_is_malformed() {
         }});
         serde_json::json!([context, {"items": [page]}]).to_string()
     };
+
     let good = swarmlab(labs.path()).arg("preprocessor").write_stdin(book(CHAPTER)).assert().success();
     let page: serde_json::Value = serde_json::from_slice(&good.get_output().stdout).unwrap();
     assert!(page["items"][0]["Chapter"]["content"].as_str().unwrap().contains("id=\"step-look\""));
+
     let bad = CHAPTER.replace("manager1$", "manager3$");
     let error = contains("book/src/chapter-7.md:8: unknown node `manager3`");
     swarmlab(labs.path()).arg("preprocessor").write_stdin(book(&bad)).assert().failure().stdout("").stderr(error);

@@ -84,6 +84,7 @@ fn nodes_boot_with_only_cgroup_v2() {
     needs!(Namespaces);
     const ALONE: &str = "umount -R /sys/fs/cgroup && mount -t cgroup2 cgroup2 /sys/fs/cgroup && exec \"$@\"";
     let user = users().remove(0);
+
     let run = |args: &[&str]| {
         let own = user.command(args);
         // An ordinary user's labs never use cgroup v1.
@@ -92,10 +93,12 @@ fn nodes_boot_with_only_cgroup_v2() {
         command.args(if nix::unistd::geteuid().is_root() { &["-m"][..] } else { &[] }).args(["sh", "-c", alone, "sh"]);
         command.arg(own.get_program()).args(own.get_args());
         command.envs(own.get_envs().filter_map(|(name, value)| Some((name, value?))));
+
         let output = command.output().unwrap();
         assert!(output.status.success(), "{args:?}: {output:?}");
         String::from_utf8(output.stdout).unwrap()
     };
+
     run(&["cluster", "up", "c", "--plain", "1", "--engine", "bare"]);
     let group = run(&["cluster", "exec", "c", "node1", "cat", "/proc/self/cgroup"]);
     run(&["cluster", "down", "c"]);
@@ -230,16 +233,19 @@ fn killing_a_node_init_stops_only_that_node() {
         let markers = [sleeper(&user, "node1"), sleeper(&user, "node2")];
         let inner = processes(&markers[0])[0].0;
         let (_, _, nodes) = tree(&user);
+
         // Find node1's init process, which is the background process's grandparent. The background process is an
         // orphan, so it was adopted by PID 1 of the namespace that holds the node's shells and containers. The node's
         // init is the parent of that PID 1.
         let host = parent(inner).unwrap();
         let node1 = *nodes.iter().find(|node| Some(**node) == parent(host)).unwrap();
+
         kill_hard(node1);
         eventually("the node's processes end", || {
             if processes(&markers[0]).is_empty() { Ok(()) } else { Err("still there".into()) }
         });
         assert_eq!(processes(&markers[1]).len(), 1, "the other node keeps running");
+
         eventually("the loss is noticed", || {
             let output = user.run(&["cluster", "exec", "c", "node1", "true"]);
             if String::from_utf8_lossy(&output.stderr).contains("switched off") {
@@ -248,6 +254,7 @@ fn killing_a_node_init_stops_only_that_node() {
                 Err(format!("{output:?}"))
             }
         });
+
         user.ok(&["cluster", "down", "c"]);
         leaves_nothing(&user, &markers[1]);
     }
@@ -279,6 +286,7 @@ fn paused_node_is_stopped_until_resumed() {
             let status = std::fs::read_to_string(format!("/proc/{pid}/status")).unwrap();
             status.lines().find(|line| line.starts_with("State:")).unwrap().to_owned()
         };
+
         user.ok(&["cluster", "node", "c", "node1", "pause"]);
         assert!(state().contains("stopped"), "{}", state());
         user.ok(&["cluster", "node", "c", "node1", "start"]);

@@ -7,7 +7,7 @@ use std::process::{Child, ChildStdout, Command, Stdio};
 
 use serde_json::{Map, Value, json};
 
-use crate::support::{Account, Browser, Learner, Message, Socket, eventually, has_xterm_js};
+use crate::support::{Account, Browser, Learner, Message, Socket, eventually, has_web_libraries};
 
 const CHAPTER: &str = "# A lab
 
@@ -202,7 +202,7 @@ fn learners() -> impl Iterator<Item = Learner> {
 #[test]
 fn a_page_runs_its_steps_and_has_terminals() {
     needs!(Namespaces);
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     for learner in learners() {
@@ -268,7 +268,7 @@ fn a_page_runs_its_steps_and_has_terminals() {
 #[test]
 fn commands_reach_a_published_port_that_is_taken_on_this_machine() {
     needs!(Namespaces);
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let learner = learners().next().unwrap();
@@ -292,7 +292,7 @@ fn commands_reach_a_published_port_that_is_taken_on_this_machine() {
 #[test]
 fn a_command_that_may_fail_and_a_fault_that_shows_late_complete_their_steps() {
     needs!(Namespaces);
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let learner = learners().next().unwrap();
@@ -319,7 +319,7 @@ fn a_command_that_may_fail_and_a_fault_that_shows_late_complete_their_steps() {
 
 #[test]
 fn only_pages_of_the_book_can_reach_its_labs() {
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let learner = learners().next().unwrap();
@@ -391,6 +391,7 @@ impl Proxy {
         let identity = rcgen::generate_simple_self_signed(["lab.localhost".to_owned()]).unwrap();
         std::fs::write(dir.path().join("identity.pem"), identity.cert.pem() + &identity.signing_key.serialize_pem())
             .unwrap();
+
         let port = std::net::TcpListener::bind("127.0.0.1:0").unwrap().local_addr().unwrap().port();
         let config = format!(
             "daemon off; master_process off; pid pid; events {{}}
@@ -408,6 +409,7 @@ impl Proxy {
             Self::IDLE_TIMEOUT
         );
         std::fs::write(dir.path().join("nginx.conf"), config).unwrap();
+
         let process = Command::new("nginx").args(["-e", "stderr", "-c", "nginx.conf", "-p"]).arg(dir.path()).spawn();
         let proxy = Self { process: process.expect("nginx is installed"), port, _dir: dir };
         eventually("nginx listens", || {

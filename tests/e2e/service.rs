@@ -12,26 +12,31 @@ fn service_is_created_scaled_updated_rolled_back_and_removed() {
             out.lines().count() == 3
         });
         assert!(["manager1", "worker1", "worker2"].iter().all(|node| nodes.contains(node)), "an even spread: {nodes}");
+
         c.ok("manager1 service scale -d web=5");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "5/5");
         c.ok("manager1 service scale -d web=1");
         c.until("manager1 service ls --format {{.Replicas}}", |out| out == "1/1");
+
         c.ok("manager1 service update -q --image swarmlab/web:2.0 web");
         let images = "manager1 service ps web --format {{.Image}} -f desired-state=running";
         c.until(images, |out| out == "swarmlab/web:2.0");
         let history = c.ok("manager1 service ps web --format {{.Image}}");
         assert!(history.contains("swarmlab/web:1.0"), "{history}");
+
         // Until the update is marked as completed, another change can fail with "out of sequence", as with Docker
         // Engine.
         c.until("manager1 service inspect --format {{.UpdateStatus.State}} web", |state| state == "completed");
         c.ok("manager1 service rollback -q web");
         c.until(images, |out| out == "swarmlab/web:1.0");
+
         c.until("manager1 service logs web", |out| out.contains("web.1."));
         c.refused(
             "manager1 service create -d --name web swarmlab/web:1.0",
             1,
             "name conflicts with an existing object",
         );
+
         c.ok("manager1 service rm web");
         c.refused("manager1 service ps web", 1, "no such service: web");
         for node in ["manager1", "worker1", "worker2"] {

@@ -59,7 +59,8 @@ fn tokens_and_unlock_keys_of_another_swarm_are_rejected() {
         assert!(made.contains("SWMKEY-1-"), "{made}");
         c.ok(&format!("{node} swarm unlock-key -q"))
     };
-    let (key, foreign) = (lock("node1", "10.77.0.11"), lock("node2", "10.77.0.12"));
+    let key = lock("node1", "10.77.0.11");
+    let foreign = lock("node2", "10.77.0.12");
     c.ok("node1 service create -d --name kept --replicas 0 swarmlab/tools:1.0 sleep 1000");
     let token = c.ok("node2 swarm join-token -q worker");
     c.refused(

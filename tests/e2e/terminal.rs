@@ -64,6 +64,7 @@ fn service_progress_is_shown_until_convergence_or_ctrl_c() {
         let args = [&["service", "create"], args].concat();
         Terminal::open(c.command("manager1", &args), SIZE)
     };
+
     let mut good = create(&["--name", "web", "--replicas", "2", "swarmlab/web:1.0"]);
     good.until("overall progress: 0 out of 2 tasks");
     good.until("2/2: running   [==================================================>]");
@@ -71,6 +72,7 @@ fn service_progress_is_shown_until_convergence_or_ctrl_c() {
     good.until("verify: Waiting ");
     good.until(" converged");
     assert_eq!(good.finish(), Some(0));
+
     for name in ["a", "b", "c", "d"] {
         let mut bad = create(&["--name", name, "--constraint", "node.role==worker", "swarmlab/web:1.0"]);
         bad.until("no suitable node");

@@ -148,7 +148,8 @@ fn ip(line: &str) -> String {
 #[test]
 fn two_machines_form_one_swarm_and_are_left_as_they_were() {
     let Some(laptops) = Laptops::new() else { return };
-    let (one, two) = (laptops.start(1), laptops.start(2));
+    let one = laptops.start(1);
+    let two = laptops.start(2);
     let typed = one.words.lines().find_map(|line| line.trim().strip_prefix("docker swarm init")).unwrap();
     assert_eq!(typed, " --advertise-addr 192.168.77.1", "{}", one.words);
     laptops.ok(1, &format!("swarm init{typed}"));
@@ -195,6 +196,7 @@ fn two_machines_form_one_swarm_and_are_left_as_they_were() {
 #[test]
 fn a_node_asks_docker_hub_itself_for_an_image() {
     let Some(laptops) = Laptops::new() else { return };
+
     // The machine has no route out. A proxy on its loopback interface records the request, and refuses it.
     let namespace = std::fs::File::open(format!("/run/netns/{}", laptops.namespace(1))).unwrap();
     let listen = move || {
@@ -202,6 +204,7 @@ fn a_node_asks_docker_hub_itself_for_an_image() {
         std::net::TcpListener::bind("127.0.0.1:3128").unwrap()
     };
     let proxy = std::thread::spawn(listen).join().unwrap();
+
     let (send, requests) = std::sync::mpsc::channel();
     std::thread::spawn(move || {
         for mut client in proxy.incoming().flatten() {
@@ -211,6 +214,7 @@ fn a_node_asks_docker_hub_itself_for_an_image() {
             let _ = std::io::Write::write_all(&mut client, b"HTTP/1.1 403 Forbidden\r\nContent-Length: 0\r\n\r\n");
         }
     });
+
     let _node = laptops.start_with(
         1,
         &[("HTTPS_PROXY", "http://127.0.0.1:3128"), ("NO_PROXY", ""), ("no_proxy", ""), ("SWARMLAB_OFFLINE", "")],

@@ -6,7 +6,7 @@ mod random_walk;
 
 use crate::live_class::Class;
 use crate::serve::Book;
-use crate::support::{Account, Browser, has_xterm_js, users};
+use crate::support::{Account, Browser, has_web_libraries, users};
 
 /// A new account with `swarmlab serve` and a browser.
 struct Reader {
@@ -36,7 +36,7 @@ impl Reader {
 #[test]
 fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
     needs!(Namespaces, Program("chromium"));
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let mut reader = Reader::at("chapter-10.html");
@@ -110,7 +110,7 @@ fn an_exercise_is_solved_with_the_editor_wherever_the_text_is_scrolled() {
 #[test]
 fn a_step_that_is_run_too_early_offers_to_prepare_the_lab() {
     needs!(Namespaces, Program("chromium"));
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let mut reader = Reader::at("chapter-5.html");
@@ -126,7 +126,7 @@ fn a_step_that_is_run_too_early_offers_to_prepare_the_lab() {
 #[test]
 fn a_phone_keeps_quiz_results_joins_a_class_and_checks_an_exercise() {
     needs!(Namespaces, Program("chromium"));
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let teacher = Account::new(users().pop().unwrap());

@@ -34,8 +34,11 @@ fn tokens(source: &str) -> Vec<&str> {
 
 /// Flattens the tree of a `use` declaration.
 fn flatten(tree: &[&str], into: &mut Vec<(String, Segments)>) {
-    let (mut path, mut groups, mut alias) = (Segments::new(), Vec::new(), None);
+    let mut path = Segments::new();
+    let mut groups = Vec::new();
+    let mut alias = None;
     let mut tokens = tree.iter().copied().chain([","]);
+
     while let Some(token) = tokens.next() {
         match token {
             ":" | "self" => {}
@@ -57,8 +60,10 @@ fn flatten(tree: &[&str], into: &mut Vec<(String, Segments)>) {
 
 impl Mentions {
     fn of(source: &str) -> Self {
-        let (tokens, mut mentions) = (tokens(source), Self::default());
+        let tokens = tokens(source);
+        let mut mentions = Self::default();
         let mut rest = tokens.as_slice();
+
         while !rest.is_empty() {
             let used = match rest {
                 ["use", _, ":", ":", ..] => {
@@ -131,8 +136,10 @@ impl Crate {
     pub fn cycles(&self) -> Vec<String> {
         let edges = self.edges();
         let mut cycles = BTreeSet::new();
+
         for start in edges.keys() {
-            let (mut queue, mut seen) = (VecDeque::from([vec![start.as_str()]]), BTreeSet::new());
+            let mut queue = VecDeque::from([vec![start.as_str()]]);
+            let mut seen = BTreeSet::new();
             while let Some(mut path) = queue.pop_front() {
                 let next = edges.get(path[path.len() - 1]).into_iter().flatten();
                 if next.clone().any(|module| module == start) {
@@ -141,6 +148,7 @@ impl Crate {
                     cycles.insert(format!("{} -> {}", path.join(" -> "), path[0]));
                     break;
                 }
+
                 queue.extend(next.filter(|module| seen.insert(*module)).map(|module| [&path[..], &[module]].concat()));
             }
         }

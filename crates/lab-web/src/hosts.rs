@@ -51,6 +51,7 @@ mod tests {
     fn other_names_are_accepted_only_when_listed() {
         let local = AllowedHosts { port: 7789, is_public: false, names: Vec::new() };
         let public = AllowedHosts { is_public: true, names: vec!["lab.example.org".into()], ..local.clone() };
+
         for (host, on_local, on_public) in [
             ("localhost:7789", true, true),
             ("localhost:8000", false, true),
@@ -63,6 +64,7 @@ mod tests {
         ] {
             assert_eq!((local.has_host(host), public.has_host(host)), (on_local, on_public), "{host}");
         }
+
         for (origin, allowed) in [
             ("http://localhost:7789", true),
             ("https://lab.example.org", true),

@@ -63,34 +63,40 @@ pub fn begin(cluster: &dyn Cluster, node: &str, line: &str) -> Result<(Running, 
 pub fn follow(command: &Running, mut reader: PipeReader, on_output: &mut dyn FnMut(&Output)) -> Output {
     let mut output = Output::default();
     let mut bytes = vec![0u8; PIPE_CAPACITY];
-    let (mut last_update, mut has_new_output) = (None::<Instant>, false);
+    let mut next_update = Instant::now();
+    let mut has_new_output = false;
+
     loop {
-        if has_new_output && last_update.is_none_or(|last_update| last_update.elapsed() >= UPDATE_INTERVAL) {
+        if has_new_output && Instant::now() >= next_update {
             on_output(&output);
-            (last_update, has_new_output) = (Some(Instant::now()), false);
+            next_update = Instant::now() + UPDATE_INTERVAL;
+            has_new_output = false;
         }
-        let remaining =
-            last_update.map_or(Duration::ZERO, |last_update| UPDATE_INTERVAL.saturating_sub(last_update.elapsed()));
-        let timeout = if has_new_output {
-            PollTimeout::try_from(remaining + Duration::from_millis(1)).unwrap_or(PollTimeout::ZERO)
-        } else {
-            PollTimeout::NONE
-        };
+
+        let timeout = if has_new_output { timeout_at(next_update) } else { PollTimeout::NONE };
         let mut ready = [command.ended(), reader.as_fd()].map(|fd| PollFd::new(fd, PollFlags::POLLIN));
         match nix::poll::poll(&mut ready, timeout) {
             Ok(0) | Err(nix::errno::Errno::EINTR) => continue,
             Ok(_) => {}
             Err(_) => return output,
         }
+
         let [ended, printed] = ready.map(|fd| fd.any().unwrap_or(true));
         if printed {
             let Ok(count @ 1..) = reader.read(&mut bytes) else { return output };
             output.append(&bytes[..count]);
             has_new_output = true;
         }
+
         // Don't wait for EOF, because a background process may keep the pipe open forever.
         if ended {
             return output;
         }
     }
+}
+
+/// Returns the time until `deadline`, rounded up to the milliseconds that `poll` takes.
+fn timeout_at(deadline: Instant) -> PollTimeout {
+    let remaining = deadline.saturating_duration_since(Instant::now());
+    PollTimeout::try_from(remaining + Duration::from_millis(1)).unwrap_or(PollTimeout::ZERO)
 }

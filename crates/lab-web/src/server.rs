@@ -15,9 +15,10 @@ use hyper::header::{
 };
 use hyper::{Method, Request, Response, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
+use serde_json::{Value, json};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::watch;
+use tokio::sync::{mpsc, watch};
 use tokio::time::Instant;
 use tokio_tungstenite::WebSocketStream;
 use tokio_tungstenite::tungstenite::Message;
@@ -163,12 +164,14 @@ fn socket(served: &Arc<Served>, mut request: Request<Incoming>) -> Answer {
     let Some(key) = headers.get(SEC_WEBSOCKET_KEY).cloned() else {
         return text(StatusCode::BAD_REQUEST, "This endpoint accepts only WebSocket connections.\n");
     };
+
     let upgrade = hyper::upgrade::on(&mut request);
     let served = Arc::clone(served);
     tokio::spawn(async move {
         let Ok(upgraded) = upgrade.await else { return };
         serve_page(TokioIo::new(upgraded), &served.app, &served.picture, Some(PING_INTERVAL)).await;
     });
+
     let mut response = text(StatusCode::SWITCHING_PROTOCOLS, "");
     let headers = response.headers_mut();
     headers.insert(CONNECTION, HeaderValue::from_static("upgrade"));
@@ -206,62 +209,36 @@ type SocketError = tokio_tungstenite::tungstenite::Error;
 
 /// Sends updates to a browser page and handles its requests until it disconnects.
 async fn message_loop(
-    mut socket: WebSocketStream<impl Connection>,
+    socket: WebSocketStream<impl Connection>,
     app: &Arc<AppState>,
     picture: &PictureThread,
     ping_after: Option<Duration>,
 ) -> Result<(), SocketError> {
-    let mut changes = app.changes();
-    changes.mark_changed();
-    let (mut revision, mut sent) = (0, Sent::new());
-    let mut next = Instant::now();
-    let (mut reply_to, mut replies) = tokio::sync::mpsc::unbounded_channel();
+    let mut page = Page { socket, app, picture, session: Session::new(app) };
+    let mut next_batch = Instant::now();
+
     loop {
         tokio::select! {
             biased;
-            received = socket.next() => match received.transpose()? {
-                Some(Message::Text(text)) => match serde_json::from_str(&text) {
-                    Ok(Envelope { message: ClientMessage::Seen { terminal, at }, .. }) => {
-                        app.terminals.acknowledge(&mut sent, terminal, at);
-                        send_updates(&mut socket, app, &mut revision, &mut sent).await?;
-                    }
-                    Ok(Envelope { message: ClientMessage::Attach { nonce }, .. }) => {
-                        // Replies to the previous page would be mistaken for replies to this one.
-                        (reply_to, replies) = tokio::sync::mpsc::unbounded_channel();
-                        revision = 0;
-                        sent = Sent::new();
-                        changes.mark_changed();
-                        socket.send(Message::text(serde_json::json!({ "attached": nonce }).to_string())).await?;
-                    }
-                    Ok(Envelope { message: ClientMessage::Picture(request), .. }) => picture.handle(request),
-                    Ok(request) => requests::handle(app, request, &reply_to),
-                    // The page was loaded from an older version of swarmlab, so ask the reader to reload it.
-                    Err(error) => {
-                        let text = serde_json::json!({ "trouble": format!("the server didn't understand this page's request ({error}); reload the page") });
-                        socket.send(Message::text(text.to_string())).await?;
-                    }
-                },
-                Some(Message::Binary(frame)) => {
-                    if let Some((terminal, keys)) = message::typed(&frame) {
-                        app.send_input(terminal, keys);
-                    }
-                }
+            received = page.socket.next() => match received.transpose()? {
+                Some(Message::Text(text)) => page.handle_text(&text).await?,
+                Some(Message::Binary(frame)) => page.handle_keys(&frame),
                 Some(Message::Close(_)) | None => return Ok(()),
                 Some(_) => {}
             },
-            Some(reply) = replies.recv() => {
+            Some(reply) = page.session.replies.recv() => {
                 // The page sees a request's effects before its reply.
-                send_updates(&mut socket, app, &mut revision, &mut sent).await?;
-                socket.send(Message::text(reply.to_string())).await?;
+                page.send_updates().await?;
+                page.send(&reply).await?;
             }
-            () = change(&mut changes, next) => {
-                changes.mark_unchanged();
-                send_updates(&mut socket, app, &mut revision, &mut sent).await?;
-                next = Instant::now() + BATCH_INTERVAL;
+            () = change(&mut page.session.changes, next_batch) => {
+                page.session.changes.mark_unchanged();
+                page.send_updates().await?;
+                next_batch = Instant::now() + BATCH_INTERVAL;
             }
-            () = tokio::time::sleep_until(next + ping_after.unwrap_or_default()), if ping_after.is_some() => {
-                socket.send(Message::Ping(Bytes::new())).await?;
-                next = Instant::now();
+            () = tokio::time::sleep_until(next_batch + ping_after.unwrap_or_default()), if ping_after.is_some() => {
+                page.socket.send(Message::Ping(Bytes::new())).await?;
+                next_batch = Instant::now();
             }
         }
     }
@@ -276,20 +253,82 @@ async fn change(changes: &mut watch::Receiver<()>, not_before: Instant) {
     tokio::time::sleep_until(not_before).await;
 }
 
-/// Sends the state changes and terminal output that the browser page hasn't received yet.
-async fn send_updates(
-    socket: &mut WebSocketStream<impl Connection>,
-    app: &AppState,
-    revision: &mut u64,
-    sent: &mut Sent,
-) -> Result<(), SocketError> {
-    let (now, parts) = app.board().since(*revision);
-    *revision = now;
-    if !parts.is_empty() {
-        socket.feed(Message::text(serde_json::Value::from(parts).to_string())).await?;
+/// What a page has received since it was loaded, and what is waiting for it.
+struct Session {
+    revision: u64,
+    sent: Sent,
+    changes: watch::Receiver<()>,
+    reply_to: mpsc::UnboundedSender<Value>,
+    replies: mpsc::UnboundedReceiver<Value>,
+}
+
+impl Session {
+    /// Creates a session in which the whole state is still to be sent.
+    fn new(app: &AppState) -> Self {
+        let mut changes = app.changes();
+        changes.mark_changed();
+
+        let (reply_to, replies) = mpsc::unbounded_channel();
+        Self { revision: 0, sent: Sent::new(), changes, reply_to, replies }
     }
-    while let Some(frame) = app.terminals.next(sent) {
-        socket.feed(Message::binary(frame)).await?;
+}
+
+/// The connection to a browser page.
+struct Page<'a, C> {
+    socket: WebSocketStream<C>,
+    app: &'a Arc<AppState>,
+    picture: &'a PictureThread,
+    session: Session,
+}
+
+impl<C: Connection> Page<'_, C> {
+    async fn handle_text(&mut self, text: &str) -> Result<(), SocketError> {
+        let request: Envelope = match serde_json::from_str(text) {
+            Ok(request) => request,
+            // The page was loaded from an older version of swarmlab.
+            Err(error) => {
+                let trouble = format!("the server didn't understand this page's request ({error}); reload the page");
+                return self.send(&json!({ "trouble": trouble })).await;
+            }
+        };
+
+        match request.message {
+            ClientMessage::Seen { terminal, at } => {
+                self.app.terminals.acknowledge(&mut self.session.sent, terminal, at);
+                self.send_updates().await?;
+            }
+            ClientMessage::Attach { nonce } => {
+                // Replies to the previous page would be mistaken for replies to this one.
+                self.session = Session::new(self.app);
+                self.send(&json!({ "attached": nonce })).await?;
+            }
+            ClientMessage::Picture(request) => self.picture.handle(request),
+            _ => requests::handle(self.app, request, &self.session.reply_to),
+        }
+        Ok(())
     }
-    socket.flush().await
+
+    fn handle_keys(&self, frame: &[u8]) {
+        if let Some((terminal, keys)) = message::typed(frame) {
+            self.app.send_input(terminal, keys);
+        }
+    }
+
+    async fn send(&mut self, message: &Value) -> Result<(), SocketError> {
+        self.socket.send(Message::text(message.to_string())).await
+    }
+
+    /// Sends the state changes and terminal output that the page hasn't received yet.
+    async fn send_updates(&mut self) -> Result<(), SocketError> {
+        let (revision, parts) = self.app.board().since(self.session.revision);
+        self.session.revision = revision;
+        if !parts.is_empty() {
+            self.socket.feed(Message::text(Value::from(parts).to_string())).await?;
+        }
+
+        while let Some(frame) = self.app.terminals.next(&mut self.session.sent) {
+            self.socket.feed(Message::binary(frame)).await?;
+        }
+        self.socket.flush().await
+    }
 }

@@ -54,6 +54,32 @@ const MAX_IN_FLIGHT: u64 = 128 * 1024;
 /// The maximum payload of a frame, in bytes.
 const MAX_FRAME_BYTES: usize = 32 * 1024;
 
+impl Cursor {
+    /// Returns the next frame of terminal `number`, unless the page has everything or is too far behind.
+    fn advance(&mut self, number: u32, scrollback: &Scrollback) -> Option<Vec<u8>> {
+        if self.sent >= scrollback.end() || self.sent - self.shown >= MAX_IN_FLIGHT {
+            return None;
+        }
+
+        // A frame holds either new output or output that a browser has already shown, never both. The browser needs
+        // to tell them apart, so that it doesn't answer terminal queries (escape sequences that request a reply) a
+        // second time.
+        let max_len = if self.sent < self.old {
+            usize::try_from(self.old - self.sent).unwrap_or(MAX_FRAME_BYTES).min(MAX_FRAME_BYTES)
+        } else {
+            MAX_FRAME_BYTES
+        };
+        let (from, bytes) = scrollback.after(self.sent, max_len);
+
+        // Output that has left the scrollback is never sent, so it will never be acknowledged.
+        if from > self.sent {
+            self.shown = self.shown.max(from);
+        }
+        self.sent = from + bytes.len() as u64;
+        Some(super::message::printed(number, from, from < self.old, &bytes))
+    }
+}
+
 impl Terminals {
     /// Creates an empty set that calls `on_change` on every change.
     pub fn new(on_change: impl Fn() + Send + Sync + 'static) -> Arc<Self> {
@@ -78,12 +104,15 @@ impl Terminals {
         if all.entries.values().any(|entry| entry.name == name && entry.ended.is_none()) {
             return false;
         }
+
         all.entries.retain(|_, entry| entry.name != name);
         all.last += 1;
         let number = all.last;
         let entry = Entry { name: name.to_owned(), terminal: None, scrollback: Scrollback::default(), ended: None };
         all.entries.insert(number, entry);
-        let (printed, exited) = (Arc::clone(self), Arc::clone(self));
+
+        let printed = Arc::clone(self);
+        let exited = Arc::clone(self);
         let terminal = Terminal::start(
             open,
             bounded(size),
@@ -98,12 +127,14 @@ impl Terminals {
                 (exited.on_change)();
             },
         );
+
         // The terminal's threads have already started, but they can't see this incomplete entry, because this function
         // still holds the lock.
         if let Some(entry) = all.entries.get_mut(&number) {
             entry.terminal = Some(terminal);
         }
         drop(all);
+
         (self.on_change)();
         true
     }
@@ -171,24 +202,7 @@ impl Terminals {
         all.entries.iter().find_map(|(number, entry)| {
             let cursor =
                 sent.entry(*number).or_insert_with(|| Cursor { old: entry.scrollback.seen(), ..Cursor::default() });
-            if cursor.sent >= entry.scrollback.end() || cursor.sent - cursor.shown >= MAX_IN_FLIGHT {
-                return None;
-            }
-            let old = cursor.sent < cursor.old;
-            // A frame holds either new output or output that a browser has already shown, never both. The browser needs
-            // to tell them apart, so that it doesn't answer terminal queries (escape sequences that request a reply) a
-            // second time.
-            let max_len = if old {
-                usize::try_from(cursor.old - cursor.sent).unwrap_or(MAX_FRAME_BYTES).min(MAX_FRAME_BYTES)
-            } else {
-                MAX_FRAME_BYTES
-            };
-            let (from, bytes) = entry.scrollback.after(cursor.sent, max_len);
-            if from > cursor.sent {
-                cursor.shown = cursor.shown.max(from);
-            }
-            cursor.sent = from + bytes.len() as u64;
-            Some(super::message::printed(*number, from, from < cursor.old, &bytes))
+            cursor.advance(*number, &entry.scrollback)
         })
     }
 }

@@ -51,7 +51,8 @@ impl Hub {
         let addresses = [&registry, &cdn].map(|listener| listener.local_addr().unwrap().to_string());
         let hub = Self { address: addresses[0].clone(), state: Arc::default() };
         for listener in [registry, cdn] {
-            let (state, addresses) = (hub.state.clone(), addresses.clone());
+            let state = hub.state.clone();
+            let addresses = addresses.clone();
             std::thread::spawn(move || {
                 listener.incoming().flatten().for_each(|client| serve(client, &state, &addresses))
             });
@@ -68,16 +69,13 @@ impl Hub {
             files.insert(format!("/v2/{repository}/{kind}/{}", digest(&content)), content);
             descriptor
         };
-        let gzip = |layer: &[u8]| {
-            let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
-            packed.write_all(layer).unwrap();
-            packed.finish().unwrap()
-        };
+
         let diff_ids: Vec<String> = layers.iter().map(|layer| digest(layer)).collect();
         let layers: Vec<Value> = layers
             .iter()
             .map(|layer| store("blobs", "application/vnd.oci.image.layer.v1.tar+gzip", gzip(layer)))
             .collect();
+
         let config = json!({"architecture": architecture, "os": "linux", "config": {"Cmd": ["/hello"]},
             "rootfs": {"type": "layers", "diff_ids": diff_ids}});
         let config = store("blobs", "application/vnd.oci.image.config.v1+json", config.to_string().into());
@@ -85,6 +83,7 @@ impl Hub {
         let mut manifest =
             store("manifests", "application/vnd.oci.image.manifest.v1+json", manifest.to_string().into());
         manifest["platform"] = json!({"architecture": architecture, "os": "linux"});
+
         let index = json!({"schemaVersion": 2, "manifests": [manifest]}).to_string().into_bytes();
         store("manifests", "", index.clone());
         files.insert(format!("/v2/{repository}/manifests/{tag}"), index.clone());
@@ -114,6 +113,7 @@ fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String;
     let authorization = head.iter().find_map(|line| line.strip_prefix("authorization: "));
     let path = target.split('?').next().unwrap();
     let is_cdn = client.local_addr().unwrap().to_string() == *cdn;
+
     let mut state = state.lock().unwrap();
     let error =
         |code: &str, message: &str| json!({"errors": [{"code": code, "message": message}]}).to_string().into_bytes();
@@ -138,6 +138,7 @@ fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String;
         _ if path.contains("/blobs/") => (307, format!("Location: http://{cdn}{path}?signed=1\r\n"), Vec::new()),
         (_, Some(manifest)) => (200, format!("Docker-Content-Digest: {}\r\n", digest(manifest)), manifest.clone()),
     };
+
     state.requests.push(if [401, 307].contains(&status) { status.to_string() } else { format!("{method} {path}") });
     let length = body.len();
     match state.fault.filter(|_| body.starts_with(&[0x1f, 0x8b])) {
@@ -146,6 +147,13 @@ fn serve(mut client: TcpStream, state: &Mutex<State>, [registry, cdn]: &[String;
         _ => {}
     }
     drop(state);
+
     let _ = write!(client, "HTTP/1.1 {status} Status\r\n{header}Content-Length: {length}\r\nConnection: close\r\n\r\n");
     let _ = client.write_all(if method == "HEAD" { &[] } else { &body });
+}
+
+fn gzip(layer: &[u8]) -> Vec<u8> {
+    let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::none());
+    packed.write_all(layer).unwrap();
+    packed.finish().unwrap()
 }

@@ -40,7 +40,7 @@ pub fn binary() -> PathBuf {
 }
 
 /// Returns whether this build can run `swarmlab serve`, and reports a skip if it can't.
-pub fn has_xterm_js() -> bool {
+pub fn has_web_libraries() -> bool {
     lab_web::check_libraries().inspect_err(|_| test_skip::skip("web-libraries")).is_ok()
 }
 

@@ -33,6 +33,7 @@ impl Terminal {
         for end in [&pty.master, &pty.slave] {
             nix::fcntl::fcntl(end, nix::fcntl::FcntlArg::F_SETFD(nix::fcntl::FdFlag::FD_CLOEXEC)).unwrap();
         }
+
         let end = || pty.slave.try_clone().unwrap();
         command.stdin(end()).stdout(end()).stderr(end()).env("TERM", "xterm");
         // SAFETY: both calls are async-signal-safe.
@@ -46,6 +47,7 @@ impl Terminal {
                 Ok(())
             });
         }
+
         let child = command.spawn().unwrap();
         Self { child, end: pty.master.into(), seen: String::new(), screen: Screen::new(rows, columns) }
     }

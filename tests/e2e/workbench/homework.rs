@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::Reader;
 use crate::serve::Book;
-use crate::support::{Account, Browser, CommandResult, has_xterm_js, users};
+use crate::support::{Account, Browser, CommandResult, has_web_libraries, users};
 
 const ASSIGNMENT: &str = r#"
 format_version = 1
@@ -61,7 +61,7 @@ pub fn hand_out(settings: &str) -> (Account, Vec<u8>) {
 #[test]
 fn homework_is_done_by_mouse() {
     needs!(Namespaces, Program("chromium"));
-    if has_xterm_js() {
+    if has_web_libraries() {
         do_homework(false);
     }
 }
@@ -152,7 +152,7 @@ pub fn scale(browser: &mut Browser, replicas: u32) {
 
 #[test]
 fn a_handouts_directory_is_served_without_what_the_teacher_withholds() {
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let (mut account, _) = hand_out("show_checks = false\nhints = false\n");
@@ -174,7 +174,7 @@ fn a_handouts_directory_is_served_without_what_the_teacher_withholds() {
 fn a_file_that_is_no_whole_handout_is_refused_and_leaves_nothing() {
     use base64::prelude::{BASE64_STANDARD, Engine as _};
 
-    if !has_xterm_js() {
+    if !has_web_libraries() {
         return;
     }
     let (account, handout) = hand_out("");

@@ -32,6 +32,7 @@ impl Browser {
             "[...document.querySelectorAll('.lab-step:not([data-state=optional])')]
                 .map((step) => [step.id, step.querySelectorAll('.wb-run').length, /done|skipped/.test(step.dataset.state)])",
         );
+
         for step in steps.as_array().unwrap().iter().take(most).filter(|step| step[2] == false) {
             let id = step[0].as_str().unwrap();
             match step[1].as_u64().unwrap() {
@@ -45,6 +46,7 @@ impl Browser {
                 }
                 commands => (0..commands).for_each(|command| self.run(id, command)),
             }
+
             self.until(&format!("/done|skipped/.test(document.querySelector('#{id}').dataset.state)"));
             self.until_text(".wb-status", "Running:");
         }
