@@ -21,15 +21,23 @@ function fail(reason) {
 
 function finish(exitCode) {
   const lines = output.split(/\r?\n/);
-  const needsImage = /needs the image|depends on step .*, which was skipped/;
+  const patterns = readFileSync(new URL("../fixtures/allowed-skips.txt", import.meta.url), "utf8");
+  const allowed = new RegExp(patterns.trim().replaceAll("\n", "|"));
   if (exitCode !== "0") fail(`exit code ${exitCode}`);
-  if (lines.some((line) => /^ +skip /.test(line) && !needsImage.test(line))) fail("a core step was skipped");
+  if (lines.some((line) => /^ +skip /.test(line) && !allowed.test(line))) fail("a core step was skipped");
   console.log(lines.find((line) => line.includes("steps passed")) ?? fail("the report has no summary"));
   process.exit(0);
 }
 
 const { labs, machine } = JSON.parse(readFileSync(resolve(site, "edition.json")));
 const path = (part) => resolve(site, "machine", machine[part].file);
+
+// Node.js delivers a thousand messages before it runs any other task. The emulator takes its turns by message, so it would
+// wait for seconds to hear that a piece of code has been compiled, and interpret nearly everything.
+globalThis.MessageChannel = class {
+  port1 = { onmessage: null, close() {} };
+  port2 = { postMessage: (data) => setImmediate(() => this.port1.onmessage({ data })) };
+};
 
 performance.now = clock();
 const { V86 } = await import(pathToFileURL(path("script")));
