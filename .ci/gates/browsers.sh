@@ -5,13 +5,13 @@
 : "${scratch:?}"
 
 # Chapters and homework by mouse and by keyboard, a random walk, and axe-core.
-pages() {
+workbench_in_browsers() {
   npm ci --prefix .ci --silent --no-audit --no-fund --ignore-scripts
   in_browsers serve:: console:: workbench:: picture::the_picture_works reading::
 }
 
 # A swarm inside a web page: its machine is made, or what has changed of it, and readers' clicks work on it.
-web() {
+online_book_in_browsers() {
   local machine
   node --test tests/online/memory.test.mjs
   machine=$(book/online/make)
@@ -19,16 +19,16 @@ web() {
 }
 
 # Every chapter of the online book passes in the emulator.
-online_chapters() {
+labs_in_the_emulator() {
   local machine
   machine=$(book/online/make)
   cargo run --quiet -- book build --dest "$scratch/online" --online "$machine"
   chapters | xargs -n 1 -P "$(nproc)" node tests/online/run.mjs "$scratch/online"
 }
 
-# Runs these end-to-end tests in Chromium and in Firefox.
+# Runs these end-to-end tests in Chromium and in Firefox. The gate `tests` has run the quick ones in Chromium.
 in_browsers() {
-  local browser
   install_programs chromium firefox:firefox-esr nginx:nginx-light
-  for browser in chromium firefox; do SWARMLAB_BROWSER=$browser cargo test --test e2e -- --include-ignored --test-threads="$(nproc)" "$@"; done
+  SWARMLAB_BROWSER=chromium cargo test --test e2e -- --ignored --test-threads="$(nproc)" "$@"
+  SWARMLAB_BROWSER=firefox cargo test --test e2e -- --include-ignored --test-threads="$(nproc)" "$@"
 }

@@ -17,18 +17,17 @@ book() {
   "$debug" book check --built "$CARGO_TARGET_DIR/book"
 }
 
-labs_as_root() { each_chapter "$release" run --format plain; }
-
-# As on the kernels of WSL 2 and Docker Desktop.
+# Every chapter as root, as on the kernels of WSL 2 and Docker Desktop.
 labs_without_fib_and_numgen() { SWARMLAB_NFT_WITHOUT=fib,numgen each_chapter "$release" run --format plain; }
 
-labs_both_ways() { each_chapter "$release" verify --checks; }
+# Every check fails before its step and passes after it.
+checks_fail_then_pass() { each_chapter "$release" verify --checks; }
 
 # Every exercise's wrong answers and alternatives, side by side, which keeps all CPUs busy.
-answers() { each_changed_chapter 1 "$release" verify --answers; }
+answers_get_their_verdicts() { each_changed_chapter 1 "$release" verify --answers; }
 
 # Every chapter passes on Docker Engine 26, in a virtual machine whose kernel has IPVS and ESP.
-oracle() { each_changed_chapter "$(nproc)" tests/oracle/run "$release"; }
+labs_on_docker_engine() { each_changed_chapter "$(nproc)" tests/oracle/run "$release"; }
 
 # The last first: they take longest.
 chapters() { for lab in labs/*/lab.toml; do basename "$(dirname "$lab")"; done | sort -rV; }
@@ -51,7 +50,7 @@ chapter_inputs() {
   built=$("$release" --version | sed 's/.*(\(.*\))$/\1/')
   {
     git ls-tree -r "$built" -- Cargo.toml Cargo.lock build.rs src crates | grep -vE "$unused" &&
-      git ls-files -z -co --exclude-standard -- "labs/$1/" "book/src/$1.md" "tests/${gate:?}/" | xargs -0 sha256sum
+      git ls-files -z -co --exclude-standard -- "labs/$1/" "book/src/$1.md" tests/oracle/ | xargs -0 sha256sum
   } | sha256sum | cut -c 1-16
 }
 
@@ -61,7 +60,7 @@ each_changed_chapter() {
   shift
   # shellcheck disable=SC2016 # The inner shell expands these.
   for chapter in $(chapters); do
-    record=$cache/gates/$gate.$chapter.$(chapter_inputs "$chapter")
+    record=$cache/gates/${gate:?}.$chapter.$(chapter_inputs "$chapter")
     if [ -e "$record" ]; then echo "$chapter has already passed" >&2; else printf '%s\0' "$chapter" "$record"; fi
   done | xargs -0 -r -n 2 -P "$jobs" bash -c '"${@:1:$#-1}" && touch "${@: -1}"' -- "$@"
 }

@@ -5,7 +5,7 @@
 : "${cache:?}" "${release:?}" "${scratch:?}" "${user:?}"
 
 # The registry client against a real registry and a real proxy, on loopback.
-registries() {
+real_registry() {
   install_programs docker-registry tinyproxy:tinyproxy-bin
   cargo test --test distribution -- --ignored
 }
@@ -17,28 +17,25 @@ real_software() {
 }
 
 # A real Kubernetes API server accepts what `export kubernetes` writes.
-kubernetes() {
+kubernetes_accepts_exports() {
   conda_environment kubernetes-1.34 kubernetes-server=1.34 kubernetes-client=1.34 etcd
   PATH=$PATH:$cache/kubernetes-1.34/bin cargo test -p kubernetes-export --test api_server -- --ignored
 }
 
 # The Job that `class ci --for kubernetes` writes grades a class in containers of the release's image.
-shards() {
+grading_in_shards() {
   start_docker "$scratch/shards"
   DOCKER_HOST=unix://$scratch/shards/docker.sock packaging/tests/shards
   kill "$(cat "$scratch/shards/pid")"
   wait
 }
 
-# A lab whose nodes are containers stops, resumes and uses the image cache.
-docker_labs() {
+# A lab whose nodes are containers of the learner's own Docker stops, resumes, uses the image cache and runs chapters.
+labs_in_containers() {
+  local home=$scratch/docker chapter
   cargo clippy --quiet --all-targets --features docker -- -D warnings
   cargo test --features docker --test e2e -- own_docker::
-}
 
-# Nodes as containers of the learner's own Docker.
-own_docker() {
-  local home=$scratch/docker chapter
   start_docker "$home"
   for chapter in 1 2 5; do
     DOCKER_HOST=unix://$home/docker.sock "$release" run "$chapter" --engine docker --format plain

@@ -11,12 +11,12 @@ release() {
   cargo run --quiet -- preprocessor supports html
 }
 
-packages() { packaging/tests/install; }
+packages_install() { packaging/tests/install; }
 
-virtual_machines() { packaging/tests/machines; }
+packages_on_stock_kernels() { packaging/tests/machines; }
 
 # Every crate builds from its own package, and `cargo install` works from a Git address.
-from_source() {
+source_installs() {
   # In a directory that it has used before, Cargo would verify against the crates that it packaged then.
   CARGO_TARGET_DIR=$scratch/packages CARGO_PROFILE_DEV_DEBUG=0 cargo package --quiet --locked --workspace
   (cd "$scratch" && packages/debug/swarmlab list | grep chapter-16)

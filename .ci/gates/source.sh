@@ -45,7 +45,7 @@ oldest_rust() {
 wasm() { cargo check --quiet --target wasm32-unknown-unknown "${pure_crates[@]/#/--package=}"; }
 
 # The program for the machine in the book's pages, of 32 bits and another C library: only whether it compiles, so no C compiler is asked.
-small() {
+compiles_for_32_bits() {
   CC_i686_unknown_linux_musl=true AR_i686_unknown_linux_musl=true \
     cargo check --quiet --target i686-unknown-linux-musl --bin swarmlab
 }

@@ -63,18 +63,18 @@ tests_under_load() (
 )
 
 # A made-up class of forty, hostile ones among them, graded as root and as an ordinary user.
-whole_class() { cargo test --test e2e -- --ignored classroom::; }
+class_of_forty_is_graded() { cargo test --test e2e -- --ignored classroom::; }
 
 # Every exercise of the book, answered by an untidy student, submitted and graded. SWARMLAB_CHAPTERS=2,10 and SWARMLAB_SEEDS=1,2 choose a part.
-homework() { SWARMLAB_BIN=$(realpath "${release:?}") cargo test --test e2e -- --ignored --nocapture homework::; }
+grades_match_the_lab() { SWARMLAB_BIN=$(realpath "${release:?}") cargo test --test e2e -- --ignored --nocapture homework::; }
 
 # Managers that die and are cut off, again and again.
-crashes() { cargo test --test e2e -- --ignored crashes::; }
+writes_survive_crashes() { cargo test --test e2e -- --ignored crashes::; }
 
 # Both clients read many more generated stack files than `tests` has time for.
-stack_files() { STACK_FILES=6000 cargo test -p docker-cli --test stack_files; }
+stack_files_match_docker() { STACK_FILES=6000 cargo test -p docker-cli --test stack_files; }
 
-simulation() {
+invariants_in_simulation() {
   cargo test -p swarm-sim -- --ignored
   cargo sim -- --hours 240
 }

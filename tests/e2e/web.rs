@@ -85,7 +85,7 @@ fn choose_in_your_work(browser: &mut Browser, label: &str) {
 }
 
 #[test]
-#[ignore = "needs a machine: the gate `web` runs it"]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
 fn a_chapter_is_finished_offline_after_a_crash() {
     let publisher = Publisher::new();
     let mut browser = publisher.open("chapter-7.html");
@@ -138,7 +138,7 @@ fn a_chapter_is_finished_offline_after_a_crash() {
 }
 
 #[test]
-#[ignore = "needs a machine: the gate `web` runs it"]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
 fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
     let publisher = Publisher::new();
     let mut browser = publisher.open("chapter-7.html");
@@ -192,7 +192,7 @@ fn work_survives_new_editions_and_moves_to_an_installation_and_back() {
 }
 
 #[test]
-#[ignore = "needs a machine: the gate `web` runs it"]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
 fn homework_from_a_browser_is_graded_by_an_installation() {
     let (teacher, handout) = homework::hand_out("");
     let publisher = Publisher::new();
@@ -215,7 +215,7 @@ fn homework_from_a_browser_is_graded_by_an_installation() {
 }
 
 #[test]
-#[ignore = "needs a machine: the gate `web` runs it"]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
 fn a_failed_start_another_tab_and_another_book_disturb_nothing() {
     let publisher = Publisher::new();
     let mut browser = publisher.open("chapter-2.html");
@@ -261,7 +261,7 @@ fn a_failed_start_another_tab_and_another_book_disturb_nothing() {
 }
 
 #[test]
-#[ignore = "needs a machine: the gate `web` runs it"]
+#[ignore = "needs a machine: the gate `online_book_in_browsers` runs it"]
 fn work_that_cannot_be_stored_is_reported_and_can_be_exported() {
     let publisher = Publisher::new();
     let mut browser = publisher.open("chapter-7.html");

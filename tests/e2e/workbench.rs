@@ -1,4 +1,4 @@
-//! Uses the workbench in a real browser, as a learner does. The gate `pages` also runs the ignored tests, and all in Firefox.
+//! Uses the workbench in a real browser, as a learner does. The gate `workbench_in_browsers` also runs the ignored tests, and all in Firefox.
 #![allow(clippy::unwrap_used)]
 
 pub mod homework;
@@ -173,13 +173,13 @@ fn a_phone_keeps_quiz_results_joins_a_class_and_checks_an_exercise() {
 }
 
 #[test]
-#[ignore = "slow: the gate `pages` runs it"]
+#[ignore = "slow: the gate `workbench_in_browsers` runs it"]
 fn chapters_5_and_10_are_finished_by_mouse() {
     finish_chapters(false);
 }
 
 #[test]
-#[ignore = "slow: the gate `pages` runs it"]
+#[ignore = "slow: the gate `workbench_in_browsers` runs it"]
 fn chapters_5_and_10_are_finished_by_keyboard() {
     finish_chapters(true);
 }
@@ -217,7 +217,7 @@ fn type_solution(browser: &mut Browser, id: &str) {
 }
 
 #[test]
-#[ignore = "needs axe-core: the gate `pages` runs it"]
+#[ignore = "needs axe-core: the gate `workbench_in_browsers` runs it"]
 fn every_view_is_accessible() {
     let mut reader = Reader::at("first-lab.html");
     let browser = &mut reader.browser;

@@ -1,4 +1,4 @@
-//! A real `kube-apiserver` on loopback validates the manifests. `.ci/run kubernetes` installs it, and runs this test.
+//! A real `kube-apiserver` on loopback validates the manifests. `.ci/run kubernetes_accepts_exports` installs it, and runs this test.
 #![allow(clippy::unwrap_used)]
 
 use std::io::Write;

@@ -67,7 +67,7 @@ fn homework_is_done_by_mouse() {
 }
 
 #[test]
-#[ignore = "needs axe-core: the gate `pages` runs it"]
+#[ignore = "needs axe-core: the gate `workbench_in_browsers` runs it"]
 fn homework_is_done_by_keyboard() {
     do_homework(true);
 }

@@ -15,7 +15,7 @@ const CONTROLS: &str = "(part) => [...document.querySelectorAll(`${part} :is(but
 
 /// `SWARMLAB_SEEDS=1,2` chooses the walks.
 #[test]
-#[ignore = "slow: the gate `pages` runs it"]
+#[ignore = "slow: the gate `workbench_in_browsers` runs it"]
 fn a_random_walk_loses_no_work() {
     let seeds = std::env::var("SWARMLAB_SEEDS").unwrap_or_else(|_| "1,2".into());
     seeds.split(',').for_each(|seed| walk(seed.parse().unwrap()));
