@@ -302,11 +302,13 @@ impl Browser {
         }
 
         let began = Instant::now();
+        // Firefox refuses to point outside the window, where a sidebar is while it slides in.
         let place = format!(
             "(() => {{ const e = document.querySelector({selector:?}); e.scrollIntoView({{ block: 'center', behavior: 'instant' }}); \
              window.hit = null; addEventListener('click', (event) => {{ window.hit = e.contains(event.target); \
              if (!window.hit) {{ event.stopPropagation(); event.preventDefault(); window.missed = event.target.outerHTML.slice(0, 300); }} }}, {{ capture: true, once: true }}); \
-             const r = e.getBoundingClientRect(); return [r.x + r.width / 2, r.y + r.height / 2]; }})()"
+             const r = e.getBoundingClientRect(); const within = (at, size) => Math.max(0, Math.min(at, size - 1)); \
+             return [within(r.x + r.width / 2, innerWidth), within(r.y + r.height / 2, innerHeight)]; }})()"
         );
         loop {
             let place = self.value(&place);

@@ -6,7 +6,7 @@ import { machine, perform } from "../connection.js";
 import { IS_HOMEWORK, handoutKey, isOpen, openHandout, resumeLab, startLab, targetOf } from "../lab.js";
 import { IS_ONLINE } from "../site.js";
 import { ask, onUpdate, state } from "../state.js";
-import { showTerminal } from "../terminal/shells.js";
+import { showNewTerminal } from "../terminal/shells.js";
 import { checkButton, checkResult, dropStaleVerdict, resetButton, unavailableView, verdictView } from "../text/exercise.js";
 import { button, findAll, message } from "../widgets.js";
 import { handInView } from "./hand-in.js";
@@ -148,7 +148,7 @@ function checksView({ checks, solved }, address) {
 /** @param {StepAddress} address */
 async function start(address) {
   if (await startLab(address)) {
-    showTerminal();
+    showNewTerminal();
   }
 }
 

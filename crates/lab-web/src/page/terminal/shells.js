@@ -18,7 +18,7 @@ const screens = new Map();
 const requested = new Set();
 /** @type {TerminalInfo[]} */
 let listed = [];
-/** @type {{ name: string, text: string, from: Element | null } | null} What to focus and paste once its terminal is ready. */
+/** @type {{ name?: string, text: string, from: Element | null } | null} What to focus and paste once its terminal is ready. */
 let wanted = null;
 
 export function mountTerminals() {
@@ -91,6 +91,16 @@ export async function showTerminal() {
   } else {
     await showPane("terminal");
     findAll(".wb-bar .wb-primary")[0]?.focus();
+  }
+}
+
+/** Like `showTerminal`, for a lab that has just started. The server may confirm that before it lists the lab's nodes. */
+export function showNewTerminal() {
+  if (shellNames().length) {
+    showTerminal();
+  } else {
+    wanted = { text: "", from: document.activeElement };
+    showPane("terminal");
   }
 }
 
@@ -168,9 +178,10 @@ function reopenIfEnded(number) {
 }
 
 async function focusWanted() {
-  const terminal = listed.find(({ name }) => name === wanted?.name);
+  const name = wanted?.name ?? shownNames()[0];
+  const terminal = listed.find((other) => other.name === name);
   const screen = terminal && screens.get(terminal.number);
-  if (!wanted || requested.has(wanted.name) || !screen?.offset || !screen.element.isConnected) {
+  if (!wanted || requested.has(name) || !screen?.offset || !screen.element.isConnected) {
     return;
   }
 
