@@ -108,14 +108,18 @@ impl FromStr for Cidr {
     type Err = InvalidCidr;
 
     fn from_str(text: &str) -> Result<Self, InvalidCidr> {
-        let read = || {
-            let (address, prefix) = text.split_once('/')?;
-            // Match Go's parser, which requires the prefix length to be plain digits without leading zeros.
-            let plain = prefix.bytes().all(|b| b.is_ascii_digit()) && (prefix == "0" || !prefix.starts_with('0'));
-            Self::new(address.parse::<IpAddr>().ok()?, prefix.parse().ok().filter(|_| plain)?)
-        };
-        read().ok_or_else(|| InvalidCidr(text.chars().take(64).collect()))
+        parse_cidr(text).ok_or_else(|| InvalidCidr(text.chars().take(64).collect()))
     }
+}
+
+fn parse_cidr(text: &str) -> Option<Cidr> {
+    let (address, prefix) = text.split_once('/')?;
+    // Match Go's parser, which requires the prefix length to be plain digits without leading zeros.
+    let has_leading_zero = prefix != "0" && prefix.starts_with('0');
+    if has_leading_zero || !prefix.bytes().all(|b| b.is_ascii_digit()) {
+        return None;
+    }
+    Cidr::new(address.parse::<IpAddr>().ok()?, prefix.parse().ok()?)
 }
 
 impl TryFrom<String> for Cidr {
@@ -145,11 +149,13 @@ mod tests {
         assert_eq!(cidr.range().1.to_string(), "172.17.255.255");
         assert!(cidr.contains(Ipv4Addr::new(172, 17, 200, 1)));
         assert!(!cidr.contains(Ipv4Addr::new(172, 18, 0, 1)));
+
         let cidr: Cidr = "fd00:1::7/64".parse().unwrap();
         assert_eq!(cidr.network().to_string(), "fd00:1::/64");
         assert_eq!(cidr.range().1.to_string(), "fd00:1::ffff:ffff:ffff:ffff");
         assert!(cidr.contains("fd00:1::ffff".parse::<IpAddr>().unwrap()));
         assert!(!cidr.contains("fd00:2::1".parse::<IpAddr>().unwrap()));
+
         for bad in [
             "172.17.0.0/33",
             "172.17.0.0",
@@ -206,7 +212,8 @@ mod tests {
         fn networks_overlap_exactly_when_they_share_an_address(a: u32, b: u32, p in 0u8..=32, q in 0u8..=32) {
             let one = Cidr::new(Ipv4Addr::from_bits(a), p).unwrap();
             let other = Cidr::new(Ipv4Addr::from_bits(b), q).unwrap();
-            let ((first, last), (begin, end)) = (one.range(), other.range());
+            let (first, last) = one.range();
+            let (begin, end) = other.range();
             prop_assert_eq!(one.overlaps(other), first <= end && begin <= last);
             prop_assert_eq!(other.overlaps(one), one.overlaps(other));
         }

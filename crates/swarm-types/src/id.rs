@@ -147,6 +147,8 @@ impl<K: IdKind> FromStr for Id<K> {
         if text.len() != ID_DIGITS {
             return Err(invalid());
         }
+
+        // Parse groups of digits in 64 bits, which is faster than one 128-bit multiplication per digit.
         let mut bits = 0u128;
         let (first, rest) = text.as_bytes().split_at(ID_DIGITS % GROUP);
         for group in std::iter::once(first).chain(rest.chunks(GROUP)) {
