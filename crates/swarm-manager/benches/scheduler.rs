@@ -45,6 +45,7 @@ fn main() -> std::io::Result<()> {
     if std::env::args().any(|arg| arg == "--test") {
         return Ok(());
     }
+
     let mut out = std::io::stdout().lock();
     writeln!(out, "{:>8} {:>9} {:>8} {:>12} {:>14}", "nodes", "tasks", "plugin", "seconds", "tasks/second")?;
     let mut lines = Vec::new();
@@ -60,6 +61,7 @@ fn main() -> std::io::Result<()> {
             case.nodes, case.tasks, case.plugin
         ));
     }
+
     for line in lines {
         writeln!(out, "{line}")?;
     }
@@ -108,6 +110,7 @@ fn group(case: &Case) -> Group {
         let mount = Mount { kind: MountKind::Volume, volume_driver: driver, ..Mount::default() };
         spec.container.mounts.push(mount);
     }
+
     Group {
         service: ServiceId::from_bits(1),
         spec_version: Version(1),

@@ -61,6 +61,7 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
     let state = Manager::bootstrap_state(now, &config(), "127.0.0.1:2377".to_owned(), cluster(), first).unwrap();
     let mut harness = Harness { manager: Manager::new(now, config(), state).unwrap(), now };
     harness.settle();
+
     for from in (1..nodes).step_by(BATCH_SIZE as usize) {
         let some = from..(from + BATCH_SIZE).min(nodes);
         let some = some.map(|number| StoreAction::Create(Object::Node(node(number).into())));
@@ -80,6 +81,7 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
         rollback: None,
         endpoint: None,
     };
+
     let started = Instant::now();
     harness.manager.control(now, &ControlRequest::CreateService(Box::new(service))).unwrap();
     loop {
@@ -89,6 +91,7 @@ fn measure(nodes: u64, tasks: u64) -> (Duration, Duration) {
         if placed {
             return (started.elapsed(), harness.now.since(now));
         }
+
         harness.now = harness.manager.poll_timeout();
         assert!(
             harness.now.since(now) < Duration::from_secs(60),

@@ -4,45 +4,12 @@ use std::net::Ipv6Addr;
 
 use swarm_types::Cidr;
 
+pub use crate::compat::{check, check_data_path_port};
 use crate::store::Store;
 use crate::subnet::first_free_subnet;
 
 /// The prefix length of IPv6 subnets, regardless of the swarm's IPv4 setting.
 pub(crate) const IPV6_PREFIX: u8 = 64;
-
-/// The longest allowed prefix length. A smaller subnet would have no addresses left for tasks after the swarm has
-/// reserved its own.
-const MAX_SUBNET_SIZE: u32 = 29;
-
-/// Validates the `--default-addr-pool` and `--default-addr-pool-mask-length` options of `docker swarm init`, using
-/// Docker's error messages. A `size` of 0 selects the default.
-pub fn check(pools: &[String], size: u32) -> Result<(), String> {
-    if pools.is_empty() {
-        return Ok(());
-    }
-    let size = if size == 0 { 24 } else { size };
-    if size > MAX_SUBNET_SIZE {
-        return Err(format!("subnet size is out of range: {size}"));
-    }
-    for text in pools.iter().map(|text| text.trim()) {
-        let shown: String = text.chars().take(64).collect();
-        let pool: Cidr =
-            text.parse().map_err(|_| format!("invalid base pool {shown}: invalid CIDR address: {shown}"))?;
-        if size < u32::from(pool.prefix) {
-            return Err(format!("invalid CIDR: {shown:?}. Subnet size is too small for pool: {size}"));
-        }
-    }
-    Ok(())
-}
-
-/// Validates the `--data-path-port` option of `docker swarm init`, using Docker's error message. Port 0 selects the
-/// default.
-pub fn check_data_path_port(port: u32) -> Result<(), String> {
-    if port == 0 || (1024..=49151).contains(&port) {
-        return Ok(());
-    }
-    Err(format!("Datapath port number is not in valid range (1024-49151) : {port}"))
-}
 
 /// Returns the sorted IPv4 pools and the prefix length of the subnets allocated from them.
 pub(crate) fn ipv4(store: &Store) -> (Vec<Cidr>, u8) {
@@ -51,7 +18,9 @@ pub(crate) fn ipv4(store: &Store) -> (Vec<Cidr>, u8) {
         pools.extend("10.0.0.0/8".parse::<Cidr>());
     }
     pools.sort();
-    (pools, u8::try_from(store.cluster().map_or(24, |c| c.subnet_size)).unwrap_or(24).clamp(8, 30))
+
+    let subnet_size = store.cluster().map_or(24, |cluster| cluster.subnet_size);
+    (pools, u8::try_from(subnet_size).unwrap_or(24).clamp(8, 30))
 }
 
 /// Returns the configured IPv6 pools or, if there are none, a unique local prefix derived from the cluster ID.
@@ -80,10 +49,8 @@ pub(crate) fn free_ipv6(store: &Store, used: &[Cidr]) -> Option<Cidr> {
 
 /// Returns the subnets of all networks, including requested subnets that aren't allocated yet.
 pub(crate) fn in_use(store: &Store) -> Vec<Cidr> {
-    let configs = store.networks().iter().flat_map(|network| {
-        let ipam = network.ipam.as_ref().or(network.spec.ipam.as_ref());
-        ipam.into_iter().flat_map(|ipam| &ipam.configs)
-    });
+    let ipams = store.networks().iter().filter_map(|network| network.ipam.as_ref().or(network.spec.ipam.as_ref()));
+    let configs = ipams.flat_map(|ipam| &ipam.configs);
     configs.filter_map(|config| config.subnet.parse().ok().map(Cidr::network)).collect()
 }
 
@@ -103,6 +70,7 @@ mod tests {
         for good in [("10.0.0.0/8", 24), ("10.0.0.0/8", 0), (" 10.1.0.0/29", 29), ("fd00::/16", 24)] {
             check(good.0, good.1).unwrap();
         }
+
         assert_eq!(check("10.0.0.0/8", 30).unwrap_err(), "subnet size is out of range: 30");
         assert_eq!(
             check("10.0.0.0/40", 24).unwrap_err(),
@@ -113,6 +81,7 @@ mod tests {
             "invalid CIDR: \"10.0.0.0/25\". Subnet size is too small for pool: 24"
         );
         assert_eq!(super::check(&[], 30), Ok(()));
+
         assert!(check_data_path_port(0).is_ok() && check_data_path_port(7777).is_ok());
         assert_eq!(
             check_data_path_port(80).unwrap_err(),

@@ -54,7 +54,9 @@ impl Constraint {
             (None, Some(parts)) => (true, parts),
             (None, None) => return Err(ConstraintError::NoOperator),
         };
-        let (key, value) = (parts.0.trim(), parts.1.trim());
+
+        let key = parts.0.trim();
+        let value = parts.1.trim();
         if !is_key(key) {
             return Err(ConstraintError::Key(shortened(key)));
         }

@@ -12,11 +12,13 @@
 pub mod address_pools;
 pub mod allocator;
 pub mod ca;
+mod compat;
 pub mod component;
 pub mod consensus;
 pub mod constraint;
 pub mod control_api;
 pub mod dispatcher;
+mod init_options;
 pub mod manager;
 pub mod orchestrator;
 mod outdated;

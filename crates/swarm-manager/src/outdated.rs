@@ -24,6 +24,7 @@ pub(crate) fn is_dirty(service: &Service, task: &Task, store: &Store) -> bool {
     if task.spec_version == service.spec_version {
         return false;
     }
+
     let ports_changed = task
         .endpoint
         .as_ref()
@@ -31,15 +32,21 @@ pub(crate) fn is_dirty(service: &Service, task: &Task, store: &Store) -> bool {
     if ports_changed {
         return true;
     }
-    let (wanted, actual) = (&service.spec.task, &task.spec);
+
+    let wanted = &service.spec.task;
+    let actual = &task.spec;
     if Arc::ptr_eq(wanted, actual) || wanted == actual {
         return false;
     }
     if wanted.placement == actual.placement {
         return true;
     }
+
+    // The task may stay if only the placement changed and its node still qualifies.
     let mut with_actual_placement = TaskSpec::clone(wanted);
     with_actual_placement.placement.clone_from(&actual.placement);
+    let only_placement_changed = with_actual_placement == **actual;
     let node = task.node_id.and_then(|id| store.nodes().get(id));
-    with_actual_placement != **actual || !node.is_some_and(|node| matches_constraints(wanted, node))
+    let may_stay = only_placement_changed && node.is_some_and(|node| matches_constraints(wanted, node));
+    !may_stay
 }

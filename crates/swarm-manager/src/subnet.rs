@@ -64,6 +64,7 @@ mod tests {
         assert_eq!(free(&["10.0.0.0/16", "10.1.0.128/25"]).unwrap(), "10.1.1.0/24");
         assert_eq!(free(&["192.168.0.0/16", "fd00::/8"]).unwrap(), "10.0.0.0/24");
         assert_eq!(free(&["10.0.0.0/8"]), None);
+
         assert_eq!(first_free_subnet(subnet("10.0.0.0/24"), 16, &[]), None);
         assert_eq!(
             first_free_subnet(subnet("fd00::/48"), 64, &[subnet("fd00::/64")]).unwrap().to_string(),
@@ -76,7 +77,8 @@ mod tests {
     #[test]
     fn hosts_exclude_network_and_broadcast_addresses() {
         let ends = |text: &str| {
-            let (subnet, (first, last)) = (subnet(text), hosts(subnet(text)));
+            let subnet = subnet(text);
+            let (first, last) = hosts(subnet);
             [first, last].map(|number| subnet.numbered(number).to_string())
         };
         assert_eq!(ends("10.0.1.0/24"), ["10.0.1.1", "10.0.1.254"]);

@@ -29,6 +29,7 @@ impl TaskContext {
         let node = task.node_id.map(|id| id.to_string()).unwrap_or_default();
         // Tasks of global services have no slot number, so use the node ID instead, as task names do.
         let slot = if task.slot == 0 { node.clone() } else { task.slot.to_string() };
+
         let data = json!({
             "Service": {
                 "ID": task.service_id.map(|id| id.to_string()).unwrap_or_default(),
@@ -59,12 +60,6 @@ impl TaskContext {
         Self { data }
     }
 
-    /// The former name of [`sample`](Self::sample).
-    #[deprecated(since = "0.2.0", note = "renamed to `sample`")]
-    pub fn imagined(service: &Annotations) -> Self {
-        Self::sample(service)
-    }
-
     /// Returns the value of `.Task.Slot`.
     pub fn slot(&self) -> &str {
         self.data["Task"]["Slot"].as_str().unwrap_or_default()
@@ -79,8 +74,12 @@ impl TaskContext {
         if !text.contains("{{") {
             return Ok(text.to_owned());
         }
-        let language =
-            Language { name: NAME, docker: false, functions: &[("join", None)], call: &|_, texts| join(texts) };
+        let language = Language {
+            name: NAME,
+            docker: false,
+            functions: &[("join", None)],
+            call: &|_, texts| join(texts).map_err(|error| error.to_string()),
+        };
         expand(text, &self.data, Absent::Fails(absent_in_spec), &language)
     }
 
@@ -113,30 +112,56 @@ impl TaskContext {
             return Err("unrecognized template type".into());
         }
         let text = std::str::from_utf8(content).map_err(|_| "a template must be UTF-8 text".to_owned())?;
+
         let language = Language {
             name: NAME,
             docker: false,
             functions: &[("join", None), ("env", Some(1)), ("secret", Some(1)), ("config", Some(1))],
-            call: &|name, texts| match (name, texts) {
-                ("env", [name]) => Ok(variable(spec, name)),
-                ("secret", [target]) => secret(spec, secrets, target),
-                ("config", [target]) => config(spec, configs, target),
-                _ => join(texts),
-            },
+            call: &|name, texts| call_function(name, texts, spec, secrets, configs).map_err(|error| error.to_string()),
         };
+
         let out = expand(text, &self.data, Absent::Fails(absent_in_content), &language)?;
-        match out.len() > MAX_CONTENT {
-            true => Err(format!("the template expands to more than {MAX_CONTENT} bytes")),
-            false => Ok(out.into_bytes()),
+        if out.len() > MAX_CONTENT {
+            return Err(format!("the template expands to more than {MAX_CONTENT} bytes"));
         }
+        Ok(out.into_bytes())
+    }
+}
+
+/// The reason that a template function failed.
+#[derive(Debug, thiserror::Error)]
+enum FunctionError {
+    #[error("missing separator argument")]
+    NoSeparator,
+    #[error("secret target {0} not found")]
+    UnknownSecret(String),
+    #[error("config target {0} not found")]
+    UnknownConfig(String),
+    #[error("{target} is not UTF-8 text")]
+    NotText { target: String, source: std::str::Utf8Error },
+}
+
+/// Calls one of the functions that templated secrets and configs can use.
+fn call_function(
+    name: &str,
+    arguments: &[&str],
+    spec: &ContainerSpec,
+    secrets: &[Arc<Secret>],
+    configs: &[Arc<Config>],
+) -> Result<String, FunctionError> {
+    match (name, arguments) {
+        ("env", [name]) => Ok(variable(spec, name)),
+        ("secret", [target]) => secret(spec, secrets, target),
+        ("config", [target]) => config(spec, configs, target),
+        _ => join(arguments),
     }
 }
 
 /// Implements the template function `join SEPARATOR TEXT...`.
-fn join(texts: &[&str]) -> Result<String, String> {
+fn join(texts: &[&str]) -> Result<String, FunctionError> {
     match texts {
         [separator, rest @ ..] => Ok(rest.join(separator)),
-        [] => Err("missing separator argument".into()),
+        [] => Err(FunctionError::NoSeparator),
     }
 }
 
@@ -147,25 +172,30 @@ fn variable(spec: &ContainerSpec, name: &str) -> String {
     pairs.find(|(key, _)| *key == name).map_or("", |(_, value)| value).to_owned()
 }
 
-fn secret(spec: &ContainerSpec, secrets: &[Arc<Secret>], target: &str) -> Result<String, String> {
-    let unknown = || format!("secret target {target} not found");
+fn secret(spec: &ContainerSpec, secrets: &[Arc<Secret>], target: &str) -> Result<String, FunctionError> {
+    let unknown = || FunctionError::UnknownSecret(target.to_owned());
     let mut references = spec.secrets.iter();
     let reference = references.find(|reference| reference.target.name == target).ok_or_else(unknown)?;
     let found = secrets.iter().find(|secret| secret.id == reference.secret_id).ok_or_else(unknown)?;
     utf8(&found.spec.data.0, target)
 }
 
-fn config(spec: &ContainerSpec, configs: &[Arc<Config>], target: &str) -> Result<String, String> {
-    let unknown = || format!("config target {target} not found");
-    let named =
-        |reference: &&swarm_types::ConfigReference| reference.target.as_ref().is_some_and(|file| file.name == target);
-    let reference = spec.configs.iter().find(named).ok_or_else(unknown)?;
+fn config(spec: &ContainerSpec, configs: &[Arc<Config>], target: &str) -> Result<String, FunctionError> {
+    let unknown = || FunctionError::UnknownConfig(target.to_owned());
+    let reference = spec
+        .configs
+        .iter()
+        .find(|reference| reference.target.as_ref().is_some_and(|file| file.name == target))
+        .ok_or_else(unknown)?;
     let found = configs.iter().find(|config| config.id == reference.config_id).ok_or_else(unknown)?;
     utf8(&found.spec.data, target)
 }
 
-fn utf8(content: &[u8], target: &str) -> Result<String, String> {
-    String::from_utf8(content.to_vec()).map_err(|_| format!("{target} is not UTF-8 text"))
+fn utf8(content: &[u8], target: &str) -> Result<String, FunctionError> {
+    match std::str::from_utf8(content) {
+        Ok(text) => Ok(text.to_owned()),
+        Err(source) => Err(FunctionError::NotText { target: target.to_owned(), source }),
+    }
 }
 
 fn absent_in_spec(parent: Option<&str>, field: &str) -> String {
@@ -250,7 +280,8 @@ mod tests {
     }
 
     fn render(text: &str, driver: &str) -> Result<String, String> {
-        let (secret_id, config_id) = (SecretId::from_bits(1), ConfigId::from_bits(2));
+        let secret_id = SecretId::from_bits(1);
+        let config_id = ConfigId::from_bits(2);
         let spec = ContainerSpec {
             env: vec!["FOO=bar=1".into(), "EMPTY".into()],
             secrets: vec![SecretReference { secret_id, secret_name: "pw".into(), target: file("key") }],
@@ -262,6 +293,7 @@ mod tests {
         let secrets = [Arc::new(Secret { id: secret_id, meta: Meta::default(), spec: secret })];
         let configs = [Arc::new(Config { id: config_id, meta: Meta::default(), spec: config })];
         let driver = Driver { name: driver.into(), ..Driver::default() };
+
         let bytes = context().content(text.as_bytes(), &driver, &spec, &secrets, &configs)?;
         String::from_utf8(bytes).map_err(|error| error.to_string())
     }
@@ -271,6 +303,7 @@ mod tests {
         let text = "{{env \"FOO\"}}|{{env \"EMPTY\"}}|{{env \"NOPE\"}}|{{secret \"key\"}}|{{.Node.Hostname}}\n";
         assert_eq!(render(text, "golang").unwrap(), "bar=1|||s3cret|worker1\n");
         assert_eq!(render(text, "jinja").unwrap_err(), "unrecognized template type");
+
         for (bad, end) in [
             ("{{secret \"pw\"}}", "error calling secret: secret target pw not found"),
             ("{{config \"c\"}}", "error calling config: config target c not found"),

@@ -43,7 +43,8 @@ impl Pool {
         let (mut first, mut last) = hosts(subnet);
         if let Some(range) = range.filter(|range| range.prefix >= subnet.prefix && subnet.contains(range.address)) {
             let (start, end) = numbers(range);
-            (first, last) = (first.max(start), last.min(end));
+            first = first.max(start);
+            last = last.min(end);
         }
         Self { subnet, first, last, used: BTreeMap::new(), next: first }
     }
@@ -53,6 +54,7 @@ impl Pool {
         if self.first > self.last {
             return None;
         }
+
         let start = self.next.clamp(self.first, self.last);
         let mut candidates = (start..=self.last).chain(self.first..start);
         let free = |number: &u128| !self.used.contains_key(number) && !also_taken(self.subnet.numbered(*number));
@@ -88,12 +90,16 @@ impl Pool {
     /// addresses there.
     pub fn reposition_cursor(&mut self, seed: u64) {
         let size = self.last.saturating_sub(self.first).saturating_add(1);
+
+        // Find the longest gap between used addresses, as offsets into the range. The last gap wraps around.
         let taken: Vec<u128> =
             self.used.range(self.first..=self.last.max(self.first)).map(|(number, _)| number - self.first).collect();
-        let after = taken.iter().skip(1).copied().chain(taken.first().map(|first| first.saturating_add(size)));
-        let runs = taken.iter().zip(after).map(|(taken, next)| (next - taken - 1, taken + 1));
-        let (free, start) = runs.max_by_key(|(free, _)| *free).unwrap_or((size, 0));
+        let wrapped_first = taken.first().map(|first| first.saturating_add(size));
+        let successors = taken.iter().skip(1).copied().chain(wrapped_first);
+        let gaps = taken.iter().zip(successors).map(|(taken, next)| (next - taken - 1, taken + 1));
+        let (free, start) = gaps.max_by_key(|(free, _)| *free).unwrap_or((size, 0));
         let free = free.min(MAX_START_RANGE);
+
         // Knuth's multiplicative hash maps consecutive values of `seed` far apart.
         let seed = u128::from(seed.wrapping_mul(0x9e37_79b9_7f4a_7c15) >> 32);
         let middle = free / 4 + seed % (free / 2).max(1);
@@ -141,6 +147,7 @@ mod tests {
         let mut pool = Pool::new("10.0.1.0/29".parse().unwrap(), None);
         pool.claim(address("10.0.1.1"), Owner::Network);
         assert_eq!(all(&mut pool), ["10.0.1.2", "10.0.1.3", "10.0.1.4", "10.0.1.5", "10.0.1.6"]);
+
         pool.release(address("10.0.1.4"), Owner::Task(TaskId::from_bits(2)));
         assert_eq!(pool.free(|_| false), None, "only its owner frees an address");
         pool.release(address("10.0.1.2"), OWNER);
@@ -158,13 +165,16 @@ mod tests {
             let next = Cidr::number(pool.free(|_| false).unwrap()) - Cidr::number(address("10.0.1.0"));
             assert!((60..=190).contains(&next), "{next}");
         }
+
         let mut full = Pool::new("10.0.1.0/30".parse().unwrap(), None);
         full.claim(address("10.0.1.1"), Owner::Network);
         full.reposition_cursor(7);
         assert_eq!(all(&mut full), ["10.0.1.2"]);
+
         let mut none = Pool::new("10.0.1.0/24".parse().unwrap(), Some("10.0.1.0/32".parse().unwrap()));
         none.reposition_cursor(7);
         assert_eq!(none.free(|_| false), None);
+
         let mut ipv6 = Pool::new("fd00::/64".parse().unwrap(), None);
         ipv6.reposition_cursor(7);
         assert!(Cidr::number(ipv6.free(|_| false).unwrap()) - Cidr::number(address("fd00::")) < MAX_START_RANGE);

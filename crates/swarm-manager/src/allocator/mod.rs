@@ -52,6 +52,13 @@ pub struct Allocator {
 /// The addresses newly reserved for one object.
 type NewAddresses = Vec<(NetworkId, Vec<Cidr>)>;
 
+/// A network that a task joins, with the aliases and addresses that its spec requests there.
+struct AttachmentRequest<'a> {
+    network: &'a Network,
+    aliases: &'a [String],
+    addresses: &'a [String],
+}
+
 /// The reason that an allocation is blocked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 enum Blocked {
@@ -105,11 +112,13 @@ impl Allocator {
         if task.status.state.is_terminal() {
             return;
         }
+
         for attachment in &task.networks {
             for address in &attachment.addresses {
                 self.networks.claim(attachment.network_id, *address, Owner::Task(task.id));
             }
         }
+
         if let (Some(service), Some(endpoint)) = (task.service_id, &task.endpoint) {
             for vip in &endpoint.virtual_ips {
                 self.networks.claim(vip.network_id, vip.address, Owner::Service(service));
@@ -158,11 +167,13 @@ impl Allocator {
             let Some(service) = store.services().get(id).filter(|service| !has_endpoint(service, store)) else {
                 continue;
             };
+
             let wants_ports = service.spec.endpoint.as_ref().is_some_and(|endpoint| !endpoint.ports.is_empty());
             if (wants_ports && ports_given) || actions.len() >= MAX_ACTIONS {
                 self.new_services.insert(id);
                 continue;
             }
+
             match self.allocate_endpoint(service, store) {
                 Ok((endpoint, _)) => {
                     ports_given |= wants_ports;
@@ -182,18 +193,22 @@ impl Allocator {
         store: &Store,
     ) -> Result<(ServiceEndpoint, NewAddresses), Blocked> {
         let spec = service.spec.endpoint.clone().unwrap_or_default();
-        let before = service.endpoint.as_ref();
-        let old_ports = before.map_or(&[][..], |endpoint| &endpoint.ports);
+        let previous = service.endpoint.as_ref();
+        let old_ports = previous.map(|endpoint| endpoint.ports.as_slice()).unwrap_or_default();
         let ports = self.ports.allocate(service.id, &spec.ports, old_ports)?;
+
         let mut fresh = NewAddresses::new();
         if spec.mode != EndpointMode::Vip {
             return Ok((ServiceEndpoint { spec, ports, virtual_ips: Vec::new() }, fresh));
         }
-        let networks = service_networks(service, store)?;
+
         // Keep the existing virtual IPs, in the same order.
-        let previous_vips = before.into_iter().flat_map(|endpoint| &endpoint.virtual_ips);
+        let networks = service_networks(service, store)?;
+        let previous_vips = previous.into_iter().flat_map(|endpoint| &endpoint.virtual_ips);
         let mut virtual_ips: Vec<VirtualIp> =
             previous_vips.filter(|vip| networks.iter().any(|network| network.id == vip.network_id)).cloned().collect();
+
+        // Add virtual IPs on the remaining networks.
         for network in networks {
             if virtual_ips.iter().any(|vip| vip.network_id == network.id) {
                 continue;
@@ -225,6 +240,7 @@ impl Allocator {
         while actions.len() < MAX_ACTIONS {
             let Some(id) = self.new_tasks.pop_first() else { break };
             let Some(task) = store.tasks().get(id).filter(|task| awaits_allocation(task)) else { continue };
+
             match self.allocate_task(now, task, store, &mut endpoints) {
                 Ok(allocated) => {
                     actions.push(allocated);
@@ -250,37 +266,29 @@ impl Allocator {
         store: &Store,
         endpoints: &mut BTreeMap<ServiceId, Arc<ServiceEndpoint>>,
     ) -> Result<StoreAction, Blocked> {
-        let mut endpoint = task.endpoint.clone();
-        let mut networks: Vec<(&Network, &[String], &[String])> = Vec::new();
+        let mut requests: Vec<AttachmentRequest<'_>> = Vec::new();
         for config in &task.spec.networks {
             let network = resolve(store, &config.target)?;
-            if !networks.iter().any(|(known, ..)| known.id == network.id) {
-                networks.push((network, &config.aliases, &config.addresses));
+            if !requests.iter().any(|request| request.network.id == network.id) {
+                requests.push(AttachmentRequest { network, aliases: &config.aliases, addresses: &config.addresses });
             }
         }
+
+        // A service's task shares the service's endpoint, and joins the ingress network if it has ports there.
+        let mut endpoint = task.endpoint.clone();
         if let Some(service) = task.service_id.and_then(|service| store.services().get(service)) {
             endpoint = Some(match endpoints.entry(service.id) {
                 Entry::Occupied(known) => known.get().clone(),
                 Entry::Vacant(unknown) => unknown.insert(self.endpoint_for_tasks(service, store)?).clone(),
             });
             if uses_mesh(service) {
-                networks.insert(0, (ingress(store).ok_or(NetworkError::NoIngress)?, &[], &[]));
+                let network = ingress(store).ok_or(NetworkError::NoIngress)?;
+                requests.insert(0, AttachmentRequest { network, aliases: &[], addresses: &[] });
             }
         }
-        let (mut fresh, mut attachments) = (NewAddresses::new(), Vec::new());
-        for (network, aliases, requested) in networks {
-            match self.networks.allocate(network, requested) {
-                Ok(addresses) => {
-                    fresh.push((network.id, addresses.clone()));
-                    let (network_id, aliases) = (network.id, aliases.to_vec());
-                    attachments.push(NetworkAttachment { network_id, addresses, aliases });
-                }
-                Err(error) => {
-                    self.roll_back(&fresh);
-                    return Err(error.into());
-                }
-            }
-        }
+
+        let attachments = self.allocate_attachments(&requests)?;
+
         // A network attachment task belongs to a standalone container that is already on a node, so the task skips
         // scheduling.
         let (state, message) = match task.spec.attachment {
@@ -298,6 +306,29 @@ impl Allocator {
         Ok(StoreAction::AllocateTask { id: task.id, read: task.meta.version, networks: attachments, endpoint, status })
     }
 
+    /// Reserves a task's addresses on all of its networks, or on none.
+    fn allocate_attachments(
+        &mut self,
+        requests: &[AttachmentRequest<'_>],
+    ) -> Result<Vec<NetworkAttachment>, NetworkError> {
+        let mut attachments = Vec::new();
+        for request in requests {
+            match self.networks.allocate(request.network, request.addresses) {
+                Ok(addresses) => {
+                    let aliases = request.aliases.to_vec();
+                    attachments.push(NetworkAttachment { network_id: request.network.id, addresses, aliases });
+                }
+                Err(error) => {
+                    for attachment in &attachments {
+                        self.networks.roll_back(attachment.network_id, &attachment.addresses);
+                    }
+                    return Err(error);
+                }
+            }
+        }
+        Ok(attachments)
+    }
+
     /// Returns the endpoint for a service's new tasks, or an error if the endpoint doesn't match the service's spec
     /// yet.
     fn endpoint_for_tasks(&mut self, service: &Service, store: &Store) -> Result<Arc<ServiceEndpoint>, Blocked> {
@@ -309,11 +340,12 @@ impl Allocator {
             }
             return Err(Blocked::Endpoint);
         }
-        let plain = || ServiceEndpoint {
+
+        let endpoint = service.endpoint.clone().unwrap_or_else(|| ServiceEndpoint {
             spec: service.spec.endpoint.clone().unwrap_or_default(),
             ..ServiceEndpoint::default()
-        };
-        Ok(Arc::new(service.endpoint.clone().unwrap_or_else(plain)))
+        });
+        Ok(Arc::new(endpoint))
     }
 }
 
@@ -324,39 +356,38 @@ impl Component for Allocator {
 
     fn start(&mut self, _now: Timestamp, store: &Store) {
         *self = Self::default();
+
         for network in store.networks().iter() {
             self.networks.claim_network(network);
             self.new_networks.insert(network.id);
         }
+
         for service in store.services().iter() {
             self.claim_service(service);
             self.new_services.insert(service.id);
         }
+
         for task in store.tasks().iter() {
             self.claim_task(task);
             if awaits_allocation(task) {
                 self.new_tasks.insert(task.id);
             }
         }
+
         for node in store.nodes().iter() {
             self.claim_node(node);
             self.new_nodes.insert(node.id);
         }
+
         self.networks.reposition_cursor(store.version().0);
     }
 
     fn handle(&mut self, _now: Timestamp, event: &Event, store: &Store) {
         match event {
-            Event::Created(Object::Network(network)) => {
+            Event::Created(Object::Network(network)) | Event::Updated { new: Object::Network(network), .. } => {
                 self.networks.claim_network(network);
                 self.new_networks.insert(network.id);
                 self.retry_blocked();
-                self.new_nodes.extend(store.nodes().iter().map(|node| node.id));
-            }
-            Event::Updated { new: Object::Network(network), .. } => {
-                self.networks.claim_network(network);
-                self.retry_blocked();
-                self.new_networks.insert(network.id);
                 self.new_nodes.extend(store.nodes().iter().map(|node| node.id));
             }
             Event::Removed(Object::Network(network)) => {
@@ -364,6 +395,7 @@ impl Component for Allocator {
                 self.retry_blocked();
                 self.new_nodes.extend(store.nodes().iter().map(|node| node.id));
             }
+
             Event::Created(Object::Node(node)) => {
                 self.claim_node(node);
                 self.new_nodes.insert(node.id);
@@ -380,6 +412,7 @@ impl Component for Allocator {
                 self.blocked_nodes.remove(&node.id);
                 self.retry_blocked();
             }
+
             Event::Created(Object::Service(service)) => {
                 self.claim_service(service);
                 self.new_services.insert(service.id);
@@ -397,9 +430,12 @@ impl Component for Allocator {
                 self.release_service(service, store);
                 self.retry_blocked();
             }
+
             Event::Created(Object::Task(task)) => {
                 self.claim_task(task);
-                self.new_nodes.extend(task.node_id.filter(|_| !task.networks.is_empty()));
+                if !task.networks.is_empty() {
+                    self.new_nodes.extend(task.node_id);
+                }
                 if awaits_allocation(task) {
                     self.new_tasks.insert(task.id);
                 }
@@ -421,6 +457,7 @@ impl Component for Allocator {
     fn tick(&mut self, _now: Timestamp, _store: &Store) {}
 
     fn poll_actions(&mut self, now: Timestamp, store: &Store) -> Vec<StoreAction> {
+        // Raft may have dropped the last proposal, so check its objects again.
         self.networks.settle();
         for id in std::mem::take(&mut self.in_flight) {
             match id {
@@ -431,6 +468,7 @@ impl Component for Allocator {
                 _ => {}
             }
         }
+
         let mut actions = Vec::new();
         self.network_actions(store, &mut actions);
         self.service_actions(store, &mut actions);
@@ -447,9 +485,12 @@ impl Component for Allocator {
 impl Allocator {
     fn task_updated(&mut self, old: &Task, new: &Task, store: &Store) {
         let terminated = new.status.state.is_terminal() && !old.status.state.is_terminal();
+
+        // A node needs an address on each network that its live tasks use.
         if !new.networks.is_empty() && (old.node_id != new.node_id || old.networks != new.networks || terminated) {
             self.new_nodes.extend(new.node_id);
         }
+
         if old.networks != new.networks || old.endpoint != new.endpoint || terminated {
             self.release_task(old, store);
             self.claim_task(new);
@@ -457,6 +498,7 @@ impl Allocator {
                 self.retry_blocked();
             }
         }
+
         if awaits_allocation(new) {
             // Retry the allocation, unless this update changed the task's error message. The allocator writes that
             // message itself, so such an update is no reason to retry.
@@ -499,9 +541,11 @@ fn has_endpoint(service: &Service, store: &Store) -> bool {
         let by_name = spec.is_some_and(|spec| spec.mode == EndpointMode::DnsRoundRobin);
         return spec.is_none_or(|spec| spec.ports.is_empty()) && (by_name || service.spec.task.networks.is_empty());
     };
+
     if endpoint.spec != service.spec.endpoint.clone().unwrap_or_default() {
         return false;
     }
+
     let wanted: BTreeSet<NetworkId> = match (endpoint.spec.mode, service_networks(service, store)) {
         (EndpointMode::DnsRoundRobin, _) => BTreeSet::new(),
         (EndpointMode::Vip, Ok(networks)) => networks.iter().filter(|n| allocates_addresses(n)).map(|n| n.id).collect(),
@@ -523,10 +567,11 @@ fn uses_mesh(service: &Service) -> bool {
 
 /// Returns the networks on which a service needs a virtual IP.
 fn service_networks<'a>(service: &Service, store: &'a Store) -> Result<Vec<&'a Network>, NetworkError> {
-    let mut networks: Vec<&Network> = match uses_mesh(service) {
-        true => vec![ingress(store).ok_or(NetworkError::NoIngress)?],
-        false => Vec::new(),
-    };
+    let mut networks: Vec<&Network> = Vec::new();
+    if uses_mesh(service) {
+        networks.push(ingress(store).ok_or(NetworkError::NoIngress)?);
+    }
+
     for config in &service.spec.task.networks {
         let network = resolve(store, &config.target)?;
         if !networks.iter().any(|known| known.id == network.id) {

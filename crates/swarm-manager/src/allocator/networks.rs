@@ -74,10 +74,9 @@ impl Networks {
     pub fn claim_network(&mut self, network: &Network) {
         let Some(ipam) = &network.ipam else { return };
         self.pools.entry(network.id).or_insert_with(|| ipam.configs.iter().filter_map(pool).collect());
-        for id in vxlan_ids(network.driver_state.as_ref())
-            .filter_map(|text| text.parse().ok())
-            .filter(|id| *id <= LAST_VXLAN_ID)
-        {
+
+        let ids = vxlan_ids(network.driver_state.as_ref()).filter_map(|text| text.parse().ok());
+        for id in ids.filter(|id| *id <= LAST_VXLAN_ID) {
             self.vxlan_ids.entry(id).or_insert(network.id);
             if vxlan_ids(network.spec.driver.as_ref()).next().is_none() {
                 self.next_vxlan_id = id + 1;
@@ -133,35 +132,49 @@ impl Networks {
     ///
     /// Returns no addresses for a node-local network such as `host`. `requested` lists specific addresses to use.
     pub fn allocate(&mut self, network: &Network, requested: &[String]) -> Result<Vec<Cidr>, NetworkError> {
-        let name = || network.spec.annotations.name.clone();
-        let pools = self.pools.get(&network.id).ok_or_else(|| NetworkError::NotAllocated(name()))?;
-        let taken = |address: IpAddr| self.tentative.contains(&(network.id, address));
-        let mut chosen: Vec<(IpAddr, &Pool)> = Vec::new();
-        for ipv4 in [true, false] {
-            let mut family_pools = pools.iter().filter(|pool| pool.subnet.is_ipv6() != ipv4).peekable();
+        let Some(pools) = self.pools.get(&network.id) else {
+            return Err(NetworkError::NotAllocated(network.spec.annotations.name.clone()));
+        };
+
+        let mut addresses = Vec::new();
+        for ipv6 in [false, true] {
+            let mut family_pools = pools.iter().filter(|pool| pool.subnet.is_ipv6() == ipv6).peekable();
             if family_pools.peek().is_none() {
                 continue;
             }
             let requested =
-                requested.iter().filter_map(|text| address_of(text)).find(|address| address.is_ipv4() == ipv4);
-            chosen.push(match requested {
-                Some(address) => {
-                    let pool = family_pools.find(|pool| pool.subnet.contains(address));
-                    let pool = pool.ok_or_else(|| NetworkError::OutOfRange(address.to_string(), name()))?;
-                    if !pool.is_free(address) || taken(address) {
-                        return Err(NetworkError::AddressTaken(address.to_string()));
-                    }
-                    (address, pool)
-                }
-                None => family_pools
-                    .find_map(|pool| pool.free(taken).map(|address| (address, pool)))
-                    .ok_or_else(|| NetworkError::NoAddress(name()))?,
-            });
+                requested.iter().filter_map(|text| address_of(text)).find(|address| address.is_ipv6() == ipv6);
+            addresses.push(self.choose_address(network, family_pools, requested)?);
         }
-        let addresses = chosen.iter().map(|(address, pool)| Cidr { address: *address, ..pool.subnet }).collect();
-        let chosen: Vec<IpAddr> = chosen.into_iter().map(|(address, _)| address).collect();
-        self.tentative.extend(chosen.into_iter().map(|address| (network.id, address)));
+
+        self.tentative.extend(addresses.iter().map(|cidr| (network.id, cidr.address)));
+        // The store keeps this vector, with any spare capacity.
+        addresses.shrink_to_fit();
         Ok(addresses)
+    }
+
+    /// Returns the requested address if it's available. Without a request, returns the next free address in `pools`.
+    fn choose_address<'a>(
+        &self,
+        network: &Network,
+        mut pools: impl Iterator<Item = &'a Pool>,
+        requested: Option<IpAddr>,
+    ) -> Result<Cidr, NetworkError> {
+        let name = &network.spec.annotations.name;
+        let is_tentative = |address: IpAddr| self.tentative.contains(&(network.id, address));
+
+        let Some(address) = requested else {
+            let free = pools.find_map(|pool| pool.free(is_tentative).map(|address| Cidr { address, ..pool.subnet }));
+            return free.ok_or_else(|| NetworkError::NoAddress(name.clone()));
+        };
+
+        let Some(pool) = pools.find(|pool| pool.subnet.contains(address)) else {
+            return Err(NetworkError::OutOfRange(address.to_string(), name.clone()));
+        };
+        if !pool.is_free(address) || is_tentative(address) {
+            return Err(NetworkError::AddressTaken(address.to_string()));
+        }
+        Ok(Cidr { address, ..pool.subnet })
     }
 
     /// Returns a copy of the network with its subnets, gateways and VXLAN IDs allocated.
@@ -178,6 +191,7 @@ impl Networks {
             allocated.driver_state = network.spec.driver.clone();
             return Ok(allocated);
         }
+
         let mut ipam = network.spec.ipam.clone().unwrap_or_default();
         if ipam.configs.len() > MAX_SUBNETS {
             return Err(NetworkError::TooManySubnets);
@@ -191,6 +205,8 @@ impl Networks {
             let subnet = address_pools::free_ipv6(store, &used).ok_or(NetworkError::NoSubnet)?.to_string();
             ipam.configs.push(IpamConfig { subnet, ..IpamConfig::default() });
         }
+
+        // Fill in the missing subnets and gateways.
         let mut taken = Vec::new();
         for config in &mut ipam.configs {
             let used: Vec<Cidr> = self.subnets(proposed).chain(taken.iter().copied()).collect();
@@ -199,11 +215,15 @@ impl Networks {
         if ipam.driver.name.is_empty() {
             ipam.driver.name = "default".to_owned();
         }
-        let ids = self.choose_vxlan_ids(network, taken.iter().filter(|subnet| !subnet.is_ipv6()).count(), proposed)?;
+
+        // Record one VXLAN ID per IPv4 subnet in the driver's options.
+        let ipv4_subnets = taken.iter().filter(|subnet| !subnet.is_ipv6()).count();
+        let ids = self.choose_vxlan_ids(network, ipv4_subnets, proposed)?;
         let mut state = network.spec.driver.clone().unwrap_or_default();
         state.name = "overlay".to_owned();
         let list: Vec<String> = ids.iter().map(u32::to_string).collect();
         state.options.insert(VXLAN_OPTION.to_owned(), list.join(","));
+
         allocated.driver_state = Some(state);
         allocated.ipam = Some(ipam);
         proposed.subnets.extend(taken);
@@ -225,6 +245,7 @@ impl Networks {
             let id = text.parse().ok().filter(|id| *id <= LAST_VXLAN_ID && free(*id) && !ids.contains(id));
             ids.push(id.ok_or_else(|| NetworkError::VxlanIdTaken(text.chars().take(16).collect()))?);
         }
+
         let requested = ids.clone();
         let start = self.next_vxlan_id.clamp(FIRST_VXLAN_ID, LAST_VXLAN_ID);
         let candidates = (start..=LAST_VXLAN_ID).chain(FIRST_VXLAN_ID..start);
@@ -254,12 +275,10 @@ fn is_ipv6(config: &IpamConfig) -> bool {
 fn pool(config: &IpamConfig) -> Option<Pool> {
     let mut pool = Pool::new(config.subnet.parse::<Cidr>().ok()?.network(), config.range.parse().ok());
     let reserved = std::iter::once(&config.gateway).chain(config.reserved.values());
-    for address in reserved
-        .filter_map(|text| address_of(text))
-        .filter(|address| pool.subnet.contains(*address))
-        .collect::<Vec<_>>()
-    {
-        pool.claim(address, Owner::Network);
+    for address in reserved.filter_map(|text| address_of(text)) {
+        if pool.subnet.contains(address) {
+            pool.claim(address, Owner::Network);
+        }
     }
     Some(pool)
 }
@@ -276,6 +295,7 @@ fn complete(config: &mut IpamConfig, used: &[Cidr], store: &Store) -> Result<Cid
         subnet
     };
     config.subnet = subnet.to_string();
+
     if config.gateway.is_empty() {
         // If an IP range is given, Docker uses the first address of the range as the gateway, even if that address is
         // near the end of the subnet.

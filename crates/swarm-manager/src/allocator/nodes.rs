@@ -36,6 +36,7 @@ impl Allocator {
         while actions.len() < MAX_ACTIONS {
             let Some(id) = self.new_nodes.pop_first() else { break };
             let Some(node) = store.nodes().get(id) else { continue };
+
             let mut attachments = BTreeMap::new();
             for network in wanted(id, store) {
                 let attachment = match node.attachments.get(&network.id) {
@@ -52,6 +53,7 @@ impl Allocator {
                 };
                 attachments.insert(network.id, attachment);
             }
+
             if attachments != node.attachments {
                 actions.push(StoreAction::SetNodeAttachments { id, attachments });
                 self.in_flight.push_back(ObjectId::Node(id));

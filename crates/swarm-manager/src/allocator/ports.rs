@@ -1,6 +1,6 @@
 //! Allocation of routing mesh ports. Each port belongs to one service across the whole swarm.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use swarm_types::*;
 
@@ -53,35 +53,46 @@ impl Ports {
         wanted: &[PortConfig],
         before: &[PortConfig],
     ) -> Result<Vec<PortConfig>, PortError> {
-        let mut taken: BTreeMap<(PortProtocol, u16), ()> = BTreeMap::new();
-        let free = |key: &(PortProtocol, u16)| self.used.get(key).is_none_or(|holder| *holder == service);
-        let mut ports: Vec<PortConfig> = wanted.to_vec();
-        for port in ports.iter().filter(|p| p.publish_mode == PublishMode::Ingress && p.published_port != 0) {
+        // Reserve the explicit port numbers first, so that no dynamic port takes one of them.
+        let mut taken = BTreeSet::new();
+        for port in mesh_ports(wanted) {
             let key = (port.protocol, port.published_port);
             if let Some(holder) = self.used.get(&key).filter(|holder| **holder != service) {
                 return Err(PortError::Taken { port: port.published_port, holder: *holder });
             }
-            taken.insert(key, ());
+            taken.insert(key);
         }
-        for port in ports.iter_mut().filter(|p| p.publish_mode == PublishMode::Ingress && p.published_port == 0) {
-            let same = |old: &&PortConfig| {
-                old.publish_mode == PublishMode::Ingress
-                    && DYNAMIC.contains(&old.published_port)
-                    && (old.protocol, old.target_port, &old.name) == (port.protocol, port.target_port, &port.name)
-            };
-            let previous = before.iter().filter(same).map(|old| old.published_port);
-            let number = previous
-                .chain(DYNAMIC)
-                .find(|number| {
-                    let key = (port.protocol, *number);
-                    free(&key) && !taken.contains_key(&key)
-                })
+
+        let mut ports = wanted.to_vec();
+        for port in &mut ports {
+            if port.publish_mode != PublishMode::Ingress || port.published_port != 0 {
+                continue;
+            }
+
+            let previous = before.iter().filter(|old| is_dynamic_assignment_of(old, port));
+            let candidates = previous.map(|old| old.published_port).chain(DYNAMIC);
+            let (protocol, number) = candidates
+                .map(|number| (port.protocol, number))
+                .find(|key| self.is_available_to(service, key) && !taken.contains(key))
                 .ok_or(PortError::Exhausted)?;
             port.published_port = number;
-            taken.insert((port.protocol, number), ());
+            taken.insert((protocol, number));
         }
         Ok(ports)
     }
+
+    fn is_available_to(&self, service: ServiceId, port: &(PortProtocol, u16)) -> bool {
+        self.used.get(port).is_none_or(|holder| *holder == service)
+    }
+}
+
+/// Returns whether `assigned` is the port `wanted` with a number from the dynamic range.
+fn is_dynamic_assignment_of(assigned: &PortConfig, wanted: &PortConfig) -> bool {
+    assigned.publish_mode == PublishMode::Ingress
+        && DYNAMIC.contains(&assigned.published_port)
+        && assigned.protocol == wanted.protocol
+        && assigned.target_port == wanted.target_port
+        && assigned.name == wanted.name
 }
 
 fn mesh_ports(ports: &[PortConfig]) -> impl Iterator<Item = &PortConfig> {

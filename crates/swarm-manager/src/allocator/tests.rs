@@ -121,7 +121,8 @@ impl Swarm {
     fn place(&mut self, task: u128, node: u128) {
         let current = self.task(task);
         let status = TaskStatus { state: TaskState::Assigned, ..TaskStatus::default() };
-        let (id, read) = (current.id, current.meta.version);
+        let id = current.id;
+        let read = current.meta.version;
         let node = NodeId::from_bits(node);
         self.apply(vec![StoreAction::AssignTask { id, read, node, resources: Vec::new(), status }]);
         self.settle();
@@ -150,7 +151,8 @@ fn a_service_without_ports_or_networks_is_not_rewritten() {
 
 #[test]
 fn services_get_ports_and_tasks_inherit_them() {
-    let (web, db) = (service(1, "web", vec![port(0)], &[]), service(2, "db", vec![port(0)], &[]));
+    let web = service(1, "web", vec![port(0)], &[]);
+    let db = service(2, "db", vec![port(0)], &[]);
     let swarm = Swarm::new(vec![
         mesh(),
         Object::Task(task(1, &web).into()),
@@ -164,7 +166,8 @@ fn services_get_ports_and_tasks_inherit_them() {
 
 #[test]
 fn a_port_conflict_blocks_the_task_and_is_reported() {
-    let (web, other) = (service(1, "web", vec![port(8080)], &[]), service(2, "other", vec![port(8080)], &[]));
+    let web = service(1, "web", vec![port(8080)], &[]);
+    let other = service(2, "other", vec![port(8080)], &[]);
     let mut swarm = Swarm::new(vec![mesh(), Object::Service(web.into())]);
     swarm.apply(vec![
         StoreAction::Create(Object::Task(task(1, &other).into())),
@@ -173,6 +176,7 @@ fn a_port_conflict_blocks_the_task_and_is_reported() {
     swarm.settle();
     let expected = "port '8080' is already in use by service 'web' (0000000000000000000000001) as an ingress port";
     assert_eq!((swarm.task(1).status.state, swarm.task(1).status.err.as_str()), (TaskState::New, expected));
+
     swarm.apply(vec![StoreAction::Remove(ObjectId::Service(ServiceId::from_bits(1)))]);
     swarm.settle();
     assert_eq!(swarm.task(1).status.state, TaskState::Pending);
@@ -188,6 +192,7 @@ fn networks_get_subnets_and_vxlan_ids_and_services_get_addresses() {
         Object::Task(task(1, &web).into()),
         Object::Service(web.into()),
     ]);
+
     let front = swarm.store.networks().get(NetworkId::from_bits(2)).unwrap();
     assert_eq!(front.ipam.as_ref().unwrap().configs[0].subnet, "10.0.1.0/24");
     assert_eq!(front.ipam.as_ref().unwrap().configs[0].gateway, "10.0.1.1");
@@ -215,6 +220,7 @@ fn every_node_is_on_the_ingress_network_and_on_those_of_its_tasks() {
     ]);
     assert_eq!(swarm.addresses(1), ["10.0.0.2/24"]);
     assert_eq!(swarm.addresses(2), ["10.0.0.3/24"]);
+
     swarm.place(1, 1);
     assert_eq!(swarm.addresses(1), ["10.0.0.2/24", "10.0.1.4/24"]);
     assert_eq!(swarm.addresses(2), ["10.0.0.3/24"]);
@@ -231,6 +237,7 @@ fn every_node_is_on_the_ingress_network_and_on_those_of_its_tasks() {
     assert_eq!(swarm.addresses(1), ["10.0.0.2/24"], "no task is left on the network");
     let front = NetworkId::from_bits(2);
     assert_eq!(swarm.allocator.networks.in_use(front), 2, "gateway and virtual address");
+
     swarm.apply(vec![StoreAction::Remove(ObjectId::Node(NodeId::from_bits(1)))]);
     swarm.settle();
     assert_eq!(swarm.allocator.networks.in_use(NetworkId::from_bits(1)), 2, "gateway and the other node");
@@ -249,9 +256,11 @@ fn an_attachment_gets_its_address_without_scheduling() {
         Object::Network(network(2, "front").into()),
         Object::Task(attached.into()),
     ]);
+
     assert_eq!(swarm.task(1).status.state, TaskState::Assigned);
     assert_eq!(swarm.task(1).networks[0].addresses, ["10.0.0.2/24".parse().unwrap()]);
     assert_eq!(swarm.addresses(1), ["10.0.0.3/24"]);
+
     swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);
     swarm.settle();
     assert_eq!(swarm.addresses(1), [""; 0]);
@@ -305,12 +314,14 @@ fn a_new_leader_does_not_reuse_recently_freed_addresses() {
     let front = Object::Network(network(2, "front").into());
     let mut swarm = Swarm::new(vec![front, Object::Service(web.clone().into())]);
     let mut freed = std::collections::BTreeSet::new();
+
     for round in 0..4 {
         let tasks = [10 * round + 1, 10 * round + 2, 10 * round + 3];
         swarm.apply(tasks.map(|bits| StoreAction::Create(Object::Task(task(bits, &web).into()))).into());
         swarm.settle();
         let allocated = tasks.map(|bits| swarm.task(bits).networks[0].addresses[0]);
         assert!(allocated.iter().all(|address| !freed.contains(address)), "{allocated:?} of {freed:?}");
+
         // Remove the newest tasks so that the store has no record of their addresses.
         swarm.apply(
             tasks[1..].iter().map(|bits| StoreAction::Remove(ObjectId::Task(TaskId::from_bits(*bits)))).collect(),
@@ -325,23 +336,29 @@ fn a_new_leader_does_not_reuse_recently_freed_addresses() {
 /// address is allocated next.
 #[test]
 fn a_node_change_does_not_rewind_the_address_cursor() {
-    let (front, back) = (network(2, "front"), network(3, "back"));
-    let (web, db) = (service(1, "web", Vec::new(), &["front"]), service(2, "db", Vec::new(), &["back"]));
+    let front = network(2, "front");
+    let back = network(3, "back");
+    let web = service(1, "web", Vec::new(), &["front"]);
+    let db = service(2, "db", Vec::new(), &["back"]);
     let services = [&web, &db].map(|service| Object::Service(service.clone().into()));
     let objects = [Object::Network(front.into()), Object::Network(back.into()), Object::Node(node(7).into())];
     let mut swarm = Swarm::new(objects.into_iter().chain(services).collect());
-    let run = |swarm: &mut Swarm, bits: u128, owner: &Service| {
-        swarm.apply(vec![StoreAction::Create(Object::Task(task(bits, owner).into()))]);
-        swarm.settle();
-        swarm.place(bits, 7);
-        swarm.task(bits).networks[0].addresses[0]
-    };
     run(&mut swarm, 1, &web);
     let freed = run(&mut swarm, 2, &web);
     swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(2)))]);
     swarm.settle();
+
+    // The first task on the other network changes the node's attachments.
     run(&mut swarm, 3, &db);
     assert_ne!(run(&mut swarm, 4, &web), freed);
+}
+
+/// Runs a task on node 7 and returns the task's address.
+fn run(swarm: &mut Swarm, bits: u128, owner: &Service) -> Cidr {
+    swarm.apply(vec![StoreAction::Create(Object::Task(task(bits, owner).into()))]);
+    swarm.settle();
+    swarm.place(bits, 7);
+    swarm.task(bits).networks[0].addresses[0]
 }
 
 /// Regression test for simulator seed 215, where a virtual IP was reallocated as a task's address while other tasks
@@ -358,26 +375,23 @@ fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
         let mut swarm = Swarm::new(vec![Object::Network(front.into()), Object::Service(web.into()), task_of_web]);
         let vip = swarm.endpoint(1).virtual_ips[0].address;
         assert_eq!(swarm.task(1).endpoint.as_ref().unwrap().virtual_ips[0].address, vip);
-        swarm.apply(vec![if removed {
+
+        let leave_network = if removed {
             StoreAction::Remove(ObjectId::Service(ServiceId::from_bits(1)))
         } else {
             let mut web = (**swarm.store.services().get(ServiceId::from_bits(1)).unwrap()).clone();
             Arc::make_mut(&mut web.spec.task).networks.clear();
             StoreAction::Update(Object::Service(web.into()))
-        }]);
-        swarm.settle();
-        let allocate_vip = |swarm: &mut Swarm, bits: u128| {
-            let other = service(bits, &format!("other{bits}"), Vec::new(), &["front"]);
-            swarm.apply(vec![StoreAction::Create(Object::Service(other.into()))]);
-            swarm.settle();
-            let created = swarm.store.services().get(ServiceId::from_bits(bits)).unwrap();
-            created.endpoint.as_ref().map(|endpoint| endpoint.virtual_ips[0].address)
         };
+        swarm.apply(vec![leave_network]);
+        swarm.settle();
+
         // A new leader must also keep the virtual IP reserved.
         swarm.allocator.start(Timestamp::ZERO, &swarm.store);
         let others: Vec<_> = (10..16).filter_map(|bits| allocate_vip(&mut swarm, bits)).collect();
         assert_eq!(others.len(), 3, "{others:?}: the network is full");
         assert!(!others.contains(&vip), "{others:?}");
+
         swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);
         swarm.settle();
         let addresses: Vec<Cidr> = (10..16)
@@ -390,4 +404,13 @@ fn a_virtual_ip_stays_reserved_until_its_last_task_terminates() {
             "the blocked services should get the freed addresses: {addresses:?}"
         );
     }
+}
+
+/// Creates a service on the network `front` and returns its virtual IP, if it got one.
+fn allocate_vip(swarm: &mut Swarm, bits: u128) -> Option<Cidr> {
+    let other = service(bits, &format!("other{bits}"), Vec::new(), &["front"]);
+    swarm.apply(vec![StoreAction::Create(Object::Service(other.into()))]);
+    swarm.settle();
+    let created = swarm.store.services().get(ServiceId::from_bits(bits)).unwrap();
+    created.endpoint.as_ref().map(|endpoint| endpoint.virtual_ips[0].address)
 }

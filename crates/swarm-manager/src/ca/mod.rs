@@ -36,12 +36,9 @@ pub struct InvalidToken;
 impl JoinToken {
     /// Parses a join token.
     pub fn parse(text: &str) -> Result<Self, InvalidToken> {
-        let mut parts = text.trim().split('-');
-        let (Some("SWMTKN"), Some("1"), Some(digest), Some(secret), None) =
-            (parts.next(), parts.next(), parts.next(), parts.next(), parts.next())
-        else {
-            return Err(InvalidToken);
-        };
+        let parts: Vec<&str> = text.trim().splitn(5, '-').collect();
+        let ["SWMTKN", "1", digest, secret] = parts[..] else { return Err(InvalidToken) };
+
         if !base36(digest, DIGEST_DIGITS) || !base36(secret, SECRET_DIGITS) {
             return Err(InvalidToken);
         }

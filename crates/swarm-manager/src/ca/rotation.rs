@@ -52,12 +52,13 @@ impl Component for RootRotator {
 fn finished(store: &Store) -> Option<Cluster> {
     let cluster = store.cluster()?;
     let new = cluster.root_ca.rotation.as_ref()?;
-    let has_new = |node: &Arc<Node>| {
-        node.description.as_ref().is_some_and(|found| found.tls.cert_issuer_public_key == new.public_key)
-    };
-    if !store.nodes().iter().all(has_new) {
-        return None;
+    for node in store.nodes().iter() {
+        let description = node.description.as_ref()?;
+        if description.tls.cert_issuer_public_key != new.public_key {
+            return None;
+        }
     }
+
     let mut cluster = Cluster::clone(cluster);
     cluster.root_ca = RootCa {
         key: new.key.clone(),

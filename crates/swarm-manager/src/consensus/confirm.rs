@@ -49,6 +49,7 @@ impl Consensus {
         let Some(check) = self.confirmation.as_ref().filter(|check| check.serial == serial) else {
             return false;
         };
+
         let known = |id: &&u64| **id != except && self.members.contains_key(id);
         let others = check.responders.iter().filter(known).count();
         // A rival leader would need votes from a majority of the n members. Even if member `except` voted for it, the
@@ -56,6 +57,7 @@ impl Consensus {
         // 2 of those members have confirmed this leader, too few remain to elect a rival.
         let enough = others >= (self.members.len().saturating_sub(1)) / 2;
         let confirmed = enough && self.is_leader() && check.term == self.term();
+
         if confirmed {
             self.confirmation = None;
         }

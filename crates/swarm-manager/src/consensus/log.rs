@@ -5,6 +5,13 @@ use std::collections::VecDeque;
 use raft::eraftpb::{ConfState, Entry, HardState, Snapshot};
 use raft::{Error, GetEntriesContext, RaftState, Storage, StorageError};
 
+/// Identifies a log entry.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Position {
+    pub index: u64,
+    pub term: u64,
+}
+
 /// The latest snapshot and the entries after it, plus some earlier entries for slow followers.
 #[derive(Debug, Default)]
 pub(super) struct Log {
@@ -12,7 +19,7 @@ pub(super) struct Log {
     pub conf_state: ConfState,
     pub snapshot: Snapshot,
     /// The index and term of the entry just before the first entry in this log.
-    before: (u64, u64),
+    before: Position,
     entries: VecDeque<Entry>,
 }
 
@@ -20,9 +27,10 @@ impl Log {
     /// Replaces the whole log with a snapshot.
     pub fn reset_to(&mut self, snapshot: Snapshot) {
         let meta = snapshot.get_metadata();
-        self.before = (meta.index, meta.term);
+        self.before = Position { index: meta.index, term: meta.term };
         self.conf_state = meta.get_conf_state().clone();
         self.entries.clear();
+
         if self.hard_state.commit < meta.index {
             self.hard_state.commit = meta.index;
         }
@@ -35,9 +43,9 @@ impl Log {
     /// Appends entries, replacing any existing entries at the same or later indexes.
     pub fn append(&mut self, entries: &[Entry]) {
         let Some(first) = entries.first() else { return };
-        let keep = first.index.saturating_sub(self.before.0 + 1);
+        let keep = first.index.saturating_sub(self.before.index + 1);
         self.entries.truncate(usize::try_from(keep).unwrap_or(usize::MAX));
-        self.entries.extend(entries.iter().filter(|entry| entry.index > self.before.0).cloned());
+        self.entries.extend(entries.iter().filter(|entry| entry.index > self.before.index).cloned());
     }
 
     /// Discards entries up to and including `index`.
@@ -45,17 +53,17 @@ impl Log {
         while let Some(entry) = self.entries.front()
             && entry.index <= index
         {
-            self.before = (entry.index, entry.term);
+            self.before = Position { index: entry.index, term: entry.term };
             self.entries.pop_front();
         }
     }
 
     fn last(&self) -> u64 {
-        self.before.0 + self.entries.len() as u64
+        self.before.index + self.entries.len() as u64
     }
 
     fn at(&self, index: u64) -> Option<&Entry> {
-        let index = index.checked_sub(self.before.0 + 1)?;
+        let index = index.checked_sub(self.before.index + 1)?;
         self.entries.get(usize::try_from(index).ok()?)
     }
 }
@@ -72,32 +80,33 @@ impl Storage for Log {
         max_size: impl Into<Option<u64>>,
         _: GetEntriesContext,
     ) -> raft::Result<Vec<Entry>> {
-        if low <= self.before.0 {
+        if low <= self.before.index {
             return Err(Error::Store(StorageError::Compacted));
         }
         if high > self.last() + 1 {
             return Err(Error::Store(StorageError::Unavailable));
         }
+
         let mut found: Vec<Entry> = (low..high).filter_map(|index| self.at(index).cloned()).collect();
         raft::util::limit_size(&mut found, max_size.into());
         Ok(found)
     }
 
     fn term(&self, index: u64) -> raft::Result<u64> {
-        if index == self.before.0 {
-            return Ok(self.before.1);
+        if index == self.before.index {
+            return Ok(self.before.term);
         }
         if index == self.snapshot.get_metadata().index {
             return Ok(self.snapshot.get_metadata().term);
         }
-        if index < self.before.0 {
+        if index < self.before.index {
             return Err(Error::Store(StorageError::Compacted));
         }
         self.at(index).map(|entry| entry.term).ok_or(Error::Store(StorageError::Unavailable))
     }
 
     fn first_index(&self) -> raft::Result<u64> {
-        Ok(self.before.0 + 1)
+        Ok(self.before.index + 1)
     }
 
     fn last_index(&self) -> raft::Result<u64> {

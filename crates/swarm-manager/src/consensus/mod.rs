@@ -8,6 +8,7 @@
 mod confirm;
 mod contact;
 mod log;
+mod persisted;
 mod recovery;
 mod restart;
 
@@ -21,114 +22,13 @@ use swarm_types::{IdSource, ManagerPeer, RaftSpec};
 
 use crate::store::{Proposal, StoreSnapshot};
 use confirm::Confirmation;
-use log::Log;
+use log::{Log, Position};
+pub use persisted::{Persist, PersistedEntry, PersistedHardState, PersistedSnapshot, PersistedState};
 pub use recovery::RecoveredState;
 
 /// The former name of [`RecoveredState`].
 #[deprecated(since = "0.2.0", note = "renamed to `RecoveredState`")]
 pub type Remains = RecoveredState;
-
-/// A write that must be on disk before [`Consensus::persisted`] is called with its `number`.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct Persist {
-    /// The increasing sequence number of this write.
-    pub number: u64,
-    /// A snapshot that replaces all previously written data up to the snapshot's index (see
-    /// [`PersistedSnapshot::reset`]).
-    pub snapshot: Option<PersistedSnapshot>,
-    /// The number of older snapshots to keep in addition to this one.
-    pub old_snapshots: u64,
-    /// The entries to append. An entry replaces all entries with the same or a later index.
-    pub entries: Vec<PersistedEntry>,
-    /// Term, vote and commit index, if they changed.
-    pub hard_state: Option<PersistedHardState>,
-    /// Whether the write must be flushed with `fsync` before it is reported as persisted.
-    pub sync: bool,
-}
-
-/// One entry of the log.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PersistedEntry {
-    /// The entry's index in the log.
-    pub index: u64,
-    /// The term of the leader that created the entry.
-    pub term: u64,
-    /// The encoded entry.
-    #[serde(with = "serde_bytes_compat")]
-    pub bytes: Vec<u8>,
-}
-
-/// Raft's hard state (section 5.2 of the paper: persistent state on all servers).
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct PersistedHardState {
-    /// The current term.
-    pub term: u64,
-    /// The candidate that this member voted for in the current term, or 0 for none.
-    pub vote: u64,
-    /// The last index known to be committed.
-    pub commit: u64,
-}
-
-/// A snapshot that replaces the log up to an index.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct PersistedSnapshot {
-    /// The index of the last entry in the snapshot.
-    pub index: u64,
-    /// The term of the last entry in the snapshot.
-    pub term: u64,
-    /// `true` if the snapshot came from the leader, which invalidates all entries on disk. `false` if it was created
-    /// locally, in which case the entries after `keep_after` are kept.
-    pub reset: bool,
-    /// Entries up to and including this index may be deleted.
-    pub keep_after: u64,
-    /// The encoded snapshot.
-    #[serde(with = "serde_bytes_compat")]
-    pub bytes: Vec<u8>,
-}
-
-mod serde_bytes_compat {
-    //! Serializes a `Vec<u8>` as a byte string instead of a sequence of numbers.
-    use serde::{Deserializer, Serializer, de};
-
-    pub fn serialize<S: Serializer>(bytes: &[u8], serializer: S) -> Result<S::Ok, S::Error> {
-        serializer.serialize_bytes(bytes)
-    }
-
-    pub fn deserialize<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Vec<u8>, D::Error> {
-        struct Bytes;
-        impl<'de> de::Visitor<'de> for Bytes {
-            type Value = Vec<u8>;
-            fn expecting(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-                f.write_str("bytes")
-            }
-            fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Vec<u8>, E> {
-                Ok(bytes.to_vec())
-            }
-            fn visit_byte_buf<E: de::Error>(self, bytes: Vec<u8>) -> Result<Vec<u8>, E> {
-                Ok(bytes)
-            }
-            fn visit_seq<A: de::SeqAccess<'de>>(self, mut seq: A) -> Result<Vec<u8>, A::Error> {
-                let mut bytes = Vec::new();
-                while let Some(byte) = seq.next_element()? {
-                    bytes.push(byte);
-                }
-                Ok(bytes)
-            }
-        }
-        deserializer.deserialize_bytes(Bytes)
-    }
-}
-
-/// The Raft state read from disk after a restart.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-pub struct PersistedState {
-    /// The last snapshot, if any.
-    pub snapshot: Option<PersistedSnapshot>,
-    /// The entries after the snapshot, and possibly some before it.
-    pub entries: Vec<PersistedEntry>,
-    /// The last hard state.
-    pub hard_state: PersistedHardState,
-}
 
 /// A member of the Raft group.
 pub type Member = ManagerPeer;
@@ -223,7 +123,7 @@ pub struct Consensus {
     early_campaign_ticks: usize,
     /// The number of ticks left of the former leader's extra time. See [`Self::extend_head_start`].
     head_start_ticks: usize,
-    applied: (u64, u64),
+    applied: Position,
     // The proposals that this member made, with their terms, by log index. Keeping them avoids decoding their log
     // entries when they are committed.
     proposed: BTreeMap<u64, (u64, Box<Proposal>)>,
@@ -282,12 +182,12 @@ pub const FIRST_INDEX: u64 = 1;
 impl Consensus {
     /// Returns the first manager's initial state: a single-member group that holds `data`.
     pub fn bootstrap_state(raft_id: u64, data: &SnapshotData) -> Result<PersistedState, ConsensusError> {
-        Self::state_of_one(raft_id, (FIRST_INDEX, 1), data)
+        Self::state_of_one(raft_id, Position { index: FIRST_INDEX, term: 1 }, data)
     }
 
     fn state_of_one(
         raft_id: u64,
-        (index, term): (u64, u64),
+        Position { index, term }: Position,
         data: &SnapshotData,
     ) -> Result<PersistedState, ConsensusError> {
         let conf = ConfState { voters: vec![raft_id], ..ConfState::default() };
@@ -304,48 +204,45 @@ impl Consensus {
         log.hard_state.term = state.hard_state.term;
         log.hard_state.vote = state.hard_state.vote;
         log.hard_state.commit = state.hard_state.commit;
-        let (mut members, mut left_behind, mut applied) = (BTreeMap::new(), BTreeSet::new(), (0, 0));
+
+        // Restore the snapshot, then the entries that follow it.
+        let mut members = BTreeMap::new();
+        let mut left_behind = BTreeSet::new();
+        let mut applied = Position::default();
         let mut committed = VecDeque::new();
         if let Some(persisted) = &state.snapshot {
             let snapshot = parse::<Snapshot>("snapshot", persisted.index, &persisted.bytes)?;
             let data: SnapshotData = decode("snapshot", persisted.index, &snapshot.data)?;
             members.clone_from(&data.members);
             left_behind.clone_from(&data.left_behind);
-            applied = (persisted.index, persisted.term);
+            applied = Position { index: persisted.index, term: persisted.term };
             committed.push_back(Committed::Snapshot(Box::new(data)));
             log.reset_to(snapshot);
         }
         let entries = state
             .entries
             .iter()
-            .filter(|entry| entry.index > applied.0)
+            .filter(|entry| entry.index > applied.index)
             .map(|entry| parse::<Entry>("entry", entry.index, &entry.bytes))
             .collect::<Result<Vec<_>, _>>()?;
         log.append(&entries);
-        let last = raft::Storage::last_index(&log).unwrap_or(applied.0);
+
         // If committed entries were lost from the disk, the commit index points past the end of the log. Lower it to
         // the index of the last entry.
+        let last = raft::Storage::last_index(&log).unwrap_or(applied.index);
         log.hard_state.commit = log.hard_state.commit.min(last);
-        let election_tick = usize::try_from(spec.election_tick).unwrap_or(10).max(2);
-        let config = Config {
-            id: raft_id,
-            election_tick,
-            heartbeat_tick: usize::try_from(spec.heartbeat_tick).unwrap_or(1).clamp(1, election_tick - 1),
-            applied: applied.0,
-            max_size_per_msg: MAX_MESSAGE_BYTES,
-            max_inflight_msgs: 256,
-            check_quorum: true,
-            pre_vote: true,
-            ..Config::default()
-        };
+
+        let config = raft_config(raft_id, spec, applied.index);
         let logger = slog::Logger::root(slog::Discard, slog::o!());
         let mut raw = RawNode::new(&config, log, &logger).map_err(raft_error)?;
+
         let voters = raw.store().conf_state.voters.clone();
-        let early_campaign_ticks = if voters.len() > 1 && voters.contains(&raft_id) { election_tick } else { 0 };
+        let early_campaign_ticks = if voters.len() > 1 && voters.contains(&raft_id) { config.election_tick } else { 0 };
         if voters == [raft_id] {
             // A member that is the only voter can elect itself immediately, without waiting for an election timeout.
             raw.campaign().map_err(raft_error)?;
         }
+
         let mut consensus = Self {
             raw,
             members,
@@ -431,6 +328,7 @@ impl Consensus {
         if self.waits_for_former_leader() {
             return Ok(());
         }
+
         self.raw.tick();
         self.count_silence();
         self.campaign_early()?;
@@ -447,6 +345,7 @@ impl Consensus {
         if !PEER_MESSAGES.contains(&message.get_msg_type()) || message.term == 0 || message.to != self.raft_id() {
             return Err(ConsensusError::Raft("unexpected message".to_owned()));
         }
+
         // A leader only sends a commit index that this member has acknowledged. If the index in a heartbeat is past the
         // end of the log, this member has lost data. Check for that here, because the `raft` crate would panic.
         let last = self.raw.raft.raft_log.last_index();
@@ -455,6 +354,7 @@ impl Consensus {
             self.failure = Some(ConsensusError::Forgotten { last, committed: message.commit });
             return self.check_running();
         }
+
         self.record_confirmation(&message);
         self.silent_ticks.remove(&message.from);
         match self.raw.step(message) {
@@ -525,6 +425,7 @@ impl Consensus {
         self.check_running()?;
         self.raw.on_persist_ready(number);
         self.snapshot_unwritten = self.snapshot_unwritten.filter(|waiting| *waiting > number);
+
         while let Some((held, _)) = self.held.front()
             && *held <= number
         {
@@ -554,7 +455,7 @@ impl Consensus {
     /// snapshot.
     pub fn wants_snapshot(&self) -> bool {
         let last = self.raw.store().snapshot.get_metadata();
-        let behind = self.applied.0.saturating_sub(last.index) >= self.snapshot_interval;
+        let behind = self.applied.index.saturating_sub(last.index) >= self.snapshot_interval;
         // A follower only accepts a snapshot that lists it as a member.
         let newcomer = self.members.keys().any(|id| !last.get_conf_state().voters.contains(id));
         (behind || (newcomer && self.is_leader())) && self.committed.is_empty()
@@ -569,10 +470,11 @@ impl Consensus {
 
     /// Creates a snapshot from `store`, which must include everything that `poll_committed` has returned.
     pub fn snapshot(&mut self, store: StoreSnapshot) -> Result<(), ConsensusError> {
-        let (index, term) = self.applied;
+        let Position { index, term } = self.applied;
         let data = SnapshotData { members: self.members.clone(), left_behind: self.left_behind.clone(), store };
         let conf = self.raw.raft.prs().conf().to_conf_state();
         let snapshot = encode_snapshot(index, term, conf, &data)?;
+
         let keep_after = index.saturating_sub(self.keep_entries);
         self.local_snapshot = Some(persisted_snapshot(&snapshot, false, keep_after)?);
         self.bytes_since_snapshot = 0;
@@ -586,7 +488,7 @@ impl Consensus {
     /// being written to disk.
     fn report_applied(&mut self) {
         if self.snapshot_unwritten.is_none() {
-            self.raw.advance_apply_to(self.applied.0);
+            self.raw.advance_apply_to(self.applied.index);
         }
     }
 
@@ -606,44 +508,20 @@ impl Consensus {
     fn drain_ready(&mut self) -> Result<(), ConsensusError> {
         self.report_applied();
         self.pin_election_timeout();
+
         while self.raw.has_ready() || self.local_snapshot.is_some() {
             let mut ready = self.raw.ready();
             let number = ready.number();
-            let messages = ready.take_messages();
-            self.send(messages);
-            let sync = ready.must_sync();
-            let mut persist = Persist { number, sync, old_snapshots: self.old_snapshots, ..Persist::default() };
-            if !ready.snapshot().is_empty() {
-                let snapshot = ready.snapshot().clone();
-                let index = snapshot.get_metadata().index;
-                let data: SnapshotData = decode("snapshot", index, &snapshot.data)?;
-                self.members.clone_from(&data.members);
-                self.left_behind.clone_from(&data.left_behind);
-                self.proposed.clear();
-                self.bytes_since_snapshot = 0;
-                self.applied = (index, snapshot.get_metadata().term);
-                persist.snapshot = Some(persisted_snapshot(&snapshot, true, index)?);
-                self.local_snapshot = None;
-                self.snapshot_unwritten = Some(number);
-                self.raw.mut_store().reset_to(snapshot);
-                self.committed.push_back(Committed::Snapshot(Box::new(data)));
-            } else if let Some(local_snapshot) = self.local_snapshot.take() {
-                persist.snapshot = Some(local_snapshot);
-                persist.sync = true;
-            }
-            let entries = ready.take_entries();
-            persist.entries = entries.iter().map(persisted_entry).collect::<Result<_, _>>()?;
-            self.raw.mut_store().append(&entries);
-            if let Some(state) = ready.hs() {
-                self.raw.mut_store().hard_state = state.clone();
-                persist.hard_state =
-                    Some(PersistedHardState { term: state.term, vote: state.vote, commit: state.commit });
-            }
+            self.send(ready.take_messages());
+
+            // The remaining messages may be sent only once this write is on disk.
+            let persist = self.prepare_write(&mut ready)?;
             let committed = ready.take_committed_entries();
             self.held.push_back((number, ready.take_persisted_messages()));
             // Queue the write even if it is empty, so that `persisted` is called for every sequence number in order.
             self.persist.push_back(persist);
             self.raw.advance_append_async(ready);
+
             for entry in committed {
                 self.commit(entry)?;
             }
@@ -653,14 +531,60 @@ impl Consensus {
         Ok(())
     }
 
+    /// Adds the snapshot, entries and hard state of `ready` to the in-memory log, and returns the matching disk write.
+    fn prepare_write(&mut self, ready: &mut raft::Ready) -> Result<Persist, ConsensusError> {
+        let number = ready.number();
+        let sync = ready.must_sync();
+        let mut persist = Persist { number, sync, old_snapshots: self.old_snapshots, ..Persist::default() };
+
+        if !ready.snapshot().is_empty() {
+            persist.snapshot = Some(self.install_snapshot(ready.snapshot().clone())?);
+            self.snapshot_unwritten = Some(number);
+        } else if let Some(local_snapshot) = self.local_snapshot.take() {
+            persist.snapshot = Some(local_snapshot);
+            persist.sync = true;
+        }
+
+        let entries = ready.take_entries();
+        persist.entries = entries.iter().map(persisted_entry).collect::<Result<_, _>>()?;
+        self.raw.mut_store().append(&entries);
+
+        if let Some(state) = ready.hs() {
+            self.raw.mut_store().hard_state = state.clone();
+            persist.hard_state = Some(PersistedHardState { term: state.term, vote: state.vote, commit: state.commit });
+        }
+        Ok(persist)
+    }
+
+    /// Replaces this member's state with a snapshot from the leader, and returns the snapshot's disk form.
+    fn install_snapshot(&mut self, snapshot: Snapshot) -> Result<PersistedSnapshot, ConsensusError> {
+        let index = snapshot.get_metadata().index;
+        let data: SnapshotData = decode("snapshot", index, &snapshot.data)?;
+
+        self.members.clone_from(&data.members);
+        self.left_behind.clone_from(&data.left_behind);
+        self.proposed.clear();
+        self.bytes_since_snapshot = 0;
+        self.applied = Position { index, term: snapshot.get_metadata().term };
+
+        let persisted = persisted_snapshot(&snapshot, true, index)?;
+        self.local_snapshot = None;
+        self.raw.mut_store().reset_to(snapshot);
+        self.committed.push_back(Committed::Snapshot(Box::new(data)));
+        Ok(persisted)
+    }
+
     fn commit(&mut self, entry: Entry) -> Result<(), ConsensusError> {
-        self.applied = (entry.index, entry.term);
+        self.applied = Position { index: entry.index, term: entry.term };
         self.bytes_since_snapshot += size_of::<Entry>() + entry.data.len();
+
         match entry.get_entry_type() {
             EntryType::EntryNormal if entry.data.is_empty() => {
                 self.committed.push_back(Committed::TermBegan { term: entry.term });
             }
+
             EntryType::EntryNormal => {
+                // This member's own proposal needs no decoding, unless a later leader overwrote the entry.
                 let proposed_here = self.proposed.remove(&entry.index).filter(|(term, _)| *term == entry.term);
                 let proposal = match proposed_here {
                     Some((_, proposal)) => {
@@ -671,12 +595,14 @@ impl Consensus {
                 };
                 self.committed.push_back(Committed::Proposal { index: entry.index, proposal });
             }
+
             EntryType::EntryConfChange => {
                 let change = parse::<ConfChange>("membership change", entry.index, &entry.data)?;
                 let member = match change.get_change_type() {
                     ConfChangeType::RemoveNode => None,
                     _ => Some(decode::<Member>("membership change", entry.index, &change.context)?),
                 };
+
                 let conf = self.raw.apply_conf_change(&change).map_err(raft_error)?;
                 self.raw.mut_store().conf_state = conf;
                 match &member {
@@ -685,6 +611,7 @@ impl Consensus {
                 };
                 self.committed.push_back(Committed::Members { serial: change.id, raft_id: change.node_id, member });
             }
+
             EntryType::EntryConfChangeV2 => {
                 let reason = "joint consensus changes are not supported".to_owned();
                 return Err(ConsensusError::Decode { what: "membership change", index: entry.index, reason });
@@ -716,6 +643,21 @@ impl Consensus {
             self.timeout = base + usize::try_from(self.ids.below(base as u64)).unwrap_or(0);
         }
         self.raw.raft.set_randomized_election_timeout(self.timeout);
+    }
+}
+
+fn raft_config(raft_id: u64, spec: &RaftSpec, applied: u64) -> Config {
+    let election_tick = usize::try_from(spec.election_tick).unwrap_or(10).max(2);
+    Config {
+        id: raft_id,
+        election_tick,
+        heartbeat_tick: usize::try_from(spec.heartbeat_tick).unwrap_or(1).clamp(1, election_tick - 1),
+        applied,
+        max_size_per_msg: MAX_MESSAGE_BYTES,
+        max_inflight_msgs: 256,
+        check_quorum: true,
+        pre_vote: true,
+        ..Config::default()
     }
 }
 

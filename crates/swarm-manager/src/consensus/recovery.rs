@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 use raft::eraftpb::{ConfChange, Entry, EntryType, Snapshot};
 
-use super::{Consensus, ConsensusError, Member, PersistedState, SnapshotData, decode, parse};
+use super::{Consensus, ConsensusError, Member, PersistedState, Position, SnapshotData, decode, parse};
 use crate::store::{Proposal, StoreSnapshot};
 
 /// The decoded Raft state from a member's disk.
@@ -34,6 +34,7 @@ impl RecoveredState {
         };
         let snapshot = parse::<Snapshot>("snapshot", persisted.index, &persisted.bytes)?;
         let data: SnapshotData = decode("snapshot", persisted.index, &snapshot.data)?;
+
         let mut recovered = Self {
             store: data.store,
             proposals: Vec::new(),
@@ -41,6 +42,7 @@ impl RecoveredState {
             last: persisted.index,
             term: state.hard_state.term.max(persisted.term),
         };
+
         for entry in state.entries.iter().filter(|entry| entry.index > persisted.index) {
             let entry = parse::<Entry>("entry", entry.index, &entry.bytes)?;
             match entry.get_entry_type() {
@@ -49,12 +51,12 @@ impl RecoveredState {
                     recovered.proposals.push((entry.index, decode("entry", entry.index, &entry.data)?));
                 }
                 EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => {
-                    recovered
-                        .members
-                        .insert(parse::<ConfChange>("membership change", entry.index, &entry.data)?.node_id);
+                    let change = parse::<ConfChange>("membership change", entry.index, &entry.data)?;
+                    recovered.members.insert(change.node_id);
                 }
             }
-            (recovered.last, recovered.term) = (entry.index, recovered.term.max(entry.term));
+            recovered.last = entry.index;
+            recovered.term = recovered.term.max(entry.term);
         }
         Ok(recovered)
     }
@@ -75,6 +77,6 @@ impl RecoveredState {
         let mut left_behind = self.members;
         left_behind.remove(&raft_id);
         let data = SnapshotData { members: [(raft_id, member)].into(), left_behind, store };
-        Consensus::state_of_one(raft_id, (self.last + 1, self.term + 1), &data)
+        Consensus::state_of_one(raft_id, Position { index: self.last + 1, term: self.term + 1 }, &data)
     }
 }

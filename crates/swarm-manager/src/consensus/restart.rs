@@ -19,14 +19,14 @@ impl Consensus {
             return Ok(());
         }
         self.early_campaign_ticks = if self.leader().is_some() { 0 } else { self.early_campaign_ticks - 1 };
+
         let waits = matches!(self.raw.raft.state, StateRole::Follower | StateRole::PreCandidate);
-        let was_leader = self.was_leader();
-        let has_waited = self.early_campaign_ticks + HEAD_START_TICKS < self.raw.raft.election_timeout();
-        if self.early_campaign_ticks > 0
-            && waits
-            && self.raw.raft.promotable()
-            && (was_leader || has_waited && self.ids.below(2) == 0)
-        {
+        if self.early_campaign_ticks == 0 || !waits || !self.raw.raft.promotable() {
+            return Ok(());
+        }
+
+        let head_start_is_over = self.early_campaign_ticks + HEAD_START_TICKS < self.raw.raft.election_timeout();
+        if self.was_leader() || (head_start_is_over && self.ids.below(2) == 0) {
             self.raw.campaign().map_err(raft_error)?;
         }
         Ok(())

@@ -82,6 +82,7 @@ impl Cluster {
                     messages.push((*id, message));
                 }
             }
+
             for (from, (to, bytes)) in messages {
                 quiet = false;
                 match self.members.get_mut(&to) {
@@ -221,7 +222,8 @@ fn members_wait_for_their_former_leader_only_during_its_head_start() {
 fn a_restarted_member_does_not_disrupt_the_leader() {
     let mut cluster = Cluster::single_member();
     (2..=3).for_each(|id| cluster.add(id));
-    let (leader, term) = (cluster.leader().raft_id(), cluster.leader().term());
+    let leader = cluster.leader().raft_id();
+    let term = cluster.leader().term();
     cluster.restart(3);
     // Member 3 can reach the others but doesn't receive the leader's heartbeats.
     for _ in 0..9 {
@@ -269,9 +271,11 @@ fn leadership_is_confirmed_once_no_other_majority_is_possible() {
         let mut cluster = Cluster::single_member();
         (2..=members).for_each(|id| cluster.add(id));
         assert!(cluster.members[&1].is_leader());
+
         let offline: Vec<_> = (2..=members).map(|id| (id, cluster.members.remove(&id).unwrap())).collect();
         cluster.members.get_mut(&1).unwrap().ask_confirmation(77).unwrap();
         cluster.settle();
+
         for (index, (id, other)) in offline.into_iter().enumerate() {
             let leader = cluster.members.get_mut(&1).unwrap();
             assert!(!leader.take_confirmation(76, members));
@@ -322,6 +326,7 @@ fn forcing_a_new_cluster_keeps_every_entry_on_disk() {
     (1..=7).for_each(|serial| cluster.propose(serial));
     cluster.members.remove(&2);
     cluster.members.remove(&3);
+
     // This entry is written to member 1's disk but is never committed, because the other members are offline.
     cluster.propose(8);
     assert_eq!(cluster.applied[&1].last(), Some(&7));
@@ -333,6 +338,7 @@ fn forcing_a_new_cluster_keeps_every_entry_on_disk() {
     assert_eq!(index, disk.entries.last().unwrap().index + 1);
     let state = recovered.state_of_one(1, member(1), StoreSnapshot::default()).unwrap();
     assert!(state.hard_state.term > disk.hard_state.term);
+
     cluster.start(1, state);
     cluster.propose(9);
     cluster.restart(1);
@@ -357,27 +363,30 @@ fn an_entry_that_cannot_be_decoded_stops_the_member() {
     cluster.add(2);
     let follower = cluster.members.get_mut(&2).unwrap();
     let term = follower.term();
-    let append = |after: u64, payloads: &[&[u8]]| {
-        let mut message = Message { from: 1, to: 2, term, log_term: term, index: after, ..Message::default() };
-        message.set_msg_type(MessageType::MsgAppend);
-        for (index, data) in (after + 1..).zip(payloads) {
-            message.entries.push(Entry { index, term, data: data.to_vec().into(), ..Entry::default() });
-            message.commit = index;
-        }
-        message.write_to_bytes().unwrap()
-    };
-    let last = follower.applied.0;
+
+    let last = follower.applied.index;
     let valid = encode(&proposal(1)).unwrap();
 
-    follower.step(&append(last, &[b"from a newer version", &valid])).unwrap();
+    follower.step(&append(term, last, &[b"from a newer version", &valid])).unwrap();
     let write = follower.poll_persist().unwrap();
     let error = follower.persisted(write.number).unwrap_err();
     assert!(matches!(error, ConsensusError::Decode { index, .. } if index == last + 1), "{error}");
 
-    assert_eq!(follower.step(&append(last + 2, &[&valid])), Err(error.clone()));
+    assert_eq!(follower.step(&append(term, last + 2, &[&valid])), Err(error.clone()));
     assert_eq!(follower.tick(), Err(error.clone()));
     assert_eq!(follower.snapshot(StoreSnapshot::default()), Err(error));
     assert_eq!(follower.poll_committed(), None);
+}
+
+/// Encodes a message from member 1 to member 2 that appends and commits `payloads` after the index `after`.
+fn append(term: u64, after: u64, payloads: &[&[u8]]) -> Vec<u8> {
+    let mut message = Message { from: 1, to: 2, term, log_term: term, index: after, ..Message::default() };
+    message.set_msg_type(MessageType::MsgAppend);
+    for (index, data) in (after + 1..).zip(payloads) {
+        message.entries.push(Entry { index, term, data: data.to_vec().into(), ..Entry::default() });
+        message.commit = index;
+    }
+    message.write_to_bytes().unwrap()
 }
 
 #[test]

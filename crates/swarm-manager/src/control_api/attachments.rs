@@ -33,41 +33,31 @@ pub(super) fn attach(
     if container_id.is_empty() || container_id.len() > 64 || !container_id.bytes().all(|b| b.is_ascii_hexdigit()) {
         return Err(invalid("invalid container ID: expected 1 to 64 hexadecimal digits"));
     }
-    let network = lookup::network(store, target)
-        .map_err(|error| rpc(error.kind, error.message.trim_start_matches("rpc error: ")))?;
+
+    let network = lookup::network(store, target).map_err(|error| {
+        // The error for an empty target already has the gRPC prefix, which isn't repeated.
+        rpc(error.kind, error.message.trim_start_matches("rpc error: "))
+    })?;
     if !network.spec.attachable {
         let name: String = target.chars().take(256).collect();
         return Err(rpc(ControlErrorKind::PermissionDenied, format!("network {name} not manually attachable")));
     }
-    if addresses.len() > MAX_ADDRESSES {
-        return Err(invalid(format!("cannot request more than {MAX_ADDRESSES} addresses")));
-    }
-    for address in addresses {
-        let plain = address.split_once('/').map_or(address.as_str(), |(plain, _)| plain);
-        if plain.parse::<IpAddr>().is_err() {
-            let shown: String = address.chars().take(64).collect();
-            return Err(invalid(format!("invalid IP address: {shown}")));
-        }
-    }
-    let existing: Vec<&Arc<Task>> = store.node_tasks(node).filter(|task| task.spec.attachment.is_some()).collect();
+
+    check_addresses(addresses)?;
+
     // Reuse an existing attachment, because a node repeats its request if the first response was lost.
-    let same = existing.iter().find(|task| {
-        let same_container = task.spec.attachment.as_ref().is_some_and(|a| a.container_id == container_id);
-        let same_network = task.spec.networks.iter().any(|config| config.target == network.id.to_string());
-        same_container
-            && same_network
-            && !task.status.state.is_terminal()
-            && task.desired_state == DesiredState::Running
-    });
-    if let Some(task) = same {
+    let existing: Vec<&Arc<Task>> = store.node_tasks(node).filter(|task| task.spec.attachment.is_some()).collect();
+    if let Some(task) = existing.iter().find(|task| is_live_attachment(task, container_id, network.id)) {
         return Ok(Decision::Answer(ControlResponse::Created { id: ObjectId::Task(task.id), warnings: Vec::new() }));
     }
+
     if existing.len() >= MAX_ATTACHMENTS {
         return Err(rpc(
             ControlErrorKind::FailedPrecondition,
             format!("node {node} has reached the limit of {MAX_ATTACHMENTS} attached containers"),
         ));
     }
+
     let config = NetworkAttachmentConfig {
         target: network.id.to_string(),
         addresses: addresses.to_vec(),
@@ -90,6 +80,28 @@ pub(super) fn attach(
         assigned_resources: Vec::new(),
         job_iteration: None,
     }))))
+}
+
+fn check_addresses(addresses: &[String]) -> Result<(), ControlError> {
+    if addresses.len() > MAX_ADDRESSES {
+        return Err(invalid(format!("cannot request more than {MAX_ADDRESSES} addresses")));
+    }
+
+    for address in addresses {
+        let plain = address.split_once('/').map_or(address.as_str(), |(plain, _)| plain);
+        if plain.parse::<IpAddr>().is_err() {
+            let shown: String = address.chars().take(64).collect();
+            return Err(invalid(format!("invalid IP address: {shown}")));
+        }
+    }
+    Ok(())
+}
+
+fn is_live_attachment(task: &Task, container_id: &str, network: NetworkId) -> bool {
+    let same_container = task.spec.attachment.as_ref().is_some_and(|spec| spec.container_id == container_id);
+    let same_network = task.spec.networks.iter().any(|config| config.target == network.to_string());
+    let is_live = !task.status.state.is_terminal() && task.desired_state == DesiredState::Running;
+    same_container && same_network && is_live
 }
 
 pub(super) fn detach(store: &Store, node: NodeId, attachment: TaskId) -> Result<Decision, ControlError> {

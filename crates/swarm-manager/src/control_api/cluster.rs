@@ -51,54 +51,68 @@ pub(super) fn update(
     if current.meta.version != version {
         return Err(out_of_sequence());
     }
+
     let mut cluster = Cluster::clone(current);
     cluster.spec = spec.clone();
     forget_expired(&mut cluster, now);
 
-    let new_root = fresh.and_then(|fresh| fresh.root.clone());
-    let fresh = || {
-        fresh.ok_or_else(|| {
-            ControlError::new(ControlErrorKind::Internal, "cannot rotate: the request contains no new secrets")
-        })
-    };
     if rotate.worker_token {
-        cluster.root_ca.join_tokens.worker = token(current, &fresh()?.worker_token)?;
+        cluster.root_ca.join_tokens.worker = token(current, &required(fresh)?.worker_token)?;
     }
     if rotate.manager_token {
-        cluster.root_ca.join_tokens.manager = token(current, &fresh()?.manager_token)?;
+        cluster.root_ca.join_tokens.manager = token(current, &required(fresh)?.manager_token)?;
     }
+
     if !spec.auto_lock_managers {
         cluster.unlock_key = None;
     } else if cluster.unlock_key.is_none() || rotate.unlock_key {
         let lamport_time = current.unlock_key.as_ref().map_or(1, |key| key.lamport_time + 1);
-        let key = fresh()?.unlock_key.clone();
+        let key = required(fresh)?.unlock_key.clone();
         if key.0.len() != 32 {
             return Err(ControlError::new(ControlErrorKind::Internal, "the new unlock key must be 32 bytes long"));
         }
         cluster.unlock_key = Some(EncryptionKey { subsystem: "unlock".to_owned(), key, lamport_time });
     }
-    if let Some(root) = new_root {
-        // Reject the new root certificate if it was generated to replace a root CA other than the current one. This
-        // happens if the manager that generated it hadn't yet learned that the previous rotation was complete.
-        if root.replaces != current.root_ca.digest {
-            return Err(out_of_sequence());
-        }
-        if root.digest == root.replaces {
-            cluster.root_ca.key = root.key;
-            cluster.root_ca.rotation = None;
-        } else {
-            let digest = ca::sha256_of(&root.digest).map(ca::token_digest).unwrap_or_default();
-            let FreshSecrets { worker_token, manager_token, .. } = fresh()?;
-            let (worker, manager) = (token_of(&digest, worker_token)?, token_of(&digest, manager_token)?);
-            cluster.root_ca.rotation = Some(RootRotation { join_tokens: JoinTokens { worker, manager }, ..root });
-        }
+
+    if let Some(fresh) = fresh
+        && let Some(root) = &fresh.root
+    {
+        rotate_root(&mut cluster.root_ca, root.clone(), fresh)?;
     } else if spec.ca_force_rotate != current.spec.ca_force_rotate || rotate.root.is_some() {
         return Err(ControlError::new(
             ControlErrorKind::Internal,
             "cannot rotate the CA: no new root certificate was supplied",
         ));
     }
+
     Ok(Decision::done(vec![StoreAction::Update(Object::Cluster(Arc::new(cluster)))]))
+}
+
+fn required(fresh: Option<&FreshSecrets>) -> Result<&FreshSecrets, ControlError> {
+    fresh.ok_or_else(|| {
+        ControlError::new(ControlErrorKind::Internal, "cannot rotate: the request contains no new secrets")
+    })
+}
+
+/// Starts a rotation to `root`. If that's the current certificate, replaces only the key and cancels any rotation.
+fn rotate_root(root_ca: &mut RootCa, root: RootRotation, fresh: &FreshSecrets) -> Result<(), ControlError> {
+    // Reject the new root certificate if it was generated to replace a root CA other than the current one. This
+    // happens if the manager that generated it hadn't yet learned that the previous rotation was complete.
+    if root.replaces != root_ca.digest {
+        return Err(out_of_sequence());
+    }
+
+    if root.digest == root.replaces {
+        root_ca.key = root.key;
+        root_ca.rotation = None;
+        return Ok(());
+    }
+
+    let digest = ca::sha256_of(&root.digest).map(ca::token_digest).unwrap_or_default();
+    let worker = token_of(&digest, &fresh.worker_token)?;
+    let manager = token_of(&digest, &fresh.manager_token)?;
+    root_ca.rotation = Some(RootRotation { join_tokens: JoinTokens { worker, manager }, ..root });
+    Ok(())
 }
 
 /// Validates the settings of a new swarm, using the same rules as [`super::ControlRequest::UpdateCluster`].
@@ -116,6 +130,7 @@ fn check(spec: &ClusterSpec, current: &ClusterSpec) -> Result<(), ControlError> 
     if spec.heartbeat_period > MAX_HEARTBEAT {
         return Err(invalid("heartbeat time period cannot be longer than 24h0m0s"));
     }
+
     if spec.annotations.name != current.annotations.name {
         return Err(invalid("modification of cluster name is not allowed"));
     }
@@ -125,12 +140,14 @@ fn check(spec: &ClusterSpec, current: &ClusterSpec) -> Result<(), ControlError> 
                             greater than zero",
         ));
     }
+
     for authority in &spec.external_cas {
         // Reject a non-HTTPS URL now. Docker only detects this mistake later, when it first needs a certificate.
         if !authority.url.starts_with("https://") {
             return Err(invalid(format!("external CA {}: invalid HTTP scheme: it must be https", authority.url)));
         }
     }
+
     validate::size("cluster spec", spec)
 }
 

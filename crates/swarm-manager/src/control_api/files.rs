@@ -30,6 +30,7 @@ pub(super) fn create_secret(ids: &mut IdSource, store: &Store, spec: &SecretSpec
     if spec.data.0.is_empty() || spec.data.0.len() >= MAX_SECRET_BYTES {
         return Err(invalid(format!("secret data must be larger than 0 and less than {MAX_SECRET_BYTES} bytes")));
     }
+
     if let Some(holder) = store.secrets().by_name(&spec.annotations.name) {
         return Err(name_taken(ObjectId::Secret(holder.id), &spec.annotations.name));
     }
@@ -64,6 +65,7 @@ pub(super) fn update_secret(
     if current.meta.version != version {
         return Err(out_of_sequence());
     }
+
     let mut secret = Secret::clone(current);
     secret.spec.annotations.labels.clone_from(&spec.annotations.labels);
     Ok(Decision::done(vec![StoreAction::Update(Object::Secret(Arc::new(secret)))]))
@@ -81,6 +83,7 @@ pub(super) fn update_config(
     if current.meta.version != version {
         return Err(out_of_sequence());
     }
+
     let mut config = Config::clone(current);
     config.spec.annotations.labels.clone_from(&spec.annotations.labels);
     Ok(Decision::done(vec![StoreAction::Update(Object::Config(Arc::new(config)))]))

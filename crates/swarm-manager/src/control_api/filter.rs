@@ -54,6 +54,7 @@ pub(super) fn tasks(filters: &TaskFilters, store: &Store) -> Result<Vec<Object>,
         filters.services.iter().map(|text| lookup::service(store, text).map(|s| s.id)).collect::<Result<_, _>>()?;
     let nodes: Vec<NodeId> =
         filters.nodes.iter().map(|text| lookup::node(store, text).map(|n| n.id)).collect::<Result<_, _>>()?;
+
     for state in &filters.desired_states {
         if !TaskState::ALL.iter().any(|known| known.as_str().eq_ignore_ascii_case(state)) {
             let shown: String = state.chars().take(64).collect();
@@ -63,24 +64,34 @@ pub(super) fn tasks(filters: &TaskFilters, store: &Store) -> Result<Vec<Object>,
             ));
         }
     }
-    let matches = |task: &Task| {
+
+    let tasks = store
+        .tasks()
+        .iter()
         // Docker doesn't list the network attachment tasks of standalone containers.
-        task.spec.attachment.is_none()
-            && (services.is_empty() || task.service_id.is_some_and(|service| services.contains(&service)))
-            && (nodes.is_empty() || task.node_id.is_some_and(|node| nodes.contains(&node)))
-            && any_prefix(&filters.ids, &task.id.to_string())
-            && (filters.names.is_empty() || any_prefix(&filters.names, &task.name()))
-            && all_labels(&filters.labels, &task.service_annotations.labels)
-            && (filters.desired_states.is_empty()
-                || filters.desired_states.iter().any(|s| s.eq_ignore_ascii_case(task.desired_state.as_str())))
-            && (!filters.up_to_date || is_up_to_date(task, store))
-    };
-    Ok(store.tasks().iter().filter(|task| matches(task)).cloned().map(Object::Task).collect())
+        .filter(|task| task.spec.attachment.is_none())
+        .filter(|task| any_id(&services, task.service_id) && any_id(&nodes, task.node_id))
+        .filter(|task| matches_task(filters, task, store));
+    Ok(tasks.cloned().map(Object::Task).collect())
+}
+
+/// Applies all filters except those for services and nodes, whose names need resolving first.
+fn matches_task(filters: &TaskFilters, task: &Task, store: &Store) -> bool {
+    let states = &filters.desired_states;
+    any_prefix(&filters.ids, &task.id.to_string())
+        && (filters.names.is_empty() || any_prefix(&filters.names, &task.name()))
+        && all_labels(&filters.labels, &task.service_annotations.labels)
+        && (states.is_empty() || states.iter().any(|state| state.eq_ignore_ascii_case(task.desired_state.as_str())))
+        && (!filters.up_to_date || is_up_to_date(task, store))
 }
 
 fn is_up_to_date(task: &Task, store: &Store) -> bool {
     let service = task.service_id.and_then(|service| store.services().get(service));
     service.is_some_and(|service| !is_dirty(service, task, store))
+}
+
+fn any_id<T: PartialEq>(wanted: &[T], actual: Option<T>) -> bool {
+    wanted.is_empty() || actual.is_some_and(|id| wanted.contains(&id))
 }
 
 fn any_prefix(wanted: &[String], actual: &str) -> bool {

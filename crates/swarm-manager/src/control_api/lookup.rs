@@ -29,13 +29,18 @@ pub(super) fn config<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Config>
 
 /// Finds a node by ID, hostname or ID prefix. Hostnames aren't necessarily unique.
 pub(super) fn node<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Node>, ControlError> {
-    let hostname = |node: &&Arc<Node>| node.description.as_ref().is_some_and(|d| d.hostname == text);
-    by_id(store.nodes(), text).map_or_else(|| find_unique(text, store.nodes(), |node| hostname(&node)), Ok)
+    if let Some(node) = by_id(store.nodes(), text) {
+        return Ok(node);
+    }
+    find_unique(text, store.nodes(), |node| node.description.as_ref().is_some_and(|d| d.hostname == text))
 }
 
 /// Finds a task by ID, name or ID prefix.
 pub(super) fn task<'a>(store: &'a Store, text: &str) -> Result<&'a Arc<Task>, ControlError> {
-    by_id(store.tasks(), text).map_or_else(|| find_unique(text, store.tasks(), |task| task.name() == text), Ok)
+    if let Some(task) = by_id(store.tasks(), text) {
+        return Ok(task);
+    }
+    find_unique(text, store.tasks(), |task| task.name() == text)
 }
 
 fn by_name_or_id<'a, T>(table: &'a Table<T>, text: &str) -> Result<&'a Arc<T>, ControlError>
@@ -43,8 +48,10 @@ where
     T: Stored,
     T::Kind: IdKind,
 {
-    let named = by_id(table, text).or_else(|| table.by_name(text));
-    named.map_or_else(|| find_unique(text, table, |_| false), Ok)
+    if let Some(object) = by_id(table, text).or_else(|| table.by_name(text)) {
+        return Ok(object);
+    }
+    find_unique(text, table, |_| false)
 }
 
 fn by_id<'a, T>(table: &'a Table<T>, text: &str) -> Option<&'a Arc<T>>
@@ -70,10 +77,12 @@ where
     if text.is_empty() {
         return Err(super::error::invalid("invalid argument"));
     }
+
     let mut found: Vec<&Arc<T>> = table.iter().filter(|object| named(object)).collect();
     if found.is_empty() && text.len() <= ID_DIGITS {
         found = table.iter().filter(|object| object.id().to_string().starts_with(text)).collect();
     }
+
     match found.as_slice() {
         [object] => Ok(object),
         [] => Err(ControlError::new(ControlErrorKind::NotFound, format!("{kind} {shown} not found"))),

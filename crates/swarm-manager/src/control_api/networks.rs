@@ -13,14 +13,17 @@ use crate::store::{Store, StoreAction};
 use crate::subnet::{address_of, hosts};
 
 pub(super) fn create(ids: &mut IdSource, store: &Store, spec: &NetworkSpec) -> Result<Decision, ControlError> {
-    if let Some(holder) = store.networks().by_name(&spec.annotations.name).filter(|_| !spec.annotations.name.is_empty())
+    let name = &spec.annotations.name;
+    if !name.is_empty()
+        && let Some(holder) = store.networks().by_name(name)
     {
-        return Err(name_taken(ObjectId::Network(holder.id), &spec.annotations.name));
+        return Err(name_taken(ObjectId::Network(holder.id), name));
     }
+
     if spec.attachable && spec.ingress {
         return Err(invalid("ingress network cannot be attachable"));
     }
-    validate::dns_name(&spec.annotations.name)?;
+    validate::dns_name(name)?;
     validate::size("network spec", spec)?;
     if spec.annotations.labels.contains_key(PREDEFINED_LABEL) {
         return Err(rpc(
@@ -34,14 +37,18 @@ pub(super) fn create(ids: &mut IdSource, store: &Store, spec: &NetworkSpec) -> R
         let message = "cannot downgrade network scope for overlay networks";
         return Err(daemon_error(ControlErrorKind::PermissionDenied, message));
     }
+
     check_driver(store, spec)?;
     check_ipam(store, spec)?;
-    if let Some(ingress) = ingress(store).filter(|_| spec.ingress) {
+    if spec.ingress
+        && let Some(ingress) = ingress(store)
+    {
         return Err(rpc(
             ControlErrorKind::AlreadyExists,
             format!("ingress network ({}) is already present", ingress.id),
         ));
     }
+
     Ok(Decision::created(Object::Network(Arc::new(Network {
         id: ids.id(),
         meta: Meta::default(),
@@ -59,6 +66,7 @@ pub(super) fn remove(store: &Store, text: &str) -> Result<Decision, ControlError
         let name = &network.spec.annotations.name;
         return Err(precondition(format!("network {id} ({name}) is a swarm predefined network and cannot be removed")));
     }
+
     for service in store.services().iter() {
         if network.spec.ingress && needs_ingress(&service.spec) {
             return Err(precondition(format!(
@@ -70,21 +78,28 @@ pub(super) fn remove(store: &Store, text: &str) -> Result<Decision, ControlError
             return Err(precondition(format!("network {id} is in use by service {}", service.id)));
         }
     }
+
+    if !network.spec.ingress
+        && let Some(task) = store.tasks().iter().find(|task| holds_network(store, task, id))
+    {
+        return Err(precondition(format!("network {id} is in use by task {}", task.id)));
+    }
+
+    Ok(Decision::done(vec![StoreAction::Remove(ObjectId::Network(id))]))
+}
+
+/// Returns whether a task prevents the removal of a network.
+fn holds_network(store: &Store, task: &Task, network: NetworkId) -> bool {
     // Ignore tasks whose service was removed, because they are about to be shut down. Otherwise, `docker stack rm`
     // could fail, because it removes a network right after the services that use it. Docker has usually marked the
     // tasks for shutdown by that point.
-    let is_wanted = |task: &Task| task.service_id.is_none_or(|service| store.services().get(service).is_some());
-    let uses = |task: &&Arc<Task>| {
-        is_wanted(task)
-            && task.desired_state <= DesiredState::Running
-            && !task.status.state.is_terminal()
-            && (task.networks.iter().any(|attachment| attachment.network_id == id)
-                || task.spec.networks.iter().any(|config| config.target == id.to_string()))
-    };
-    if let Some(task) = store.tasks().iter().find(uses).filter(|_| !network.spec.ingress) {
-        return Err(precondition(format!("network {id} is in use by task {}", task.id)));
+    let service_removed = task.service_id.is_some_and(|service| store.services().get(service).is_none());
+    if service_removed || task.desired_state > DesiredState::Running || task.status.state.is_terminal() {
+        return false;
     }
-    Ok(Decision::done(vec![StoreAction::Remove(ObjectId::Network(id))]))
+
+    task.networks.iter().any(|attachment| attachment.network_id == network)
+        || task.spec.networks.iter().any(|config| config.target == network.to_string())
 }
 
 /// Returns the ingress network, if there is one.
@@ -105,26 +120,33 @@ const VXLAN_OPTION: &str = "com.docker.network.driver.overlay.vxlanid_list";
 fn check_driver(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     let Some(driver) = spec.driver.as_ref() else { return Ok(()) };
     let name: String = driver.name.chars().take(64).collect();
-    // Each node creates its own instance of a bridge network when a task needs it.
-    if driver.name == "bridge" && !spec.ingress {
-        return Ok(());
+
+    match driver.name.as_str() {
+        "" | "overlay" => check_vxlan_ids(store, driver),
+        "bridge" | "host" | "ipvlan" | "macvlan" if spec.ingress => {
+            Err(daemon_error(ControlErrorKind::PermissionDenied, "Ingress network can only be global scope network"))
+        }
+        // Each node creates its own instance of a bridge network when a task needs it.
+        "bridge" => Ok(()),
+        "host" | "ipvlan" | "macvlan" => Err(rpc(
+            ControlErrorKind::Unimplemented,
+            format!("network driver {name} is not supported for swarm networks: use the overlay driver"),
+        )),
+        _ => Err(invalid(format!("error during lookup of plugin {name}"))),
     }
-    if !matches!(driver.name.as_str(), "" | "overlay") {
-        return Err(match driver.name.as_str() {
-            "bridge" | "host" | "ipvlan" | "macvlan" if spec.ingress => {
-                daemon_error(ControlErrorKind::PermissionDenied, "Ingress network can only be global scope network")
-            }
-            "bridge" | "host" | "ipvlan" | "macvlan" => rpc(
-                ControlErrorKind::Unimplemented,
-                format!("network driver {name} is not supported for swarm networks: use the overlay driver"),
-            ),
-            _ => invalid(format!("error during lookup of plugin {name}")),
-        });
-    }
+}
+
+/// Checks that the VXLAN IDs requested in the driver's options are valid and unused.
+fn check_vxlan_ids(store: &Store, driver: &Driver) -> Result<(), ControlError> {
     let Some(list) = driver.options.get(VXLAN_OPTION) else { return Ok(()) };
-    let list_of = |network: &Network| network.driver_state.as_ref().and_then(|s| s.options.get(VXLAN_OPTION)).cloned();
-    let used: Vec<String> = store.networks().iter().filter_map(|network| list_of(network)).collect();
-    let used: Vec<u32> = used.iter().flat_map(|list| list.split(',')).filter_map(|id| id.parse().ok()).collect();
+    let used: Vec<u32> = store
+        .networks()
+        .iter()
+        .filter_map(|network| network.driver_state.as_ref()?.options.get(VXLAN_OPTION))
+        .flat_map(|list| list.split(','))
+        .filter_map(|id| id.parse().ok())
+        .collect();
+
     for text in list.split(',').map(str::trim) {
         let shown: String = text.chars().take(16).collect();
         let id: u32 = text.parse().ok().filter(|id| *id < 1 << 24).ok_or_else(|| {
@@ -154,6 +176,7 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
         let name: String = ipam.driver.name.chars().take(64).collect();
         return Err(invalid(format!("error during lookup of plugin {name}")));
     }
+
     let errors: Vec<String> = ipam.configs.iter().flat_map(config_errors).collect();
     let message = match errors.as_slice() {
         [] => None,
@@ -163,6 +186,7 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
     if let Some(message) = message {
         return Err(daemon_error(ControlErrorKind::InvalidArgument, message));
     }
+
     let mut used = address_pools::in_use(store);
     for config in &ipam.configs {
         let Ok(subnet) = config.subnet.parse().map(Cidr::network) else { continue };
@@ -173,6 +197,8 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
         used.push(subnet);
         check_own_addresses(config, subnet)?;
     }
+
+    // A network without an IPv4 subnet will need one from the default pools.
     let has_ipv4 = ipam.configs.iter().any(|config| !config.subnet.contains(':'));
     if !has_ipv4 && address_pools::free_ipv4(store, &used).is_none() {
         let message = "all predefined address pools have been fully subnetted";
@@ -183,23 +209,29 @@ fn check_ipam(store: &Store, spec: &NetworkSpec) -> Result<(), ControlError> {
 
 /// Checks that the gateway and the reserved addresses are usable addresses in the subnet and differ from each other.
 fn check_own_addresses(config: &IpamConfig, subnet: Cidr) -> Result<(), ControlError> {
-    let (first, last) = hosts(subnet);
     let mut taken = BTreeSet::new();
-    let mut take = |text: &str| {
-        address_of(text).is_none_or(|address| (first..=last).contains(&Cidr::number(address)) && taken.insert(address))
-    };
-    let in_use = |what: String| {
-        daemon_error(ControlErrorKind::PermissionDenied, format!("failed to allocate {what}: Address already in use"))
-    };
-    if !take(&config.gateway) {
-        return Err(in_use(format!("gateway ({})", config.gateway)));
+
+    if !try_reserve(&config.gateway, subnet, &mut taken) {
+        return Err(address_in_use(&format!("gateway ({})", config.gateway)));
     }
     for (name, address) in &config.reserved {
-        if !take(address) {
-            return Err(in_use(format!("secondary ip address ({name}:{address})")));
+        if !try_reserve(address, subnet, &mut taken) {
+            return Err(address_in_use(&format!("secondary ip address ({name}:{address})")));
         }
     }
+
     Ok(())
+}
+
+/// Adds an address to `taken`. Returns `false` if it's already there or isn't usable. An unset address succeeds.
+fn try_reserve(text: &str, subnet: Cidr, taken: &mut BTreeSet<IpAddr>) -> bool {
+    let Some(address) = address_of(text) else { return true };
+    let (first, last) = hosts(subnet);
+    (first..=last).contains(&Cidr::number(address)) && taken.insert(address)
+}
+
+fn address_in_use(what: &str) -> ControlError {
+    daemon_error(ControlErrorKind::PermissionDenied, format!("failed to allocate {what}: Address already in use"))
 }
 
 /// Returns the errors in one subnet's config, without considering other networks.
@@ -208,15 +240,16 @@ fn config_errors(config: &IpamConfig) -> Vec<String> {
     let Ok(net) = subnet.parse::<Cidr>() else {
         return vec![format!("invalid subnet {subnet}: invalid CIDR block notation")];
     };
-    let family = if net.is_ipv6() { "IPv6" } else { "IPv4" };
+
     let mut errors = Vec::new();
     if net != net.network() {
         errors.push(format!("invalid subnet {subnet}: it should be {}", net.network()));
     }
+
     match range.parse::<Cidr>() {
         _ if range.is_empty() => {}
         Ok(part) if part.is_ipv6() != net.is_ipv6() => {
-            errors.push(format!("invalid ip-range {range}: parent subnet is an {family} block"));
+            errors.push(format!("invalid ip-range {range}: parent subnet is an {} block", family(net)));
         }
         Ok(part) => {
             if part.prefix < net.prefix {
@@ -231,16 +264,31 @@ fn config_errors(config: &IpamConfig) -> Vec<String> {
         }
         Err(_) => errors.push(format!("invalid ip-range {range}: invalid CIDR block notation")),
     }
-    let address_error = |text: &str| match text.parse::<IpAddr>() {
-        _ if text.is_empty() => None,
-        Err(_) => Some("invalid address".to_owned()),
-        Ok(address) if address.is_ipv6() != net.is_ipv6() => Some(format!("parent subnet is an {family} block")),
-        Ok(address) if !net.contains(address) => Some(format!("parent subnet {subnet} doesn't contain this address")),
-        Ok(_) => None,
-    };
-    errors.extend(address_error(gateway).map(|error| format!("invalid gateway {gateway}: {error}")));
+
+    if let Some(error) = address_error(gateway, net, subnet) {
+        errors.push(format!("invalid gateway {gateway}: {error}"));
+    }
     for (name, address) in reserved {
-        errors.extend(address_error(address).map(|error| format!("invalid auxiliary address {name}: {error}")));
+        if let Some(error) = address_error(address, net, subnet) {
+            errors.push(format!("invalid auxiliary address {name}: {error}"));
+        }
     }
     errors
+}
+
+/// Explains why an address, if set, doesn't belong to `net`. `subnet` is `net` as the user typed it.
+fn address_error(text: &str, net: Cidr, subnet: &str) -> Option<String> {
+    if text.is_empty() {
+        return None;
+    }
+    match text.parse::<IpAddr>() {
+        Err(_) => Some("invalid address".to_owned()),
+        Ok(address) if address.is_ipv6() != net.is_ipv6() => Some(format!("parent subnet is an {} block", family(net))),
+        Ok(address) if !net.contains(address) => Some(format!("parent subnet {subnet} doesn't contain this address")),
+        Ok(_) => None,
+    }
+}
+
+fn family(subnet: Cidr) -> &'static str {
+    if subnet.is_ipv6() { "IPv6" } else { "IPv4" }
 }

@@ -33,27 +33,29 @@ pub(super) fn update(
     if current.meta.version != version {
         return Err(out_of_sequence());
     }
+
     let node = Node { spec: spec.clone(), ..Node::clone(current) };
     Ok(Decision::done(vec![StoreAction::Update(Object::Node(Arc::new(node)))]))
 }
 
 fn check_demotion(store: &Store, view: &ClusterView, node: &Node) -> Result<(), ControlError> {
-    let remains_manager = |other: &&Arc<Node>| {
-        other.id != node.id && other.role == NodeRole::Manager && other.spec.desired_role == NodeRole::Manager
-    };
-    if !store.nodes().iter().any(|other| remains_manager(&other)) {
+    let mut other_nodes = store.nodes().iter().filter(|other| other.id != node.id);
+    if !other_nodes.any(|other| other.role == NodeRole::Manager && other.spec.desired_role == NodeRole::Manager) {
         return Err(precondition("attempting to demote the last manager of the swarm"));
     }
     if !view.managers.contains_key(&node.id) {
         return Err(rpc(ControlErrorKind::NotFound, "can't find manager in raft memberlist"));
     }
-    let others = view.managers.iter().filter(|(id, _)| **id != node.id);
-    let (mut count, mut reachable) = (0, 0);
-    for (_, status) in others {
-        count += 1;
-        reachable += usize::from(status.leader || status.reachability == Reachability::Reachable);
-    }
-    if reachable < count / 2 + 1 {
+
+    // A majority of the remaining members must be reachable.
+    let remaining = view.managers.len() - 1;
+    let reachable = view
+        .managers
+        .iter()
+        .filter(|(id, _)| **id != node.id)
+        .filter(|(_, status)| status.leader || status.reachability == Reachability::Reachable)
+        .count();
+    if reachable < remaining / 2 + 1 {
         return Err(precondition("can't remove member from the raft: this would result in a loss of quorum"));
     }
     Ok(())
@@ -86,12 +88,15 @@ pub(super) fn remove(
     if !force && node.status.state == NodeState::Ready {
         return Err(precondition(format!("node {id} is not down and can't be removed")));
     }
+
+    // Revoke the node's certificate.
     let mut cluster = Cluster::clone(cluster::stored(store)?);
     cluster::forget_expired(&mut cluster, now);
     cluster.revoked_nodes.retain(|(revoked, _)| *revoked != id);
     cluster.revoked_nodes.push((id, node.certificate.not_after));
 
     let mut actions = vec![StoreAction::Update(Object::Cluster(Arc::new(cluster)))];
+
     // The removed node will never report on its tasks again, so mark them as `ORPHANED`. Doing this in the same Raft
     // proposal as the removal ensures that no task is missed.
     for task in store.node_tasks(id).filter(|task| !task.status.state.is_terminal()) {
@@ -103,6 +108,7 @@ pub(super) fn remove(
         };
         actions.push(StoreAction::SetTaskStatus { id: task.id, status });
     }
+
     actions.push(StoreAction::Remove(ObjectId::Node(id)));
     Ok(Decision::done(actions))
 }

@@ -28,6 +28,7 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), ControlError> {
     validate::size("service spec", spec)?;
     check_task(&spec.annotations, &spec.task)?;
     check_mode(&spec.mode)?;
+
     if spec.mode.is_job() {
         if spec.update.is_some() {
             return Err(invalid("Jobs may not have an update config"));
@@ -40,12 +41,14 @@ pub(super) fn check(spec: &ServiceSpec) -> Result<(), ControlError> {
             }
         }
     }
+
     spec.endpoint.as_ref().map_or(Ok(()), check_endpoint)
 }
 
 fn check_mode(mode: &ServiceMode) -> Result<(), ControlError> {
     // If the request contained a negative number, that number has already wrapped around to a very large `u64`.
     let negative = |number: u64| i64::try_from(number).is_err();
+
     match *mode {
         ServiceMode::Replicated { replicas } => {
             if negative(replicas) {
@@ -111,6 +114,7 @@ fn check_container(service: &Annotations, container: &ContainerSpec) -> Result<(
     if !validate::is_image_reference(&container.image) {
         return Err(invalid(format!("ContainerSpec: {:?} is not a valid repository/tag", container.image)));
     }
+
     let mut targets = BTreeSet::new();
     for mount in &container.mounts {
         if mount.target.is_empty() {
@@ -120,6 +124,7 @@ fn check_container(service: &Annotations, container: &ContainerSpec) -> Result<(
             return Err(invalid(format!("ContainerSpec: duplicate mount point: {}", mount.target)));
         }
     }
+
     container.healthcheck.as_ref().map_or(Ok(()), check_health)
 }
 
@@ -150,13 +155,15 @@ fn check_references(container: &ContainerSpec) -> Result<(), ControlError> {
         if reference.target.name.is_empty() {
             return Err(invalid("malformed file secret reference, invalid target file name provided"));
         }
-        let (name, target) = (reference.secret_name.as_str(), reference.target.name.as_str());
+        let name = reference.secret_name.as_str();
+        let target = reference.target.name.as_str();
         if let Some(other) = targets.insert(target, name) {
             return Err(invalid(format!(
                 "secret references '{other}' and '{name}' have a conflicting target: '{target}'"
             )));
         }
     }
+
     targets.clear();
     for reference in &container.configs {
         if reference.config_name.is_empty() {
@@ -199,21 +206,28 @@ pub(super) fn with_network_ids(store: &Store, spec: &ServiceSpec) -> Result<Serv
     let mut spec = spec.clone();
     let mut attachments = spec.task.networks.clone();
     for attachment in &mut attachments {
-        let network = lookup::network(store, &attachment.target).map_err(|error| {
-            let node_local = NODE_NETWORKS.contains(&attachment.target.as_str());
-            let explained = "could not find the corresponding predefined swarm network";
-            if node_local { ControlError::new(error.kind, format!("{explained}: {error}")) } else { error }
-        })?;
+        let network = attachment_target(store, &attachment.target)?;
         if network.spec.ingress {
             let name = &network.spec.annotations.name;
             return Err(invalid(format!("Service cannot be explicitly attached to the ingress network {name:?}")));
         }
         attachment.target = network.id.to_string();
     }
+
     if attachments != spec.task.networks {
         spec.task = Arc::new(TaskSpec { networks: attachments, ..TaskSpec::clone(&spec.task) });
     }
     Ok(spec)
+}
+
+fn attachment_target<'a>(store: &'a Store, target: &str) -> Result<&'a Arc<Network>, ControlError> {
+    match lookup::network(store, target) {
+        Err(error) if NODE_NETWORKS.contains(&target) => {
+            let message = format!("could not find the corresponding predefined swarm network: {error}");
+            Err(ControlError::new(error.kind, message))
+        }
+        result => result,
+    }
 }
 
 /// Checks that the referenced secrets and configs exist and have the names given in the references.
@@ -226,6 +240,7 @@ pub(super) fn check_against_store(store: &Store, spec: &ServiceSpec) -> Result<(
             .is_none_or(|secret| secret.spec.annotations.name != reference.secret_name)
     });
     check_none_missing("secret", secrets.map(|reference| reference.secret_name.as_str()).collect())?;
+
     let configs = container.configs.iter().filter(|reference| {
         store
             .configs()
@@ -257,6 +272,7 @@ pub(super) fn check_ports_free(
     if wanted.is_empty() {
         return Ok(());
     }
+
     for service in store.services().iter().filter(|service| Some(service.id) != own_id) {
         for port in ports(&service.spec) {
             let Some(want) = wanted.get(&(port.published_port, port.protocol)) else { continue };

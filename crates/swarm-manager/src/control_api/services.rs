@@ -23,6 +23,7 @@ pub(super) fn create(
     if let Some(holder) = store.services().by_name(&spec.annotations.name) {
         return Err(name_taken(ObjectId::Service(holder.id), &spec.annotations.name));
     }
+
     let job_status = spec.mode.is_job().then_some(JobStatus { iteration: Version(0), last_execution: now });
     Ok(Decision::created(Object::Service(Arc::new(Service {
         id: ids.id(),
@@ -58,6 +59,7 @@ pub(super) fn update(
         check(spec)?;
         with_network_ids(store, spec)?
     };
+
     if spec.endpoint != current.spec.endpoint {
         check_ports_free(store, &spec, Some(current.id))?;
     }
@@ -85,6 +87,7 @@ pub(super) fn update(
     if spec != current.spec {
         service.spec_version = Version(current.spec_version.0 + 1);
     }
+
     service.previous_spec = Some(Box::new(current.spec.clone()));
     service.previous_spec_version = Some(current.spec_version);
     service.spec = spec;
@@ -94,6 +97,7 @@ pub(super) fn update(
         completed_at: None,
         message: "manually requested rollback".to_owned(),
     });
+
     Ok(Decision::done(vec![StoreAction::Update(Object::Service(Arc::new(service)))]))
 }
 

@@ -57,10 +57,12 @@ pub(super) fn size(what: &str, spec: &impl Serialize) -> Result<(), ControlError
 
 /// Returns whether `text` is a valid image reference: `[registry[:port]/]path[:tag][@digest]`.
 pub(super) fn is_image_reference(text: &str) -> bool {
-    let (rest, digest) = text.split_once('@').map_or((text, None), |(rest, digest)| (rest, Some(digest)));
-    if !digest.is_none_or(is_digest) {
-        return false;
-    }
+    let rest = match text.split_once('@') {
+        Some((rest, digest)) if is_digest(digest) => rest,
+        Some(_) => return false,
+        None => text,
+    };
+
     // A colon after the last slash starts the tag. A colon before that slash starts the registry's port.
     let path_start = rest.rfind('/').map_or(0, |slash| slash + 1);
     let (name, tag) = match rest[path_start..].find(':') {
@@ -74,6 +76,8 @@ pub(super) fn is_image_reference(text: &str) -> bool {
     if name.len() == 64 && name.bytes().all(|b| b.is_ascii_digit() || (b'a'..=b'f').contains(&b)) {
         return false;
     }
+
+    // The first component is a registry only if it looks like a host name.
     let path = match name.split_once('/') {
         Some((domain, path)) if domain.contains(['.', ':']) || domain == "localhost" || has_upper(domain) => {
             if !is_domain(domain) {
@@ -91,14 +95,19 @@ fn has_upper(text: &str) -> bool {
 }
 
 fn is_domain(text: &str) -> bool {
-    let (host, port) = text.split_once(':').map_or((text, None), |(host, port)| (host, Some(port)));
-    let label = |label: &str| {
-        !label.is_empty()
-            && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
-            && !label.starts_with('-')
-            && !label.ends_with('-')
+    let host = match text.split_once(':') {
+        Some((host, port)) if !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()) => host,
+        Some(_) => return false,
+        None => text,
     };
-    host.split('.').all(label) && port.is_none_or(|port| !port.is_empty() && port.bytes().all(|b| b.is_ascii_digit()))
+    host.split('.').all(is_domain_label)
+}
+
+fn is_domain_label(label: &str) -> bool {
+    !label.is_empty()
+        && label.bytes().all(|b| b.is_ascii_alphanumeric() || b == b'-')
+        && !label.starts_with('-')
+        && !label.ends_with('-')
 }
 
 /// Returns whether `text` consists of lowercase letters and digits, separated by `.`, `_`, `__` or a run of `-`.
@@ -134,6 +143,7 @@ pub(super) fn templates(service: &Annotations, container: &ContainerSpec) -> Res
     let context = TaskContext::sample(service);
     let expansion_error = |what: &str, reason: String| invalid(format!("expanding {what}: {reason}"));
     let check = |what: &str, text: &str| context.expand(text).map(drop).map_err(|reason| expansion_error(what, reason));
+
     for env in &container.env {
         let what = format!("env failed: expanding env {env:?}");
         context.expand_variable(env).map_err(|reason| expansion_error(&what, reason))?;
@@ -164,6 +174,7 @@ mod tests {
         ] {
             assert!(is_image_reference(good), "{good}");
         }
+
         let id = "a".repeat(64);
         for bad in
             ["", "Nginx", "nginx:", ":tag", "a//b", "nginx:ta g", "-a", "a-", "a.-b", "a@sha256:12", "a:b:c", &id]

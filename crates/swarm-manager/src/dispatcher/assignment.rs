@@ -30,11 +30,13 @@ impl Sent {
             self.dependencies.insert(id, version);
             changes.push(AssignmentChange::Update(assignment));
         }
+
         self.tasks.clear();
         for task in store.node_tasks(node).filter(|task| is_assigned(task, node)) {
             self.tasks.insert(task.id);
             changes.push(update(task, store));
         }
+
         self.sequence += 1;
         Assignments { kind: AssignmentsKind::Complete, results_in: self.sequence, changes }
     }
@@ -43,11 +45,14 @@ impl Sent {
     pub fn incremental(&mut self, node: NodeId, dirty: &BTreeSet<TaskId>, store: &Store) -> Option<Assignments> {
         let wanted = dependencies(node, store);
         let mut changes = Vec::new();
+
+        // Send new dependencies before the tasks that need them, and remove unneeded ones afterward.
         for (id, (version, assignment)) in &wanted {
             if self.dependencies.insert(*id, *version) != Some(*version) {
                 changes.push(AssignmentChange::Update(assignment.clone()));
             }
         }
+
         for id in dirty {
             match store.tasks().get(*id).filter(|task| is_assigned(task, node)) {
                 Some(task) => {
@@ -58,6 +63,7 @@ impl Sent {
                 None => {}
             }
         }
+
         self.dependencies.retain(|id, _| {
             let keep = wanted.contains_key(id);
             if !keep {
@@ -65,6 +71,7 @@ impl Sent {
             }
             keep
         });
+
         if changes.is_empty() {
             return None;
         }
@@ -106,6 +113,7 @@ fn update(task: &Task, store: &Store) -> AssignmentChange {
 fn dependencies(node: NodeId, store: &Store) -> BTreeMap<ObjectId, (Version, Assignment)> {
     let mut found = BTreeMap::new();
     let not_ended = |task: &&Arc<Task>| is_assigned(task, node) && !task.status.state.is_terminal();
+
     let task_networks =
         store.node_tasks(node).filter(not_ended).flat_map(|task| task.networks.iter().map(|a| a.network_id));
     let node_networks = store.nodes().get(node).into_iter().flat_map(|node| node.attachments.keys().copied());
@@ -113,6 +121,8 @@ fn dependencies(node: NodeId, store: &Store) -> BTreeMap<ObjectId, (Version, Ass
         let entry = found.entry(ObjectId::Network(network.id));
         entry.or_insert_with(|| (network.meta.version, Assignment::Network(Box::new(Network::clone(network)))));
     }
+
+    // Only tasks that may still run need their secrets and configs.
     for task in store.node_tasks(node).filter(not_ended).filter(|task| task.desired_state <= DesiredState::Complete) {
         for secret in task.spec.container.secrets.iter().filter_map(|r| store.secrets().get(r.secret_id)) {
             let entry = found.entry(ObjectId::Secret(secret.id));

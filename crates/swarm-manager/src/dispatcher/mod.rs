@@ -28,7 +28,7 @@ use crate::store::{Event, Store, StoreAction};
 use assignment::concerns_agent;
 use deadlines::{DeadlineKind, Deadlines};
 use session::{RateLimit, Session};
-use statuses::Statuses;
+use statuses::{Settled, Statuses};
 
 /// The minimum heartbeat period, regardless of the settings. Docker accepts periods as short as a nanosecond.
 const MIN_PERIOD: Duration = Duration::from_millis(200);
@@ -124,7 +124,9 @@ impl Dispatcher {
         if known.spec.membership != NodeMembership::Accepted {
             return self.refuse(node, "node has not been accepted into the swarm yet");
         }
-        let named = match &message {
+
+        // Every message except the request for a session must name the node's current session.
+        let session_id = match &message {
             AgentMessage::Session { session, description } => {
                 return self.open(now, from, *session, description, store);
             }
@@ -132,9 +134,11 @@ impl Dispatcher {
             | AgentMessage::TaskStatuses { session, .. }
             | AgentMessage::Leave { session } => *session,
         };
-        if self.sessions.get(&node).is_none_or(|session| session.id != named) {
+        if self.sessions.get(&node).is_none_or(|session| session.id != session_id) {
             return self.refuse(node, "session has expired or was replaced");
         }
+
+        // Any valid message counts as a heartbeat.
         let period = heartbeat_period(store);
         self.deadlines.set(node, now.plus(period * SILENT_PERIODS), DeadlineKind::Session);
         match message {
@@ -181,32 +185,33 @@ impl Dispatcher {
         &mut self,
         now: Timestamp,
         from: &AgentNode,
-        session: Option<SessionId>,
+        resumed: Option<SessionId>,
         description: &NodeDescription,
         store: &Store,
     ) {
         let node = from.node_id;
-        let current = self.sessions.get(&node).map(|session| session.id);
-        if current.is_none() || current != session {
-            if !self.rate_limit.admit(now, node) {
-                return self.refuse(node, "node is opening sessions too often, try again later");
-            }
-            let id = self.ids.id();
-            self.sessions.insert(node, Session::new(id));
-        } else if let Some(session) = self.sessions.get_mut(&node) {
+        if let Some(session) = self.sessions.get_mut(&node)
+            && Some(session.id) == resumed
+        {
             // The agent may have reconnected and missed messages on the old connection, so resend all of its
             // assignments.
             session.sent = assignment::Sent::default();
             session.dirty.clear();
+        } else if self.rate_limit.admit(now, node) {
+            self.sessions.insert(node, Session::new(self.ids.id()));
+        } else {
+            return self.refuse(node, "node is opening sessions too often, try again later");
         }
+
         self.deadlines.set(node, now.plus(heartbeat_period(store) * SILENT_PERIODS), DeadlineKind::Session);
         self.orphaned.remove(&node);
-        let addr = match (from.addr.is_empty(), store.nodes().get(node)) {
-            (true, Some(known)) => known.status.addr.clone(),
+        let addr = match store.nodes().get(node) {
+            Some(known) if from.addr.is_empty() => known.status.addr.clone(),
             _ => from.addr.clone(),
         };
         self.node_statuses.insert(node, NodeStatus { state: NodeState::Ready, message: String::new(), addr });
         self.descriptions.insert(node, description.clone());
+
         self.send_session_info(node, store);
         if let Some(session) = self.sessions.get_mut(&node) {
             let set = session.sent.complete(node, store);
@@ -245,9 +250,9 @@ impl Dispatcher {
         self.send(node, message);
     }
 
-    fn acknowledge(&mut self, settled: Vec<(NodeId, TaskId, TaskState)>) {
+    fn acknowledge(&mut self, settled: Vec<Settled>) {
         let mut by_node: BTreeMap<NodeId, Vec<(TaskId, TaskState)>> = BTreeMap::new();
-        for (node, task, state) in settled {
+        for Settled { node, task, state } in settled {
             by_node.entry(node).or_default().push((task, state));
         }
         for (node, tasks) in by_node {
@@ -304,46 +309,57 @@ impl Dispatcher {
     fn node_event(&mut self, now: Timestamp, event: &Event, store: &Store) {
         let managers_changed = match event {
             Event::Removed(Object::Node(node)) => {
-                if self.sessions.remove(&node.id).is_some() {
-                    self.refuse(node.id, "node was removed from the swarm");
-                }
-                self.deadlines.clear(node.id);
-                self.rate_limit.forget(node.id);
-                self.node_statuses.remove(&node.id);
-                self.descriptions.remove(&node.id);
-                self.orphaned.remove(&node.id);
-                self.dirty.remove(&node.id);
+                self.node_removed(node.id);
                 node.manager_status.is_some()
             }
             Event::Updated { old: Object::Node(old), new: Object::Node(new) } => {
-                // Check whether something other than the dispatcher, such as a `LoseNode` request, marked the node as
-                // down. The dispatcher's own changes can be recognized because they are still listed in
-                // `node_statuses`.
-                let lost = old.status.state != NodeState::Down && new.status.state == NodeState::Down;
-                if lost && !self.node_statuses.contains_key(&new.id) {
-                    self.down(now, new.id, &new.status.message, store);
-                }
-                let attached = old.attachments != new.attachments;
-                let placed = old.role != new.role || old.manager_status != new.manager_status;
-                if old.spec != new.spec || placed || old.certificate != new.certificate || attached {
-                    self.send_session_info(new.id, store);
-                }
-                if attached && self.sessions.contains_key(&new.id) {
-                    // The node's attachments determine which networks it needs, so update its assignments.
-                    self.dirty.insert(new.id);
-                    self.dirty_since.get_or_insert(now);
-                }
+                self.node_updated(now, old, new, store);
                 old.manager_status != new.manager_status
             }
             Event::Created(Object::Node(node)) => node.manager_status.is_some(),
             _ => false,
         };
+
         if managers_changed {
             let managers = managers(store);
             if managers != self.managers {
                 self.managers = managers;
                 self.broadcast_session_info(store);
             }
+        }
+    }
+
+    fn node_removed(&mut self, node: NodeId) {
+        if self.sessions.remove(&node).is_some() {
+            self.refuse(node, "node was removed from the swarm");
+        }
+
+        self.deadlines.clear(node);
+        self.rate_limit.forget(node);
+        self.node_statuses.remove(&node);
+        self.descriptions.remove(&node);
+        self.orphaned.remove(&node);
+        self.dirty.remove(&node);
+    }
+
+    fn node_updated(&mut self, now: Timestamp, old: &Node, new: &Node, store: &Store) {
+        // Check whether something other than the dispatcher, such as a `LoseNode` request, marked the node as down. The
+        // dispatcher's own changes can be recognized because they are still listed in `node_statuses`.
+        let went_down = old.status.state != NodeState::Down && new.status.state == NodeState::Down;
+        if went_down && !self.node_statuses.contains_key(&new.id) {
+            self.down(now, new.id, &new.status.message, store);
+        }
+
+        let attachments_changed = old.attachments != new.attachments;
+        let role_changed = old.role != new.role || old.manager_status != new.manager_status;
+        if old.spec != new.spec || role_changed || old.certificate != new.certificate || attachments_changed {
+            self.send_session_info(new.id, store);
+        }
+
+        // The node's attachments determine which networks it needs, so update its assignments.
+        if attachments_changed && self.sessions.contains_key(&new.id) {
+            self.dirty.insert(new.id);
+            self.dirty_since.get_or_insert(now);
         }
     }
 
@@ -360,15 +376,15 @@ impl Dispatcher {
     }
 
     fn orphan_actions(&mut self, now: Timestamp, store: &Store, actions: &mut Vec<StoreAction>) {
+        // A node stays in the set until the store shows that all of its tasks are orphaned.
         self.orphaned.retain(|node| {
-            let should_orphan = |t: &&std::sync::Arc<Task>| {
-                t.status.state >= TaskState::Assigned && t.status.state <= TaskState::Running
-            };
             let before = actions.len();
-            actions.extend(store.node_tasks(*node).filter(should_orphan).map(|task| StoreAction::SetTaskStatus {
-                id: task.id,
-                status: TaskStatus { state: TaskState::Orphaned, timestamp: now, ..task.status.clone() },
-            }));
+            for task in store.node_tasks(*node) {
+                if (TaskState::Assigned..=TaskState::Running).contains(&task.status.state) {
+                    let status = TaskStatus { state: TaskState::Orphaned, timestamp: now, ..task.status.clone() };
+                    actions.push(StoreAction::SetTaskStatus { id: task.id, status });
+                }
+            }
             actions.len() > before
         });
     }
@@ -384,6 +400,7 @@ impl Component for Dispatcher {
         self.leading = true;
         self.leader = None;
         self.managers = managers(store);
+
         let grace = heartbeat_period(store) * UNKNOWN_PERIODS;
         for node in store.nodes().iter().filter(|n| n.spec.membership == NodeMembership::Accepted) {
             if node.status.state == NodeState::Down {
@@ -401,6 +418,7 @@ impl Component for Dispatcher {
         if !self.leading {
             return;
         }
+
         match event.object() {
             Object::Task(_) => self.task_event(now, event),
             Object::Node(_) => self.node_event(now, event, store),
@@ -443,28 +461,27 @@ impl Component for Dispatcher {
         if !self.leading {
             return Vec::new();
         }
+
+        // Forget the node statuses and descriptions that are now in the store, and propose the rest. This also retries
+        // those from a proposal that Raft dropped.
+        let nodes = store.nodes();
+        self.node_statuses.retain(|id, status| nodes.get(*id).is_some_and(|node| node.status != *status));
+        self.descriptions.retain(|id, new| nodes.get(*id).is_some_and(|node| node.description.as_ref() != Some(new)));
+
         let mut actions = Vec::new();
-        // Forget the node statuses that are now in the store, and propose the rest. This also retries statuses from a
-        // proposal that Raft dropped.
-        self.node_statuses.retain(|id, status| {
-            let due = store.nodes().get(*id).is_some_and(|node| node.status != *status);
-            if due {
-                actions.push(StoreAction::SetNodeStatus { id: *id, status: status.clone() });
-            }
-            due
-        });
-        self.descriptions.retain(|id, description| {
-            let due = store.nodes().get(*id).is_some_and(|node| node.description.as_ref() != Some(description));
-            if due {
-                actions.push(StoreAction::SetNodeDescription { id: *id, description: description.clone() });
-            }
-            due
-        });
+        for (id, status) in &self.node_statuses {
+            actions.push(StoreAction::SetNodeStatus { id: *id, status: status.clone() });
+        }
+        for (id, description) in &self.descriptions {
+            actions.push(StoreAction::SetNodeDescription { id: *id, description: description.clone() });
+        }
+
         let settled = self.statuses.settle(store);
         self.acknowledge(settled);
         actions.extend(self.statuses.actions(MAX_REPORTS.saturating_sub(actions.len())));
         self.orphan_actions(now, store, &mut actions);
         actions.truncate(MAX_REPORTS);
+
         if self.dirty_since.is_some() {
             self.flush(store);
         }

@@ -37,7 +37,8 @@ impl RateLimit {
     pub fn admit(&mut self, now: Timestamp, node: NodeId) -> bool {
         let (start, count) = self.windows.entry(node).or_insert((now, 0));
         if now.since(*start) >= WINDOW {
-            (*start, *count) = (now, 0);
+            *start = now;
+            *count = 0;
         }
         *count += 1;
         *count <= SESSIONS_IN_WINDOW

@@ -18,17 +18,20 @@ pub(super) struct Statuses {
     waiting: BTreeMap<TaskId, (NodeId, TaskStatus)>,
 }
 
+/// A status report that its agent no longer needs to resend.
+#[derive(Debug)]
+pub(super) struct Settled {
+    pub node: NodeId,
+    pub task: TaskId,
+    pub state: TaskState,
+}
+
 impl Statuses {
     /// Buffers a node's status reports.
     ///
     /// Returns the reports that won't be stored, because the task is gone, the task belongs to another node, or the
     /// reported state is invalid. The caller acknowledges these reports so that the agent stops resending them.
-    pub fn receive(
-        &mut self,
-        node: NodeId,
-        reported: Vec<(TaskId, TaskStatus)>,
-        store: &Store,
-    ) -> Vec<(NodeId, TaskId, TaskState)> {
+    pub fn receive(&mut self, node: NodeId, reported: Vec<(TaskId, TaskStatus)>, store: &Store) -> Vec<Settled> {
         let mut settled = Vec::new();
         for (id, mut status) in reported {
             // An agent may only report states from `ACCEPTED` onward, and never `ORPHANED`. The managers set the other
@@ -39,26 +42,27 @@ impl Statuses {
                 .get(id)
                 .is_some_and(|task| task.node_id == Some(node) && task.status.state >= TaskState::Assigned);
             if !valid || !owns_task {
-                settled.push((node, id, status.state));
+                settled.push(Settled { node, task: id, state: status.state });
                 continue;
             }
+
             clamp(&mut status);
-            match self.waiting.get(&id) {
-                Some((_, waiting)) if waiting.state > status.state => {}
-                _ => drop(self.waiting.insert(id, (node, status))),
+            let superseded = self.waiting.get(&id).is_some_and(|(_, waiting)| waiting.state > status.state);
+            if !superseded {
+                self.waiting.insert(id, (node, status));
             }
         }
         settled
     }
 
     /// Removes and returns the statuses that have been stored or that the store would reject.
-    pub fn settle(&mut self, store: &Store) -> Vec<(NodeId, TaskId, TaskState)> {
+    pub fn settle(&mut self, store: &Store) -> Vec<Settled> {
         let mut settled = Vec::new();
         self.waiting.retain(|id, (node, status)| {
             let stored = store.tasks().get(*id).map(|task| &task.status);
             let waits = stored.is_some_and(|stored| stored.state <= status.state && stored != status);
             if !waits {
-                settled.push((*node, *id, status.state));
+                settled.push(Settled { node: *node, task: *id, state: status.state });
             }
             waits
         });

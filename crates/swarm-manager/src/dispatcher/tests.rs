@@ -37,6 +37,7 @@ fn task(bits: u128, node: NodeId, secrets: &[u128]) -> Task {
     };
     let mut spec = TaskSpec::default();
     spec.container.secrets = secrets.iter().map(reference).collect();
+
     Task {
         id: TaskId::from_bits(bits),
         meta: Meta::default(),
@@ -163,17 +164,20 @@ fn a_session_makes_the_node_ready_and_sends_all_assignments() {
 fn changes_are_incremental_and_secrets_are_withdrawn_with_the_last_task() {
     let mut swarm = Swarm::new(vec![Object::Secret(secret(1).into())]);
     swarm.open(WORKER);
+
     let create = |bits| StoreAction::Create(Object::Task(task(bits, WORKER, &[1]).into()));
     swarm.apply(vec![create(1), create(2)]);
     swarm.settle();
     let first = AssignmentsKind::Incremental { applies_to: 1 };
     let messages = swarm.received(WORKER);
     assert_eq!(sets(&messages), [(first, ["+secret 1", "+task 1", "+task 2"].map(str::to_owned).to_vec())]);
+
     swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(1)))]);
     swarm.settle();
     let second = AssignmentsKind::Incremental { applies_to: 2 };
     let messages = swarm.received(WORKER);
     assert_eq!(sets(&messages), [(second, vec!["-task 1".to_owned()])]);
+
     let id = TaskId::from_bits(2);
     swarm.apply(vec![StoreAction::SetTaskStatus { id, status: status(TaskState::Failed) }]);
     swarm.settle();
@@ -373,10 +377,12 @@ fn a_stopping_task_keeps_its_network_until_it_terminates() {
         Object::Task(on_network.into()),
     ]);
     swarm.open(WORKER);
+
     let id = TaskId::from_bits(1);
     swarm.apply(vec![StoreAction::SetDesiredState { id, desired: DesiredState::Shutdown }]);
     swarm.settle();
     assert_eq!(sets(&swarm.received(WORKER))[0].1, ["+task 1", "-secret 1"]);
+
     swarm.apply(vec![StoreAction::SetTaskStatus { id, status: status(TaskState::Shutdown) }]);
     swarm.settle();
     assert_eq!(sets(&swarm.received(WORKER))[0].1, ["+task 1", "-other"]);
@@ -402,6 +408,7 @@ fn a_task_without_a_log_driver_gets_the_cluster_default() {
     Arc::make_mut(&mut with_driver.spec).log_driver = driver("json-file");
     let tasks = [task(1, WORKER, &[]), with_driver].map(|task| Object::Task(task.into()));
     let mut swarm = Swarm::new([vec![Object::Cluster(cluster(spec).into())], tasks.to_vec()].concat());
+
     let (_, answers) = swarm.open(WORKER);
     let sent = answers.into_iter().find_map(|message| match message {
         DispatcherMessage::Assignments(set) => Some(set.changes),

@@ -18,18 +18,25 @@ pub(super) fn initial_networks(ids: &mut IdSource) -> Vec<StoreAction> {
         ingress: true,
         ..NetworkSpec::default()
     };
-    let predefined = ["bridge", "host"].map(|name| {
-        let mut annotations = Annotations::named(name);
-        annotations.labels.insert(PREDEFINED_LABEL.to_owned(), "true".to_owned());
-        let driver = Some(Driver { name: name.to_owned(), ..Driver::default() });
-        NetworkSpec { annotations, driver, scope: "swarm".to_owned(), ..NetworkSpec::default() }
-    });
-    let specs = std::iter::once(ingress).chain(predefined);
-    specs
-        .map(|spec| {
-            let (id, meta) = (ids.id(), Meta::default());
-            let network = Network { id, meta, spec, driver_state: None, ipam: None, pending_delete: false };
-            StoreAction::Create(Object::Network(Arc::new(network)))
-        })
-        .collect()
+
+    let mut actions = Vec::new();
+    for spec in [ingress, predefined("bridge"), predefined("host")] {
+        let network = Network {
+            id: ids.id(),
+            meta: Meta::default(),
+            spec,
+            driver_state: None,
+            ipam: None,
+            pending_delete: false,
+        };
+        actions.push(StoreAction::Create(Object::Network(Arc::new(network))));
+    }
+    actions
+}
+
+fn predefined(name: &str) -> NetworkSpec {
+    let mut annotations = Annotations::named(name);
+    annotations.labels.insert(PREDEFINED_LABEL.to_owned(), "true".to_owned());
+    let driver = Some(Driver { name: name.to_owned(), ..Driver::default() });
+    NetworkSpec { annotations, driver, scope: "swarm".to_owned(), ..NetworkSpec::default() }
 }

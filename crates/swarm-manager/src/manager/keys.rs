@@ -58,18 +58,21 @@ impl Manager {
         now: Timestamp,
         mut draw: impl FnMut() -> Option<[u8; KEY_BYTES]>,
     ) -> Result<(), ConsensusError> {
-        if let Some(cluster) = self.store.cluster().filter(|_| self.leading.is_some()) {
-            let keys = match cluster.network_keys.is_empty() {
-                true => first_network_keys(draw),
-                false => rotated(&cluster.network_keys, &mut draw),
+        if self.is_leader()
+            && let Some(cluster) = self.store.cluster()
+        {
+            let keys = if cluster.network_keys.is_empty() {
+                first_network_keys(draw)
+            } else {
+                rotated(&cluster.network_keys, &mut draw)
             };
-            let id = cluster.id;
-            // If this proposal is dropped, the current keys stay in use until the next rotation.
-            let action = keys.map(|keys| StoreAction::SetNetworkKeys { id, keys });
-            if let Some(action) = action {
+            if let Some(keys) = keys {
+                // If this proposal is dropped, the current keys stay in use until the next rotation.
+                let action = StoreAction::SetNetworkKeys { id: cluster.id, keys };
                 self.propose(now, vec![action], false);
             }
         }
+
         self.run(now)
     }
 
@@ -101,6 +104,7 @@ mod tests {
         };
         let first = first_network_keys(&mut draw).unwrap();
         let second = rotated(&first, &mut draw).unwrap();
+
         let subsystem_keys = |keys: &[EncryptionKey], subsystem: &str| -> Vec<(u64, u8)> {
             let ring = keys.iter().filter(|key| key.subsystem == subsystem);
             ring.map(|key| (key.lamport_time, key.key.0[0])).collect()

@@ -27,39 +27,46 @@ impl Manager {
     /// Proposes the next change unless one is in flight. Returns whether a change was proposed.
     pub(super) fn change_members(&mut self) -> Result<bool, ConsensusError> {
         loop {
-            if let Some((id, raft_id)) = self.member_changes.confirming
-                && self.consensus.take_confirmation(id.serial, raft_id)
-            {
-                self.member_changes.confirming = None;
-                self.member_changed(id, raft_id);
-            }
+            self.answer_confirmed_join();
             if self.in_flight.has(Proposer::Members) {
                 return Ok(false);
             }
             let Some(change) = self.member_changes.waiting.pop_front() else { return Ok(false) };
+
+            // A manager that repeats its request to join is already a member, so that needs only a leadership check.
             let id = self.next_proposal();
-            let known = known_raft_id(&self.consensus, &change).filter(|_| change.request.is_some());
+            let known = if change.request.is_some() { known_raft_id(&self.consensus, &change) } else { None };
             let submitted = match known {
                 Some(_) => self.consensus.ask_confirmation(id.serial),
                 None => self.consensus.propose_member(id.serial, change.raft_id, change.member.as_ref()),
             };
-            match submitted {
-                Ok(()) => {
-                    self.member_changes.confirming = known.map(|raft_id| (id, raft_id));
-                    self.in_flight.insert(Proposer::Members, id);
-                    if let Some(request) = change.request {
-                        self.in_flight.answers(id, request, Pending::Applied);
-                    }
-                    if known.is_none() {
-                        return Ok(true);
-                    }
-                }
-                Err(ConsensusError::NotLeader | ConsensusError::Raft(_)) => {
-                    self.member_changes.waiting.push_front(change);
-                    return Ok(false);
-                }
-                Err(error) => return Err(error),
+            if let Err(ConsensusError::NotLeader | ConsensusError::Raft(_)) = submitted {
+                // Raft isn't accepting changes right now, so try again later.
+                self.member_changes.waiting.push_front(change);
+                return Ok(false);
             }
+            submitted?;
+
+            self.member_changes.confirming = known.map(|raft_id| (id, raft_id));
+            self.in_flight.insert(Proposer::Members, id);
+            if let Some(request) = change.request {
+                self.in_flight.answers(id, request, Pending::Applied);
+            }
+
+            // Only a leadership check can complete immediately and make room for the next change.
+            if known.is_none() {
+                return Ok(true);
+            }
+        }
+    }
+
+    /// Answers a repeated request to join once this manager has confirmed that it's still the leader.
+    fn answer_confirmed_join(&mut self) {
+        if let Some((id, raft_id)) = self.member_changes.confirming
+            && self.consensus.take_confirmation(id.serial, raft_id)
+        {
+            self.member_changes.confirming = None;
+            self.member_changed(id, raft_id);
         }
     }
 

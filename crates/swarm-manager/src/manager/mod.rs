@@ -143,11 +143,18 @@ pub struct Manager {
     keys_due: Timestamp,
     // The term in which this manager started its components as the leader.
     leading: Option<u64>,
-    announced: Option<(Option<Member>, bool)>,
+    announced: Option<Leadership>,
     // Queued write requests from users.
     writes: VecDeque<(RequestId, Box<ControlRequest>)>,
     member_changes: MemberChanges,
     outputs: VecDeque<Output>,
+}
+
+/// The contents of an [`Output::Leader`].
+#[derive(Clone, PartialEq)]
+struct Leadership {
+    leader: Option<Member>,
+    is_this_manager: bool,
 }
 
 impl Manager {
@@ -160,15 +167,16 @@ impl Manager {
         cluster: Cluster,
         node: Node,
     ) -> Result<PersistedState, ConsensusError> {
-        let mut store = Store::default();
-        let id = ProposalId { proposer: config.raft_id, serial: 0 };
         let mut actions =
             vec![StoreAction::Create(Object::Cluster(cluster.into())), StoreAction::Create(Object::Node(node.into()))];
         // Use a different seed so that these IDs don't collide with IDs that the manager generates later.
-        actions.extend(initial_networks::initial_networks(&mut IdSource::from_seed(
-            config.seed.rotate_left(32) ^ now.as_nanos() as u64,
-        )));
+        let mut ids = IdSource::from_seed(config.seed.rotate_left(32) ^ now.as_nanos() as u64);
+        actions.extend(initial_networks::initial_networks(&mut ids));
+
+        let mut store = Store::default();
+        let id = ProposalId { proposer: config.raft_id, serial: 0 };
         store.apply(crate::consensus::FIRST_INDEX, Proposal { id, now, atomic: true, actions });
+
         let members = BTreeMap::from([(config.raft_id, Member { node_id: config.node_id, addr })]);
         let data = SnapshotData { members, store: store.snapshot(), ..SnapshotData::default() };
         Consensus::bootstrap_state(config.raft_id, &data)
@@ -189,6 +197,8 @@ impl Manager {
         for (index, proposal) in std::mem::take(&mut recovered.proposals) {
             store.apply(index, proposal);
         }
+
+        // Apply the new settings as one more entry.
         let mut actions = Vec::new();
         if let Some(cluster) = store.cluster().filter(|cluster| cluster.spec != *spec) {
             let mut cluster = Cluster::clone(cluster);
@@ -200,6 +210,7 @@ impl Manager {
         }
         let id = ProposalId { proposer: config.raft_id, serial: u64::try_from(now.as_nanos()).unwrap_or(0) };
         store.apply(recovered.next_index(), Proposal { id, now, atomic: true, actions });
+
         recovered.state_of_one(config.raft_id, Member { node_id: config.node_id, addr }, store.snapshot())
     }
 
@@ -209,6 +220,7 @@ impl Manager {
         let mut ids = IdSource::from_seed(config.seed);
         let consensus = Consensus::new(config.raft_id, &config.raft, ids.next_u64(), state)?;
         let components = Components::new(&mut ids);
+
         let mut manager = Self {
             consensus,
             store: Store::default(),
@@ -236,7 +248,8 @@ impl Manager {
 
     /// Sets the length of a Raft tick, overriding [`TICK`]. All members of a group must use the same value.
     pub fn set_tick(&mut self, now: Timestamp, tick: Duration) {
-        (self.tick, self.next_tick) = (tick, now.plus(tick));
+        self.tick = tick;
+        self.next_tick = now.plus(tick);
         if tick < TICK && !tick.is_zero() {
             self.consensus.extend_head_start(BOOT_SPREAD.div_duration_f64(tick) as usize);
         }
@@ -287,17 +300,18 @@ impl Manager {
 
     /// Returns this manager's view of each member's status by node ID, as shown by `docker node ls`.
     pub fn manager_statuses(&self) -> BTreeMap<NodeId, ManagerStatus> {
-        let leader = self.consensus.leader();
-        let status = |(raft_id, member): (&u64, &Member)| {
+        let mut statuses = BTreeMap::new();
+        for (raft_id, member) in self.consensus.members() {
             let reachability = match self.consensus.recently_active(*raft_id) {
                 Some(true) => Reachability::Reachable,
                 Some(false) => Reachability::Unreachable,
                 None => Reachability::Unknown,
             };
-            let leader = leader == Some(*raft_id);
-            (member.node_id, ManagerStatus { raft_id: *raft_id, addr: member.addr.clone(), leader, reachability })
-        };
-        self.consensus.members().iter().map(status).collect()
+            let leader = self.consensus.leader() == Some(*raft_id);
+            let status = ManagerStatus { raft_id: *raft_id, addr: member.addr.clone(), leader, reachability };
+            statuses.insert(member.node_id, status);
+        }
+        statuses
     }
 
     /// Returns the next output, if any.
@@ -307,9 +321,11 @@ impl Manager {
 
     /// Returns when to call [`Manager::tick`] next.
     pub fn poll_timeout(&self) -> Timestamp {
-        let components = self.components.iter().filter_map(|component| component.poll_timeout());
-        let leaders = components.chain([self.keys_due]).filter(|_| self.leading.is_some());
-        leaders.min().map_or(self.next_tick, |at| at.min(self.next_tick))
+        if !self.is_leader() {
+            return self.next_tick;
+        }
+        let timeouts = self.components.iter().filter_map(|component| component.poll_timeout());
+        timeouts.chain([self.keys_due]).fold(self.next_tick, Ord::min)
     }
 
     /// Advances time to `now` and runs any timers that are due.
@@ -318,13 +334,15 @@ impl Manager {
             self.consensus.tick()?;
             let isolated_for = self.tick * self.consensus.ticks_without_quorum();
             self.components.dispatcher.allow_for_isolation(now, isolated_for, &self.store);
+
             // Skip the ticks missed during a long pause, for example while a laptop was suspended. Running all of them
             // now would trigger an election even though no member was down.
-            self.next_tick = self.next_tick.plus(self.tick).max(now);
-            if self.next_tick == now {
+            self.next_tick = self.next_tick.plus(self.tick);
+            if self.next_tick <= now {
                 self.next_tick = now.plus(self.tick);
             }
         }
+
         self.request_key_rotation(now);
         if self.leading.is_some() {
             for component in self.components.iter_mut() {
@@ -333,6 +351,7 @@ impl Manager {
                 }
             }
         }
+
         self.run(now)
     }
 
@@ -439,11 +458,12 @@ impl Manager {
     /// Proposes a non-atomic batch of actions on behalf of `proposer`. Returns `false` if the batch is empty or Raft
     /// isn't accepting proposals. A batch that wasn't accepted isn't queued, because the proposer recomputes it later.
     fn propose_for(&mut self, proposer: Proposer, now: Timestamp, actions: Vec<StoreAction>) -> bool {
-        let id = if actions.is_empty() { None } else { self.propose(now, actions, false) };
-        if let Some(id) = id {
-            self.in_flight.insert(proposer, id);
+        if actions.is_empty() {
+            return false;
         }
-        id.is_some()
+        let Some(id) = self.propose(now, actions, false) else { return false };
+        self.in_flight.insert(proposer, id);
+        true
     }
 
     /// Applies committed entries and polls the components until there is no more work.
@@ -456,11 +476,14 @@ impl Manager {
             if self.consensus.wants_snapshot() || self.consensus.log_outgrew_store(self.store.tasks().len()) {
                 self.consensus.snapshot(self.store.snapshot())?;
             }
+
             self.follow_leadership();
             if !self.drive(now)? {
                 break;
             }
         }
+
+        // Hand the resulting messages and disk writes to the caller.
         while let Some((node, message)) = self.components.dispatcher.poll_message() {
             self.outputs.push_back(Output::SendAgent { node, message });
         }
@@ -476,45 +499,17 @@ impl Manager {
 
     fn apply(&mut self, now: Timestamp, committed: Committed) {
         match committed {
-            Committed::Proposal { index, proposal } => {
-                let id = proposal.id;
-                let applied = self.store.apply(index, *proposal);
-                self.settle(id, &applied);
-                if self.leading.is_some() {
-                    for event in &applied.events {
-                        for component in self.components.iter_mut() {
-                            component.handle(now, event, &self.store);
-                        }
-                    }
-                }
-                if applied.events.iter().any(|event| matches!(event.object(), Object::Cluster(_)))
-                    && let Some(cluster) = self.store.cluster()
-                {
-                    self.consensus.configure(&cluster.spec.raft);
-                }
-                if applied.events.iter().any(|event| matches!(event.object(), Object::Node(_))) {
-                    self.leaving = None;
-                }
-                if !applied.events.is_empty() {
-                    self.outputs.push_back(Output::Applied(applied.events));
-                }
-            }
+            Committed::Proposal { index, proposal } => self.apply_proposal(now, index, *proposal),
             Committed::TermBegan { term } => {
                 if self.consensus.is_leader() && self.consensus.term() == term && self.leading != Some(term) {
-                    self.step_down();
-                    self.leading = Some(term);
-                    self.leaving = None;
-                    self.plan_key_rotation(now);
-                    for component in self.components.iter_mut() {
-                        component.start(now, &self.store);
-                    }
+                    self.start_leading(now, term);
                 }
             }
             Committed::Members { serial, raft_id, member } => {
                 self.leaving = None;
-                let added = member.is_some();
                 self.member_changed(ProposalId { proposer: self.config.raft_id, serial }, raft_id);
-                if !added && raft_id == self.config.raft_id {
+                let was_removed = member.is_none();
+                if was_removed && raft_id == self.config.raft_id {
                     self.outputs.push_back(Output::Removed);
                 }
             }
@@ -523,6 +518,45 @@ impl Manager {
                 self.leaving = None;
                 self.outputs.push_back(Output::Replaced);
             }
+        }
+    }
+
+    fn apply_proposal(&mut self, now: Timestamp, index: u64, proposal: Proposal) {
+        let id = proposal.id;
+        let applied = self.store.apply(index, proposal);
+        self.settle(id, &applied);
+
+        if self.is_leader() {
+            for event in &applied.events {
+                for component in self.components.iter_mut() {
+                    component.handle(now, event, &self.store);
+                }
+            }
+        }
+
+        // Refresh the state that is derived from the cluster and from the nodes.
+        let cluster_changed = applied.events.iter().any(|event| matches!(event.object(), Object::Cluster(_)));
+        if cluster_changed && let Some(cluster) = self.store.cluster() {
+            self.consensus.configure(&cluster.spec.raft);
+        }
+        if applied.events.iter().any(|event| matches!(event.object(), Object::Node(_))) {
+            self.leaving = None;
+        }
+
+        if !applied.events.is_empty() {
+            self.outputs.push_back(Output::Applied(applied.events));
+        }
+    }
+
+    fn start_leading(&mut self, now: Timestamp, term: u64) {
+        // Fail any requests that are left from an earlier term.
+        self.step_down();
+
+        self.leading = Some(term);
+        self.leaving = None;
+        self.plan_key_rotation(now);
+        for component in self.components.iter_mut() {
+            component.start(now, &self.store);
         }
     }
 
@@ -559,14 +593,17 @@ impl Manager {
         if self.leading.is_some_and(|term| !self.consensus.is_leader() || self.consensus.term() != term) {
             self.step_down();
         }
-        let now = (self.leader().cloned(), self.leading.is_some());
-        if self.announced.as_ref() != Some(&now) {
-            self.announced = Some(now.clone());
-            if !now.1 {
-                self.components.dispatcher.stop(now.0.clone());
-            }
-            self.outputs.push_back(Output::Leader { leader: now.0, this: now.1 });
+
+        let current = Leadership { leader: self.leader().cloned(), is_this_manager: self.is_leader() };
+        if self.announced.as_ref() == Some(&current) {
+            return;
         }
+
+        self.announced = Some(current.clone());
+        if !current.is_this_manager {
+            self.components.dispatcher.stop(current.leader.clone());
+        }
+        self.outputs.push_back(Output::Leader { leader: current.leader, this: current.is_this_manager });
     }
 
     /// Polls every proposer that has no proposal in flight. Returns whether anything was proposed.
@@ -574,16 +611,21 @@ impl Manager {
         if self.leading.is_none() {
             return Ok(false);
         }
+
         let mut proposed = self.process_writes(now);
-        let idle =
-            self.components.iter_mut().enumerate().map(|(index, component)| (Proposer::Component(index), component));
-        let idle = idle.filter(|(proposer, _)| !self.in_flight.has(*proposer));
+
         // Nothing is applied between these calls, so all components see the same store.
-        let decided: Vec<_> =
-            idle.map(|(proposer, component)| (proposer, component.poll_actions(now, &self.store))).collect();
+        let mut decided = Vec::new();
+        for (index, component) in self.components.iter_mut().enumerate() {
+            let proposer = Proposer::Component(index);
+            if !self.in_flight.has(proposer) {
+                decided.push((proposer, component.poll_actions(now, &self.store)));
+            }
+        }
         for (proposer, actions) in decided {
             proposed |= self.propose_for(proposer, now, actions);
         }
+
         proposed |= self.reconcile_roles(now)?;
         proposed |= self.change_members()?;
         Ok(proposed)

@@ -17,7 +17,8 @@ impl Swarm {
         let now = Timestamp::from_secs(1_000);
         let [first, second, worker] = [1, 2, 3].map(NodeId::from_bits);
         let config = |raft_id, node_id| ManagerConfig { raft_id, node_id, raft: RaftSpec::default(), seed: raft_id };
-        let (cluster, node) = (Cluster::new(Id::from_bits(9)), Node::new(first, NodeRole::Manager));
+        let cluster = Cluster::new(Id::from_bits(9));
+        let node = Node::new(first, NodeRole::Manager);
         let state = Manager::bootstrap_state(now, &config(1, first), "first".to_owned(), cluster, node).unwrap();
         let managers = vec![Manager::new(now, config(1, first), state).unwrap()];
         let mut swarm = Self { managers, worker, now, is_partitioned: false };
@@ -80,6 +81,7 @@ fn a_worker_has_time_to_reconnect_after_the_leader_was_cut_off() {
     // The leader checks its quorum every 10 s, so the age decides whether it steps down before the session expires.
     for (age, length) in (40..50).flat_map(|age| [(age, 16), (age, 60)]) {
         let mut swarm = Swarm::new(age);
+
         swarm.is_partitioned = true;
         swarm.wait(length);
         swarm.is_partitioned = false;
@@ -88,6 +90,7 @@ fn a_worker_has_time_to_reconnect_after_the_leader_was_cut_off() {
             swarm.managers.iter().any(Manager::is_leader)
         });
         assert!(elected);
+
         swarm.wait(10);
         assert_ne!(swarm.worker_state(), NodeState::Down, "cut off after {age} s, for {length} s");
         swarm.wait(20);

@@ -20,6 +20,7 @@ impl Manager {
             self.answer(id, Err(not_leader()));
             return Ok(id);
         }
+
         if request.is_read() {
             match self.decide(now, request) {
                 Ok(Decision::Answer(response)) => self.answer(id, Ok(Answer::Control(response))),
@@ -29,6 +30,7 @@ impl Manager {
         } else {
             self.writes.push_back((id, Box::new(request.clone())));
         }
+
         self.run(now)?;
         Ok(id)
     }

@@ -33,16 +33,20 @@ impl Manager {
         if self.in_flight.has(Proposer::Roles) {
             return Ok(false);
         }
+
+        // A cached plan means that no node or member has changed since it was made.
         if let Some(leaving) = self.leaving {
             self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
+
         let (actions, leaving) = self.plan_role_changes();
         if actions.is_empty() {
             self.leaving = Some(leaving);
             self.remove_leaving_member(leaving)?;
             return Ok(false);
         }
+
         // Don't remove a demoted member yet. The actions below must first store each node's manager status, because
         // connected nodes get their list of managers from those statuses.
         self.remove_leaving_member(Leaving { demoted: None, ..leaving })?;
@@ -53,6 +57,8 @@ impl Manager {
     fn plan_role_changes(&self) -> (Vec<StoreAction>, Leaving) {
         let mut actions = Vec::new();
         let mut demoted = None;
+
+        // Change roles. A demoted member keeps its role until it has left the Raft group, one member at a time.
         for node in self.store.nodes().iter().filter(|node| node.role != node.spec.desired_role) {
             let raft_id = self.members().iter().find(|(_, member)| member.node_id == node.id).map(|(id, _)| *id);
             match (node.spec.desired_role, raft_id) {
@@ -64,6 +70,8 @@ impl Manager {
                 }
             }
         }
+
+        // Bring the other nodes' manager statuses in line with the Raft group.
         for node in self.store.nodes().iter().filter(|node| node.role == node.spec.desired_role) {
             let status = self.manager_status(node.id);
             if node.manager_status != status {
@@ -72,24 +80,33 @@ impl Manager {
                 actions.push(StoreAction::Update(Object::Node(Arc::new(node))));
             }
         }
+
         let removed = self.members().iter().find(|(_, member)| self.store.nodes().get(member.node_id).is_none());
         (actions, Leaving { demoted, removed: removed.map(|(raft_id, _)| *raft_id) })
     }
 
     /// Removes a demoted or removed node from the Raft group, if there is such a node and removing it is safe.
     fn remove_leaving_member(&mut self, Leaving { demoted, removed }: Leaving) -> Result<(), ConsensusError> {
-        // Keep a demoted member until every node has reconnected to this leader and learned which managers remain.
-        // Don't wait for the demoted node itself if it is unreachable.
-        let known = |(node, raft_id): &(NodeId, u64)| {
-            let is_reachable = self.consensus.recently_active(*raft_id).unwrap_or(false);
-            !self.components.dispatcher.awaited().any(|awaited| is_reachable || awaited != *node)
-        };
-        let leave = demoted.filter(known).map(|(_, raft_id)| raft_id).or(removed);
-        let idle = self.member_changes.waiting.is_empty() && !self.in_flight.has(Proposer::Members);
-        match leave.filter(|_| idle) {
-            Some(raft_id) => self.remove_member(raft_id),
-            None => Ok(()),
+        if !self.member_changes.waiting.is_empty() || self.in_flight.has(Proposer::Members) {
+            return Ok(());
         }
+
+        if let Some((node, raft_id)) = demoted
+            && !self.awaits_reconnections(node, raft_id)
+        {
+            self.remove_member(raft_id)
+        } else if let Some(raft_id) = removed {
+            self.remove_member(raft_id)
+        } else {
+            Ok(())
+        }
+    }
+
+    /// Returns whether a demoted member must stay because a node has yet to reconnect to this leader and learn which
+    /// managers remain. The demoted node itself counts only if it's reachable.
+    fn awaits_reconnections(&self, demoted: NodeId, raft_id: u64) -> bool {
+        let is_reachable = self.consensus.recently_active(raft_id).unwrap_or(false);
+        self.components.dispatcher.awaited().any(|node| node != demoted || is_reachable)
     }
 
     /// Returns the manager status to store for a node. Leadership and reachability aren't stored, because they are
@@ -107,6 +124,7 @@ impl Manager {
         if members < 2 || rest < (members - 1) / 2 + 1 {
             return Ok(());
         }
+
         if raft_id == self.config.raft_id {
             // The leader doesn't remove itself. It transfers leadership, and the next leader removes it.
             let successor = self.members().keys().copied().find(|id| *id != raft_id && reachable(id));

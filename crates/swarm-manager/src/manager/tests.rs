@@ -103,11 +103,13 @@ fn a_request_is_answered_after_it_was_written_and_its_tasks_follow() {
         rollback: None,
         endpoint: None,
     };
+
     let request = manager.control(now(), &ControlRequest::CreateService(Box::new(spec.clone()))).unwrap();
     let all = outputs(&mut manager);
     assert!(all.iter().any(|output| matches!(output,
         Output::Answered { request: r, answer: Ok(Answer::Control(ControlResponse::Created { .. })) } if *r == request)));
     assert_eq!(manager.store().tasks().len(), 3);
+
     manager.control(now(), &ControlRequest::CreateService(Box::new(spec))).unwrap();
     assert!(outputs(&mut manager).iter().any(|output| matches!(output, Output::Answered { answer: Err(_), .. })));
 }
@@ -131,36 +133,41 @@ fn a_swarm_starts_with_the_ingress_and_predefined_networks() {
 fn missing_network_keys_are_generated_and_then_rotated_after_12_hours() {
     let mut manager = first_manager();
     let mut drawn = 0;
-    let mut requests_rotation = |manager: &mut Manager, now| {
-        let requested = outputs(manager).contains(&Output::RotateNetworkKeys);
-        if requested {
-            let draw = || {
-                drawn += 1;
-                Some([drawn; KEY_BYTES])
-            };
-            manager.rotate_network_keys(now, draw).unwrap();
-            outputs(manager);
-        }
-        requested
-    };
     outputs(&mut manager);
     manager.tick(now()).unwrap();
-    assert!(requests_rotation(&mut manager, now()));
+    assert!(rotate_if_requested(&mut manager, now(), &mut drawn));
     let first = manager.store().cluster().unwrap().network_keys.clone();
     assert_eq!(first.len(), 6);
+
     let mut time = now();
     let due = now().plus(KEY_ROTATION);
     while time < due {
         time = time.plus(Duration::from_secs(600)).min(due);
         manager.tick(time).unwrap();
-        assert_eq!(requests_rotation(&mut manager, time), time == due);
+        assert_eq!(rotate_if_requested(&mut manager, time, &mut drawn), time == due);
     }
+
     let second = &manager.store().cluster().unwrap().network_keys;
     assert_eq!(
         second.iter().filter(|key| first.contains(key)).count(),
         4,
         "each subsystem keeps two of its three keys"
     );
+}
+
+/// Rotates the network keys and returns `true` if the manager asks for it. `drawn` numbers the keys.
+fn rotate_if_requested(manager: &mut Manager, now: Timestamp, drawn: &mut u8) -> bool {
+    if !outputs(manager).contains(&Output::RotateNetworkKeys) {
+        return false;
+    }
+
+    let draw = || {
+        *drawn += 1;
+        Some([*drawn; KEY_BYTES])
+    };
+    manager.rotate_network_keys(now, draw).unwrap();
+    outputs(manager);
+    true
 }
 
 fn using_config(name: &str, config: ConfigId) -> ServiceSpec {
@@ -194,6 +201,7 @@ fn a_write_is_validated_after_earlier_writes_are_applied() {
     let removed = manager.control(now(), &ControlRequest::RemoveConfig(id.to_string())).unwrap();
     let read = manager.control(now(), &ControlRequest::GetConfig("motd".to_owned())).unwrap();
     assert!(manager.store().services().is_empty(), "nothing is on disk yet");
+
     let answers: Vec<(RequestId, bool)> = outputs(&mut manager)
         .into_iter()
         .filter_map(|output| match output {
@@ -225,5 +233,6 @@ fn a_log_that_outgrows_the_store_is_compacted_before_the_snapshot_interval() {
             }
         }
     }
+
     assert!((2..=5).contains(&snapshots), "{snapshots} snapshots");
 }

@@ -30,6 +30,7 @@ impl ConstraintEnforcer {
 fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
     let mut left = node.description.as_ref().map(|description| description.resources.clone()).unwrap_or_default();
     let mut misplaced = Vec::new();
+
     for task in store.node_tasks(node.id) {
         if task.service_id.is_none()
             || !is_active(task)
@@ -38,10 +39,12 @@ fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
         {
             continue;
         }
+
         // Use the service's constraints, because the task's copy may be outdated. When an update changes only the
         // constraints, tasks on nodes that still match keep running with their old spec.
         let service = task.service_id.and_then(|service| store.services().get(service));
         let spec = service.map_or(&task.spec, |service| &service.spec.task);
+
         let reserved = task.spec.resources.as_ref().and_then(|resources| resources.reservations.clone());
         let reserved = reserved.unwrap_or_default();
         let fits = reserved.memory_bytes <= left.memory_bytes.max(0)
@@ -51,6 +54,7 @@ fn misplaced<'a>(store: &'a Store, node: &'a Node) -> Vec<&'a Task> {
             misplaced.push(task.as_ref());
             continue;
         }
+
         left.memory_bytes -= reserved.memory_bytes;
         left.nano_cpus -= reserved.nano_cpus;
     }
@@ -94,14 +98,15 @@ impl Component for ConstraintEnforcer {
         let mut actions = Vec::new();
         while let Some(id) = self.dirty.first().copied() {
             // Skip nodes that haven't sent a description yet, because there is nothing to check against.
-            let active = |node: &&std::sync::Arc<Node>| {
-                node.spec.availability == NodeAvailability::Active && node.description.is_some()
-            };
-            if let Some(node) = store.nodes().get(id).filter(active) {
+            if let Some(node) = store.nodes().get(id)
+                && node.spec.availability == NodeAvailability::Active
+                && node.description.is_some()
+            {
                 for task in misplaced(store, node) {
                     if actions.len() == MAX_ACTIONS {
                         return actions;
                     }
+
                     let status = TaskStatus {
                         timestamp: now,
                         state: TaskState::Rejected,

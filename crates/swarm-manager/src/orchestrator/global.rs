@@ -5,41 +5,37 @@ use std::collections::BTreeSet;
 use swarm_types::*;
 
 use super::pass::Pass;
-use super::restart::{restart_or_start, should_restart, start_ready};
+use super::restart::{has_given_up, restart_or_start, start_ready};
 use super::slot::{Slot, SlotKey, must_leave, slots_of};
 use super::update::{UpdateProgress, update};
 use crate::outdated::matches_constraints;
+use crate::store::Store;
 
 /// Reconciles a global service's tasks with its spec.
-pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option<UpdateProgress>) {
+pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, progress: &mut Option<UpdateProgress>) {
     let slots = slots_of(pass.store, service);
+
+    // Clear the slots on nodes that can no longer run the service.
     let mut retained: Vec<&Slot<'_>> = Vec::new();
     for slot in slots.values() {
         let SlotKey::Node(id) = slot.key else { continue };
         let node = pass.store.nodes().get(id);
         if node.is_none() {
             // The node was removed, so remove its tasks without keeping history.
-            apply_to_all(pass, slot, DesiredState::Remove);
+            pass.desire_all(slot, DesiredState::Remove);
         } else if must_leave(node) || node.is_some_and(|node| !matches_constraints(&service.spec.task, node)) {
-            apply_to_all(pass, slot, DesiredState::Shutdown);
-        } else if slot.active().next().is_some()
-            || slot.newest().is_some_and(|task| !should_restart(service, slot, task))
-        {
+            pass.desire_all(slot, DesiredState::Shutdown);
+        } else if slot.has_active() || has_given_up(service, slot) {
             retained.push(slot);
         }
     }
 
-    let paused = |slot: &Slot<'_>| match slot.key {
-        SlotKey::Node(id) => {
-            pass.store.nodes().get(id).is_some_and(|node| node.spec.availability == NodeAvailability::Pause)
-        }
-        SlotKey::Number(_) => false,
-    };
-    let (paused, updatable): (Vec<_>, Vec<_>) = retained.iter().copied().partition(|slot| paused(slot));
-    let updated = update(pass, service, &updatable, run);
+    let (paused, updatable): (Vec<_>, Vec<_>) = retained.iter().copied().partition(|slot| is_paused(pass.store, slot));
+    let updated = update(pass, service, &updatable, progress);
     if updated.reverted {
         return;
     }
+
     for slot in paused {
         // A paused node gets no new tasks, so terminated tasks aren't replaced.
         for task in slot.active().filter(|task| task.status.state > TaskState::Running) {
@@ -52,15 +48,16 @@ pub(super) fn reconcile(pass: &mut Pass<'_>, service: &Service, run: &mut Option
     for slot in updatable.iter().filter(|slot| !updated.slots.contains(&slot.key)) {
         restart_or_start(pass, service, slot, |_, task| task.status.state > TaskState::Running);
     }
+
+    // Create a task on each eligible node that has none.
     let served: BTreeSet<SlotKey> = retained.iter().map(|slot| slot.key).collect();
     for node in pass.store.nodes().iter() {
         let key = SlotKey::Node(node.id);
         if is_eligible(&service.spec.task, node) && !served.contains(&key) {
-            if !pass.has_room(1) {
+            let created = pass.try_create(service, key, DesiredState::Running);
+            if !created {
                 return;
             }
-            let task = pass.new_task(service, key, DesiredState::Running);
-            pass.create(task);
         }
     }
 }
@@ -72,11 +69,7 @@ pub(super) fn is_eligible(spec: &TaskSpec, node: &Node) -> bool {
         && matches_constraints(spec, node)
 }
 
-fn apply_to_all(pass: &mut Pass<'_>, slot: &Slot<'_>, desired: DesiredState) {
-    for task in &slot.tasks {
-        if !pass.has_room(1) {
-            return;
-        }
-        pass.desire(task, desired);
-    }
+fn is_paused(store: &Store, slot: &Slot<'_>) -> bool {
+    let SlotKey::Node(id) = slot.key else { return false };
+    store.nodes().get(id).is_some_and(|node| node.spec.availability == NodeAvailability::Pause)
 }

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use swarm_types::*;
 
-use super::slot::SlotKey;
+use super::slot::{Slot, SlotKey};
 use crate::component::MAX_ACTIONS;
 use crate::store::{Store, StoreAction};
 
@@ -72,6 +72,26 @@ impl<'a> Pass<'a> {
         }
     }
 
+    /// Advances the desired state of a slot's tasks, as far as the proposal has room.
+    pub fn desire_all(&mut self, slot: &Slot<'_>, desired: DesiredState) {
+        for task in &slot.tasks {
+            if !self.has_room(1) {
+                return;
+            }
+            self.desire(task, desired);
+        }
+    }
+
+    /// Creates a task in a slot. Returns `false` if the proposal is full.
+    pub fn try_create(&mut self, service: &Service, key: SlotKey, desired: DesiredState) -> bool {
+        if !self.has_room(1) {
+            return false;
+        }
+        let task = self.new_task(service, key, desired);
+        self.create(task);
+        true
+    }
+
     /// Creates a task and returns its ID.
     pub fn create(&mut self, task: Task) -> TaskId {
         let id = task.id;
@@ -103,8 +123,12 @@ impl<'a> Pass<'a> {
             SlotKey::Number(slot) => (slot, None),
             SlotKey::Node(node) => (0, Some(node)),
         };
-        let shared = self.shared.take().filter(|shared| shared.service == service.id);
-        let shared = self.shared.insert(shared.unwrap_or_else(|| Shared::of(service)));
+
+        // Reuse the previous task's shared data if it belongs to the same service.
+        let cached = self.shared.take().filter(|shared| shared.service == service.id);
+        let shared = self.shared.insert(cached.unwrap_or_else(|| Shared::of(service)));
+        let job_status = if service.spec.mode.is_job() { service.job_status } else { None };
+
         Task {
             id: self.ids.id(),
             meta: Meta::default(),
@@ -124,7 +148,7 @@ impl<'a> Pass<'a> {
             networks: Vec::new(),
             endpoint: Some(shared.endpoint.clone()),
             assigned_resources: Vec::new(),
-            job_iteration: service.job_status.filter(|_| service.spec.mode.is_job()).map(|status| status.iteration),
+            job_iteration: job_status.map(|status| status.iteration),
         }
     }
 }

@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarm_types::*;
 
 use super::pass::Pass;
-use super::restart::{restart_or_start, should_restart};
-use super::slot::{Slot, SlotKey, must_leave, slots_of};
-use super::update::{UpdateProgress, update};
+use super::restart::{has_given_up, restart_or_start};
+use super::slot::{Slot, SlotKey, must_move, slots_of};
+use super::update::{UpdateProgress, is_rolling_back, update};
 
 /// Reconciles a replicated service's tasks with its spec. Adds no slots beyond `max_slots`.
 pub(super) fn reconcile(
@@ -15,28 +15,33 @@ pub(super) fn reconcile(
     service: &Service,
     replicas: u64,
     max_slots: u64,
-    run: &mut Option<UpdateProgress>,
+    progress: &mut Option<UpdateProgress>,
 ) {
     let slots = slots_of(pass.store, service);
     let (mut used, dead): (Vec<_>, Vec<_>) = slots.values().partition(|slot| is_used(service, slot));
 
-    let (count, wanted) = (used.len(), usize::try_from(replicas).unwrap_or(usize::MAX));
+    // Scale down.
+    let count = used.len();
+    let wanted = usize::try_from(replicas).unwrap_or(usize::MAX);
     if count > wanted {
         sort_to_keep(&mut used);
         for slot in used.drain(wanted..) {
-            remove(pass, slot);
+            pass.desire_all(slot, DesiredState::Remove);
         }
     }
+
     // Choose the slot numbers for new replicas before cleaning up unused slots. An unused slot that is chosen again
     // then keeps its task history.
     let allowed = usize::try_from(replicas.min(max_slots)).unwrap_or(usize::MAX);
     let added = free_numbers(&used, allowed.saturating_sub(count));
     for slot in dead {
         if !added.contains(&slot.key) {
-            remove(pass, slot);
+            pass.desire_all(slot, DesiredState::Remove);
         }
     }
-    let updated = update(pass, service, &used, run);
+
+    // Replace outdated tasks, and then tasks that ended or lost their node.
+    let updated = update(pass, service, &used, progress);
     if updated.reverted {
         return;
     }
@@ -45,21 +50,23 @@ pub(super) fn reconcile(
             continue;
         }
         restart_or_start(pass, service, slot, |pass, task| {
-            task.status.state > TaskState::Running
-                || task.node_id.is_some_and(|id| must_leave(pass.store.nodes().get(id)))
+            task.status.state > TaskState::Running || must_move(pass.store, task)
         });
     }
-    // Record whether all of the actions so far fit in the proposal. If they did, the only work left is to create tasks
-    // for the new slots.
-    let only_new = !pass.truncated;
-    let mut added = added.into_iter();
-    while let Some(key) = added.next() {
-        if !pass.has_room(1) {
-            pass.unfilled = if only_new { std::iter::once(key).chain(added).collect() } else { Vec::new() };
+
+    fill_slots(pass, service, added);
+}
+
+/// Creates a task in each new slot. If the proposal fills up and no other work is left, records the remaining slots in
+/// `pass.unfilled`.
+fn fill_slots(pass: &mut Pass<'_>, service: &Service, slots: BTreeSet<SlotKey>) {
+    let other_work_left = pass.truncated;
+    let mut slots = slots.into_iter();
+    while let Some(key) = slots.next() {
+        if !pass.try_create(service, key, DesiredState::Running) {
+            pass.unfilled = if other_work_left { Vec::new() } else { std::iter::once(key).chain(slots).collect() };
             return;
         }
-        let task = pass.new_task(service, key, DesiredState::Running);
-        pass.create(task);
     }
 }
 
@@ -67,12 +74,10 @@ pub(super) fn reconcile(
 /// task terminated and the restart policy forbids a replacement. During a rollback, only slots with an active task
 /// count, so that the rollback creates new tasks in the other slots.
 pub(super) fn is_used(service: &Service, slot: &Slot<'_>) -> bool {
-    if slot.active().next().is_some() {
+    if slot.has_active() {
         return true;
     }
-    let rolling_back =
-        service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
-    !rolling_back && slot.newest().is_some_and(|task| !should_restart(service, slot, task))
+    !is_rolling_back(service) && has_given_up(service, slot)
 }
 
 /// Returns the lowest free slot numbers, starting at 1.
@@ -87,32 +92,27 @@ fn free_numbers(used: &[&Slot<'_>], count: usize) -> BTreeSet<SlotKey> {
 fn sort_to_keep(slots: &mut Vec<&Slot<'_>>) {
     let runs = |slot: &Slot<'_>| slot.active().any(|task| task.status.state == TaskState::Running);
     slots.sort_by_key(|slot| (!runs(slot), slot.key));
+
+    // A slot's rank is its position among the slots on its node. Slots without a definite node come last.
     let mut on_node: BTreeMap<NodeId, usize> = BTreeMap::new();
-    let mut ranked: Vec<(usize, &Slot<'_>)> = slots
-        .iter()
-        .map(|slot| {
-            let mut active = slot.active();
-            let node = match (active.next(), active.next()) {
-                (Some(task), None) => task.node_id,
-                _ => None,
-            };
-            let rank = node.map_or(usize::MAX, |node| {
-                let nth = on_node.entry(node).or_default();
-                *nth += 1;
-                *nth
-            });
-            (rank, *slot)
-        })
-        .collect();
+    let mut ranked = Vec::with_capacity(slots.len());
+    for slot in slots.iter().copied() {
+        let rank = match node_of(slot) {
+            Some(node) => *on_node.entry(node).and_modify(|count| *count += 1).or_insert(1),
+            None => usize::MAX,
+        };
+        ranked.push((rank, slot));
+    }
+
     ranked.sort_by_key(|(rank, _)| *rank);
     *slots = ranked.into_iter().map(|(_, slot)| slot).collect();
 }
 
-fn remove(pass: &mut Pass<'_>, slot: &Slot<'_>) {
-    for task in &slot.tasks {
-        if !pass.has_room(1) {
-            return;
-        }
-        pass.desire(task, DesiredState::Remove);
+/// Returns the node of the slot's active task, if there is exactly one such task.
+fn node_of(slot: &Slot<'_>) -> Option<NodeId> {
+    let mut active = slot.active();
+    match (active.next(), active.next()) {
+        (Some(task), None) => task.node_id,
+        _ => None,
     }
 }

@@ -17,6 +17,11 @@ use super::slot::{Slot, is_active, is_lost};
 /// still sends heartbeats would block the service forever.
 const OLD_TASK_TIMEOUT: Duration = Duration::from_secs(60);
 
+/// Returns whether the restart policy forbids replacing the slot's newest task.
+pub(super) fn has_given_up(service: &Service, slot: &Slot<'_>) -> bool {
+    slot.newest().is_some_and(|task| !should_restart(service, slot, task))
+}
+
 /// Returns whether to replace a task that terminated or must leave its node. `slot` supplies the restart history.
 pub(super) fn should_restart(service: &Service, slot: &Slot<'_>, task: &Task) -> bool {
     let policy = task.spec.restart.clone().unwrap_or_default();
@@ -27,6 +32,7 @@ pub(super) fn should_restart(service: &Service, slot: &Slot<'_>, task: &Task) ->
         RestartCondition::Any if completed && service.spec.mode.is_job() => return false,
         RestartCondition::OnFailure | RestartCondition::Any => {}
     }
+
     if policy.max_attempts == 0 {
         return true;
     }
@@ -82,6 +88,7 @@ fn restart(pass: &mut Pass<'_>, service: &Service, slot: &Slot<'_>, task: &Task)
             return false;
         }
     }
+
     // Don't create a replacement if an update has already put a newer task in the slot.
     let newest = slot.active().last().is_none_or(|last| last.id == task.id);
     let replace = newest && should_restart(service, slot, task);
@@ -101,12 +108,15 @@ pub(super) fn start_ready(pass: &mut Pass<'_>, slot: &Slot<'_>) {
         if task.desired_state != DesiredState::Ready || task.status.state > TaskState::Running {
             continue;
         }
-        let (created, delay) = (task.meta.created_at, restart_delay(pass, slot, task));
-        let waits = |old: &&Arc<Task>| old.id != task.id && is_stopping(pass, old);
-        let delay = if slot.tasks.iter().any(waits) { delay.max(OLD_TASK_TIMEOUT) } else { delay };
-        if !pass.has_elapsed(created, delay) {
+
+        let mut delay = restart_delay(pass, slot, task);
+        if slot.tasks.iter().any(|old| old.id != task.id && is_stopping(pass, old)) {
+            delay = delay.max(OLD_TASK_TIMEOUT);
+        }
+        if !pass.has_elapsed(task.meta.created_at, delay) {
             continue;
         }
+
         if !pass.has_room(1) {
             return;
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use swarm_types::*;
 
 use super::pass::Pass;
-use super::slot::{SlotKey, is_active, must_leave};
+use super::slot::{SlotKey, is_active, must_move};
 use super::update::UpdateProgress;
 use super::{global, jobs, replicated};
 use crate::component::{Component, service_share};
@@ -55,16 +55,17 @@ impl ServiceOrchestrator {
 
     fn on_task(&mut self, task: &Task, old: Option<&Task>, store: &Store) {
         let Some(service_id) = task.service_id else { return };
+
         let ended = task.status.state > TaskState::Running;
         let just_ended = ended && old.is_none_or(|old| old.status.state <= TaskState::Running);
         let desired_changed = old.is_none_or(|old| old.desired_state != task.desired_state);
-        let misplaced = || {
-            is_active(task)
-                && task.node_id != old.and_then(|old| old.node_id)
-                && task.node_id.is_some_and(|id| must_leave(store.nodes().get(id)))
-        };
-        let updating = || store.services().get(service_id).is_some_and(|service| is_updating(service));
-        if just_ended || desired_changed || misplaced() || updating() {
+        let newly_placed = is_active(task) && task.node_id != old.and_then(|old| old.node_id);
+        let needs_pass = just_ended
+            || desired_changed
+            || (newly_placed && must_move(store, task))
+            || store.services().get(service_id).is_some_and(|service| is_updating(service));
+
+        if needs_pass {
             // If an existing task changed, the service needs a full reconciliation, so take it off the fast path
             // (`filling`). A newly created task doesn't need one, because the fast path creates tasks itself.
             if old.is_some() {
@@ -96,21 +97,23 @@ impl ServiceOrchestrator {
             self.filling.remove(&id);
             return false;
         }
+
         let mut pass = Pass::new(now, store, &mut self.ids, actions);
-        while !filling.slots.is_empty() && pass.has_room(1) {
-            let Some(key) = filling.slots.pop() else { break };
-            let task = pass.new_task(service, key, DesiredState::Running);
-            pass.create(task);
+        while let Some(key) = filling.slots.last()
+            && pass.try_create(service, *key, DesiredState::Running)
+        {
+            filling.slots.pop();
         }
         true
     }
 
     fn on_node(&mut self, id: NodeId, store: &Store) {
         self.mark_dirty(store.node_tasks(id).filter_map(|task| task.service_id));
-        let is_global = |service: &&std::sync::Arc<Service>| {
-            matches!(service.spec.mode, ServiceMode::Global | ServiceMode::GlobalJob)
-        };
-        self.mark_dirty(store.services().iter().filter(is_global).map(|service| service.id));
+        for service in store.services().iter() {
+            if matches!(service.spec.mode, ServiceMode::Global | ServiceMode::GlobalJob) {
+                self.mark_dirty([service.id]);
+            }
+        }
     }
 
     /// Returns how many slots of a service to fill: all that the nodes can run, and one whose task explains the rest.
@@ -121,21 +124,22 @@ impl ServiceOrchestrator {
 
     fn reconcile(&mut self, pass: &mut Pass<'_>, id: ServiceId) {
         let max_slots = self.max_slots(pass.store);
-        let mut run = self.updates.remove(&id);
-        match pass.store.services().get(id) {
-            None => {
-                remove_all(pass, id);
-                run = None;
+        let mut progress = self.updates.remove(&id);
+        let Some(service) = pass.store.services().get(id) else {
+            return remove_all(pass, id);
+        };
+
+        match service.spec.mode {
+            ServiceMode::Replicated { replicas } => {
+                replicated::reconcile(pass, service, replicas, max_slots, &mut progress)
             }
-            Some(service) => match service.spec.mode {
-                ServiceMode::Replicated { replicas } => {
-                    replicated::reconcile(pass, service, replicas, max_slots, &mut run)
-                }
-                ServiceMode::Global => global::reconcile(pass, service, &mut run),
-                ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => jobs::reconcile(pass, service, max_slots),
-            },
+            ServiceMode::Global => global::reconcile(pass, service, &mut progress),
+            ServiceMode::ReplicatedJob { .. } | ServiceMode::GlobalJob => jobs::reconcile(pass, service, max_slots),
         }
-        self.updates.extend(run.map(|run| (id, run)));
+
+        if let Some(progress) = progress {
+            self.updates.insert(id, progress);
+        }
     }
 }
 
@@ -175,12 +179,14 @@ impl Component for ServiceOrchestrator {
             (_, Object::Service(service)) => {
                 self.mark_dirty([service.id]);
             }
+
             (Event::Updated { old: Object::Task(old), .. }, Object::Task(task)) => {
                 self.on_task(task, Some(old), store);
             }
             (Event::Removed(_), Object::Task(task)) if is_active(task) => self.mark_dirty(task.service_id),
             (Event::Removed(_), Object::Task(_)) => {}
             (_, Object::Task(task)) => self.on_task(task, None, store),
+
             (Event::Updated { old: Object::Node(old), .. }, Object::Node(node)) => {
                 // Ignore changes to fields that don't affect orchestration.
                 let same = old.spec == node.spec
@@ -211,8 +217,10 @@ impl Component for ServiceOrchestrator {
 
     fn poll_actions(&mut self, now: Timestamp, store: &Store) -> Vec<StoreAction> {
         let mut actions = Vec::new();
-        let mut services = 0;
-        while let Some(id) = self.dirty.first().copied().filter(|_| services < MAX_SERVICES) {
+        let mut services_with_new_tasks = 0;
+        while services_with_new_tasks < MAX_SERVICES
+            && let Some(id) = self.dirty.first().copied()
+        {
             if self.filling.contains_key(&id) {
                 if self.fill(now, store, id, &mut actions) {
                     // Leave the service in `dirty` so that it is reconciled again, because its new tasks aren't in the
@@ -221,23 +229,28 @@ impl Component for ServiceOrchestrator {
                 }
                 continue;
             }
+
             // Move the ID source out temporarily so that the rest of `self` can be borrowed.
             let mut ids = std::mem::replace(&mut self.ids, IdSource::from_seed(0));
             let mut pass = Pass::new(now, store, &mut ids, &mut actions);
             self.reconcile(&mut pass, id);
-            let (wake, truncated, created, mut slots) =
-                (pass.wake, pass.truncated, pass.created, std::mem::take(&mut pass.unfilled));
+            let Pass { wake, truncated, created, mut unfilled, .. } = pass;
             self.ids = ids;
-            services += usize::from(created > 0);
-            if !slots.is_empty() {
-                slots.reverse();
-                let tasks = store.count_service_tasks(id) + created + slots.len();
-                self.filling.insert(id, Filling { slots, tasks });
+            if created > 0 {
+                services_with_new_tasks += 1;
+            }
+
+            // Record the work that the pass left for later.
+            if !unfilled.is_empty() {
+                unfilled.reverse();
+                let tasks = store.count_service_tasks(id) + created + unfilled.len();
+                self.filling.insert(id, Filling { slots: unfilled, tasks });
             }
             match wake {
                 Some(at) => self.wakes.insert(id, at),
                 None => self.wakes.remove(&id),
             };
+
             if truncated {
                 break;
             }

@@ -39,6 +39,10 @@ impl<'a> Slot<'a> {
         self.tasks.iter().copied().filter(|task| is_active(task))
     }
 
+    pub fn has_active(&self) -> bool {
+        self.active().next().is_some()
+    }
+
     pub fn newest(&self) -> Option<&'a Arc<Task>> {
         self.tasks.last().copied()
     }
@@ -84,4 +88,9 @@ pub(super) fn is_lost(node: Option<&Arc<Node>>) -> bool {
 /// Returns whether tasks must be moved off a node because the node is lost (see [`is_lost`]) or drained.
 pub(super) fn must_leave(node: Option<&Arc<Node>>) -> bool {
     is_lost(node) || node.is_some_and(|node| node.spec.availability == NodeAvailability::Drain)
+}
+
+/// Returns whether a task is on a node that it must leave.
+pub(super) fn must_move(store: &Store, task: &Task) -> bool {
+    task.node_id.is_some_and(|id| must_leave(store.nodes().get(id)))
 }

@@ -26,16 +26,43 @@ pub struct TaskReaper {
 }
 
 /// Identifies a slot across all services: by service and slot number, or by service and node if the slot number is 0.
-type History = (ServiceId, u64, Option<NodeId>);
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct History {
+    service: ServiceId,
+    slot: u64,
+    node: Option<NodeId>,
+}
 
 fn history_of(task: &Task) -> Option<History> {
-    Some((task.service_id?, task.slot, task.node_id.filter(|_| task.slot == 0)))
+    let node = if task.slot == 0 { task.node_id } else { None };
+    Some(History { service: task.service_id?, slot: task.slot, node })
 }
 
 impl TaskReaper {
     /// Creates an idle reaper.
     pub fn new() -> Self {
         Self::default()
+    }
+
+    /// Counts a new task, and queues its service for a check if the slot now exceeds the history limit.
+    fn task_created(&mut self, task: &Task, store: &Store) {
+        let Some(history) = history_of(task) else { return };
+        let count = self.counts.entry(history).or_default();
+        *count += 1;
+
+        let limit = store.services().get(history.service).and_then(|service| limit_of(store, service));
+        if limit.is_some_and(|limit| *count > limit) {
+            self.dirty.insert(history.service);
+        }
+    }
+
+    fn task_removed(&mut self, task: &Task) {
+        let Some(history) = history_of(task) else { return };
+        let Some(count) = self.counts.get_mut(&history) else { return };
+        *count -= 1;
+        if *count == 0 {
+            self.counts.remove(&history);
+        }
     }
 }
 
@@ -68,6 +95,7 @@ fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
             slots.entry(key).or_default().push(task);
         }
     }
+
     let mut expired = Vec::new();
     for tasks in slots.values_mut() {
         let Some(excess) = tasks.len().checked_sub(limit).filter(|excess| *excess > 0) else { continue };
@@ -86,12 +114,8 @@ fn beyond_limit(store: &Store, service: &Service) -> Vec<TaskId> {
 fn is_still_needed(service: &Service, task: &Task, slot: &[&Arc<Task>]) -> bool {
     let run = service.job_status.map(|job| job.iteration);
     let completed = service.spec.mode.is_job() && task.status.state == TaskState::Complete && task.job_iteration == run;
-    let mut newest = slot.iter().rev();
-    let mut held = newest.next();
-    while held.is_some_and(|held| held.desired_state == DesiredState::Ready && held.id != task.id) {
-        held = newest.next();
-    }
-    completed || held.is_some_and(|held| held.id == task.id)
+    let mut successors = slot.iter().rev().take_while(|newer| newer.id != task.id);
+    completed || successors.all(|newer| newer.desired_state == DesiredState::Ready)
 }
 
 impl Component for TaskReaper {
@@ -109,36 +133,18 @@ impl Component for TaskReaper {
     }
 
     fn handle(&mut self, _now: Timestamp, event: &Event, store: &Store) {
-        match (event, event.object()) {
-            (Event::Removed(_), Object::Task(task)) => {
-                if let Some(slot) = history_of(task)
-                    && let Some(count) = self.counts.get_mut(&slot)
-                {
-                    *count -= 1;
-                    if *count == 0 {
-                        self.counts.remove(&slot);
-                    }
-                }
-            }
-            (Event::Removed(_), _) => {}
-            (Event::Updated { old: Object::Task(old), .. }, Object::Task(task)) => {
+        match event {
+            Event::Created(Object::Task(task)) => self.task_created(task, store),
+            Event::Removed(Object::Task(task)) => self.task_removed(task),
+            Event::Updated { old: Object::Task(old), new: Object::Task(task) } => {
                 if is_removable(task) {
                     self.removable.insert(task.id);
                 } else if (is_finished(task) && !is_finished(old)) || task.desired_state != old.desired_state {
                     self.dirty.extend(task.service_id);
                 }
             }
-            (_, Object::Task(task)) => {
-                let Some(slot) = history_of(task) else { return };
-                let count = self.counts.entry(slot).or_default();
-                *count += 1;
-                let limit = store.services().get(slot.0).and_then(|service| limit_of(store, service));
-                if limit.is_some_and(|limit| *count > limit) {
-                    self.dirty.insert(slot.0);
-                }
-            }
             // A lower history limit takes effect immediately. SwarmKit only applies it when a slot gets its next task.
-            (Event::Updated { old: Object::Cluster(old), .. }, Object::Cluster(new))
+            Event::Updated { old: Object::Cluster(old), new: Object::Cluster(new) }
                 if old.spec.task_history_retention_limit != new.spec.task_history_retention_limit =>
             {
                 self.dirty.extend(store.services().iter().map(|service| service.id));
@@ -151,6 +157,7 @@ impl Component for TaskReaper {
 
     fn poll_actions(&mut self, _now: Timestamp, store: &Store) -> Vec<StoreAction> {
         let mut actions = Vec::new();
+
         while let Some(id) = self.removable.first().copied() {
             if actions.len() == MAX_ACTIONS {
                 return actions;
@@ -160,14 +167,16 @@ impl Component for TaskReaper {
                 actions.push(StoreAction::Remove(ObjectId::Task(id)));
             }
         }
+
+        // Trim each service's history. A service stays dirty until all of its removals fit in a proposal.
         while let Some(id) = self.dirty.first().copied() {
             let Some(service) = store.services().get(id) else {
                 self.dirty.remove(&id);
                 continue;
             };
-            let taken: BTreeSet<ObjectId> = actions.iter().map(StoreAction::object).collect();
+            let already_removed: BTreeSet<ObjectId> = actions.iter().map(StoreAction::object).collect();
             for task in beyond_limit(store, service) {
-                if taken.contains(&ObjectId::Task(task)) {
+                if already_removed.contains(&ObjectId::Task(task)) {
                     continue;
                 }
                 if actions.len() == MAX_ACTIONS {

@@ -52,77 +52,100 @@ pub(super) fn update(
     pass: &mut Pass<'_>,
     service: &Service,
     slots: &[&Slot<'_>],
-    run: &mut Option<UpdateProgress>,
+    saved: &mut Option<UpdateProgress>,
 ) -> Updated {
-    let mut updated = Updated::default();
     let state = service.update_status.as_ref().map(|status| status.state);
     if matches!(state, Some(UpdateState::Paused | UpdateState::RollbackPaused)) {
-        *run = None;
-        return updated;
+        *saved = None;
+        return Updated::default();
     }
+
     let in_progress = matches!(state, Some(UpdateState::Updating | UpdateState::RollbackStarted));
     let dirty: Vec<&Slot<'_>> = slots.iter().copied().filter(|slot| is_slot_dirty(service, slot, pass.store)).collect();
     if dirty.is_empty() && !in_progress {
-        *run = None;
-        return updated;
+        *saved = None;
+        return Updated::default();
     }
+
+    // Start the update, or resume it. Progress that was saved for another spec version is useless.
     if state.is_none() {
         if !pass.has_room(1) {
-            return updated;
+            return Updated::default();
         }
         set_status(pass, service, UpdateState::Updating, "update in progress");
     }
-    if run.as_ref().is_none_or(|run| run.spec_version != service.spec_version) {
-        *run = Some(UpdateProgress::reconstruct(pass, service, slots, dirty.len()));
-    }
-    let Some(current) = run.as_mut() else { return updated };
+    let progress = match saved {
+        Some(progress) if progress.spec_version == service.spec_version => progress,
+        _ => saved.insert(UpdateProgress::reconstruct(pass, service, slots, dirty.len())),
+    };
 
+    // Stop if too many of the new tasks have failed.
     let config = config_of(service, state);
     let monitor = config.monitor.unwrap_or(DEFAULT_MONITOR);
-    current.observe_tasks(pass, config.delay);
-    if current.count_failures(pass.now, pass.store, monitor) && current.ratio() > config.max_failure_ratio {
-        let failed = current.failed.last().copied();
-        if let (Some(task), true) = (failed, config.failure_action != FailureAction::Continue) {
-            updated.reverted = pause_or_roll_back(pass, service, config.failure_action, task);
-            *run = None;
-            return updated;
-        }
+    progress.observe_tasks(pass, config.delay);
+    let has_new_failures = progress.count_failures(pass.now, pass.store, monitor);
+    if has_new_failures
+        && progress.ratio() > config.max_failure_ratio
+        && config.failure_action != FailureAction::Continue
+        && let Some(task) = progress.failed.last().copied()
+    {
+        let reverted = pause_or_roll_back(pass, service, config.failure_action, task);
+        *saved = None;
+        return Updated { reverted, ..Updated::default() };
     }
 
-    let in_flight = |slot: &&&Slot<'_>| slot.active().any(|task| current.in_flight(task, pass.now, &config));
-    let mut slots_in_progress = slots.iter().filter(in_flight).count();
+    let busy_slots =
+        slots.iter().filter(|slot| slot.active().any(|task| progress.in_flight(task, pass.now, &config))).count();
+    if dirty.is_empty() && busy_slots == 0 {
+        complete(pass, service, &config, monitor, saved);
+        return Updated::default();
+    }
+    Updated { reverted: false, slots: update_slots(pass, service, &config, &dirty, busy_slots, progress) }
+}
+
+/// Updates as many dirty slots as the parallelism allows while `busy_slots` are still in progress. Returns the slots
+/// that it handled.
+fn update_slots(
+    pass: &mut Pass<'_>,
+    service: &Service,
+    config: &UpdateConfig,
+    dirty: &[&Slot<'_>],
+    mut busy_slots: usize,
+    progress: &mut UpdateProgress,
+) -> BTreeSet<SlotKey> {
     let parallelism = match usize::try_from(config.parallelism) {
         Ok(0) | Err(_) => usize::MAX,
         Ok(parallelism) => parallelism,
     };
-    for slot in &dirty {
-        let clean: Vec<_> = slot.active().filter(|task| !is_dirty(service, task, pass.store)).collect();
+
+    let mut handled = BTreeSet::new();
+    for slot in dirty {
         // If the slot already has an up-to-date task, stop its other tasks. With the `start-first` order, wait until
         // the new task is running.
-        if let Some(keep) = clean.iter().max_by_key(|task| (task.desired_state, task.status.state)) {
+        let up_to_date = slot.active().filter(|task| !is_dirty(service, task, pass.store));
+        if let Some(keep) = up_to_date.max_by_key(|task| (task.desired_state, task.status.state)) {
             let must_run_first = config.order == UpdateOrder::StartFirst && keep.status.state != TaskState::Running;
             if !must_run_first {
                 stop_others(pass, slot, Some(keep));
-                updated.slots.insert(slot.key);
+                handled.insert(slot.key);
             }
             continue;
         }
-        if slots_in_progress >= parallelism || !pass.has_room(1 + slot.active().count()) {
+
+        if busy_slots >= parallelism || !pass.has_room(1 + slot.active().count()) {
             continue;
         }
-        let new = pass.new_task(service, slot.key, DesiredState::Ready);
-        let id = pass.create(new);
-        current.created.insert(id, None);
+
+        let replacement = pass.new_task(service, slot.key, DesiredState::Ready);
+        let id = pass.create(replacement);
+        progress.created.insert(id, None);
         if config.order == UpdateOrder::StopFirst {
             stop_others(pass, slot, None);
         }
-        updated.slots.insert(slot.key);
-        slots_in_progress += 1;
+        handled.insert(slot.key);
+        busy_slots += 1;
     }
-    if dirty.is_empty() && slots_in_progress == 0 && in_progress {
-        complete(pass, service, &config, monitor, run);
-    }
-    updated
+    handled
 }
 
 fn config_of(service: &Service, state: Option<UpdateState>) -> UpdateConfig {
@@ -155,60 +178,66 @@ fn stop_others(pass: &mut Pass<'_>, slot: &Slot<'_>, keep: Option<&Arc<Task>>) {
     }
 }
 
+/// Marks the update as complete once the monitoring period of its last task is over.
 fn complete(
     pass: &mut Pass<'_>,
     service: &Service,
     config: &UpdateConfig,
     monitor: Duration,
-    run: &mut Option<UpdateProgress>,
+    progress: &mut Option<UpdateProgress>,
 ) {
-    let last = run.as_ref().map_or(Timestamp::ZERO, |run| run.last_started);
     // If the delay between updates is at least as long as the monitoring period, extend the monitoring period so that
     // it ends after the delay.
     let monitoring = if config.delay >= monitor { config.delay + Duration::from_secs(1) } else { monitor };
-    let done = last.plus(config.delay).plus(monitoring);
-    if !last.is_zero() && pass.now < done {
+    let last_started = progress.as_ref().map_or(Timestamp::ZERO, |progress| progress.last_started);
+    let done = last_started.plus(config.delay).plus(monitoring);
+    if !last_started.is_zero() && pass.now < done {
         pass.wake_at(done);
         return;
     }
+
     if !pass.has_room(1) {
         return;
     }
-    let rolled_back = service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
-    let (state, message) = if rolled_back {
+    let (state, message) = if is_rolling_back(service) {
         (UpdateState::RollbackCompleted, "rollback completed")
     } else {
         (UpdateState::Completed, "update completed")
     };
     set_status(pass, service, state, message);
-    *run = None;
+    *progress = None;
+}
+
+pub(super) fn is_rolling_back(service: &Service) -> bool {
+    service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted)
 }
 
 /// Pauses the update or restores the previous spec. Returns `true` if it restored the spec.
 fn pause_or_roll_back(pass: &mut Pass<'_>, service: &Service, action: FailureAction, task: TaskId) -> bool {
-    let rolling_back =
-        service.update_status.as_ref().is_some_and(|status| status.state == UpdateState::RollbackStarted);
     if !pass.has_room(1) {
         return false;
     }
-    if rolling_back {
+
+    if is_rolling_back(service) {
         // If a rollback fails, pause it instead of rolling back again.
         let message = format!("rollback paused due to failure or early termination of task {task}");
         set_status(pass, service, UpdateState::RollbackPaused, &message);
         return false;
     }
-    let previous = service.previous_spec.as_deref().filter(|_| action == FailureAction::Rollback);
-    let Some(previous) = previous else {
+
+    let (FailureAction::Rollback, Some(previous)) = (action, service.previous_spec.as_deref()) else {
         let message = format!("update paused due to failure or early termination of task {task}");
         set_status(pass, service, UpdateState::Paused, &message);
         return false;
     };
+
     let mut reverted = service.clone();
     reverted.spec = previous.clone();
     // Use a new spec version so that tasks created by the rollback can be distinguished from the original tasks.
     reverted.spec_version = Version(service.spec_version.0 + 1);
     reverted.previous_spec = None;
     reverted.previous_spec_version = None;
+
     let message = format!("update rolled back due to failure or early termination of task {task}");
     let status = status(pass, service, UpdateState::RollbackStarted, &message);
     reverted.update_status = Some(status);
@@ -235,26 +264,32 @@ impl UpdateProgress {
     /// Reconstructs an update's progress from the store. A task counts as part of the update if it has the current spec
     /// version and replaced an outdated task after the update started.
     fn reconstruct(pass: &Pass<'_>, service: &Service, slots: &[&Slot<'_>], dirty: usize) -> Self {
-        let mut run = Self {
-            spec_version: service.spec_version,
-            created: BTreeMap::new(),
-            failed: BTreeSet::new(),
-            slots: 0,
-            last_started: Timestamp::ZERO,
-        };
         let started_at = service.update_status.as_ref().and_then(|status| status.started_at);
+        let mut created = BTreeMap::new();
         let mut done = 0;
+
         for slot in slots {
-            let first = slot.tasks.iter().position(|task| task.spec_version == service.spec_version);
-            let Some((index, task)) = first.and_then(|index| Some((index, slot.tasks.get(index)?))) else { continue };
-            let replaced = slot.tasks[..index].iter().any(|old| is_dirty(service, old, pass.store));
-            if replaced && started_at.is_some_and(|started_at| task.meta.created_at >= started_at) {
-                run.created.insert(task.id, None);
-                done += usize::from(slot.active().count() == 1);
+            let Some(first_new) = slot.tasks.iter().position(|task| task.spec_version == service.spec_version) else {
+                continue;
+            };
+            let task = slot.tasks[first_new];
+            let replaced_outdated = slot.tasks[..first_new].iter().any(|old| is_dirty(service, old, pass.store));
+            if replaced_outdated && started_at.is_some_and(|started_at| task.meta.created_at >= started_at) {
+                created.insert(task.id, None);
+                // A slot whose old task is still active is already counted in `dirty`.
+                if slot.active().count() == 1 {
+                    done += 1;
+                }
             }
         }
-        run.slots = dirty + done;
-        run
+
+        Self {
+            spec_version: service.spec_version,
+            created,
+            failed: BTreeSet::new(),
+            slots: dirty + done,
+            last_started: Timestamp::ZERO,
+        }
     }
 
     /// Records which of the update's tasks have started, and forgets tasks that no longer exist. Schedules a
@@ -263,6 +298,7 @@ impl UpdateProgress {
         // Forget tasks that aren't in the store. None of them can still be on its way there, because all earlier
         // proposals have been applied or dropped.
         self.created.retain(|id, _| pass.store.tasks().get(*id).is_some());
+
         for (id, started) in &mut self.created {
             let Some(task) = pass.store.tasks().get(*id) else { continue };
             if started.is_none() && task.status.state >= TaskState::Running {
@@ -272,6 +308,7 @@ impl UpdateProgress {
                 *started = Some(at);
                 self.last_started = self.last_started.max(at);
             }
+
             if let Some(started) = started
                 && pass.now < started.plus(delay)
             {

@@ -19,6 +19,7 @@ impl Demand {
     pub fn of(spec: &TaskSpec, endpoint: Option<&ServiceEndpoint>) -> Self {
         let reserved = spec.resources.as_ref().and_then(|resources| resources.reservations.as_ref());
         let ports = endpoint.map_or(&[][..], |endpoint| &endpoint.ports);
+
         let mut generic: BTreeMap<String, i64> = BTreeMap::new();
         for resource in reserved.into_iter().flat_map(|r| &r.generic) {
             let count = match resource {
@@ -28,6 +29,7 @@ impl Demand {
             let sum = generic.entry(resource.kind().to_owned()).or_default();
             *sum = sum.saturating_add(count);
         }
+
         Self {
             nano_cpus: reserved.map_or(0, |r| r.nano_cpus),
             memory_bytes: reserved.map_or(0, |r| r.memory_bytes),
@@ -60,6 +62,7 @@ impl Usage {
         for port in &demand.host_ports {
             *self.host_ports.entry(*port).or_default() += 1;
         }
+
         for resource in claimed {
             match resource {
                 GenericResource::Discrete { kind, value } => {
@@ -84,6 +87,7 @@ impl Usage {
                 }
             }
         }
+
         for resource in claimed {
             match resource {
                 GenericResource::Discrete { kind, value } => {
@@ -132,6 +136,7 @@ impl Usage {
     pub fn claim(&self, offered: Option<&Resources>, demand: &Demand) -> Vec<GenericResource> {
         let mut claimed = Vec::new();
         for (kind, count) in &demand.generic {
+            // Take free named resources first, and the rest as a discrete amount.
             let mut wanted = *count;
             let taken = self.named.get(kind);
             let names = offered.into_iter().flat_map(|o| &o.generic).filter(|r| r.kind() == kind);
@@ -144,6 +149,7 @@ impl Usage {
                     wanted -= 1;
                 }
             }
+
             if wanted > 0 {
                 claimed.push(GenericResource::Discrete { kind: kind.clone(), value: wanted });
             }

@@ -41,15 +41,11 @@ impl Requirements {
         endpoint: Option<&ServiceEndpoint>,
         network_drivers: &[String],
     ) -> Self {
+        let volumes = spec.container.mounts.iter().filter_map(volume_plugin).map(|name| ("Volume", name.clone()));
+        let networks =
+            network_drivers.iter().filter(|name| !is_builtin_network(name)).map(|name| ("Network", name.clone()));
         let placement = spec.placement.as_ref();
-        let volume_driver = |mount: &Mount| match mount.kind {
-            MountKind::Volume => mount.volume_driver.as_ref().map(|driver| driver.name.clone()),
-            _ => None,
-        };
-        let volumes = spec.container.mounts.iter().filter_map(volume_driver);
-        let volumes = volumes.filter(|name| !name.is_empty() && name != "local").map(|name| ("Volume", name));
-        let networks = network_drivers.iter().filter(|name| !is_builtin_network(name));
-        let networks = networks.map(|name| ("Network", name.clone()));
+
         Self {
             service,
             demand: Demand::of(spec, endpoint),
@@ -107,12 +103,10 @@ impl Requirements {
         }
         // Don't reject a node that hasn't reported its plugins yet.
         let Some(description) = &node.description else { return true };
-        let has = |kind: &str, name: &str| {
-            description.plugins.iter().any(|(k, n)| k == kind && (n == name || n.strip_suffix(":latest") == Some(name)))
-        };
-        let logs = description.plugins.iter().any(|(kind, _)| kind == "Log");
-        self.plugins.iter().all(|(kind, name)| has(kind, name))
-            && self.log_plugin.as_ref().is_none_or(|name| !logs || has("Log", name))
+
+        let reports_log_plugins = description.plugins.iter().any(|(kind, _)| kind == "Log");
+        self.plugins.iter().all(|(kind, name)| has_plugin(description, kind, name))
+            && self.log_plugin.as_ref().is_none_or(|name| !reports_log_plugins || has_plugin(description, "Log", name))
     }
 
     fn has_platform(&self, node: &Node) -> bool {
@@ -126,6 +120,18 @@ impl Requirements {
                     || architecture(&platform.architecture) == architecture(&description.architecture))
         })
     }
+}
+
+fn has_plugin(node: &NodeDescription, wanted_kind: &str, wanted: &str) -> bool {
+    let mut names = node.plugins.iter().filter(|(kind, _)| kind == wanted_kind).map(|(_, name)| name);
+    names.any(|name| name == wanted || name.strip_suffix(":latest") == Some(wanted))
+}
+
+/// Returns the name of the volume plugin that a mount needs, if any.
+fn volume_plugin(mount: &Mount) -> Option<&String> {
+    let name = &mount.volume_driver.as_ref()?.name;
+    let is_builtin = name.is_empty() || name == "local";
+    if mount.kind == MountKind::Volume && !is_builtin { Some(name) } else { None }
 }
 
 /// Returns whether a node accepts new tasks.
@@ -170,6 +176,7 @@ impl Rejections {
             Filter::MaxReplicas,
             Filter::Capacity,
         ];
+
         let mut reasons: Vec<(usize, Filter)> = order.into_iter().map(|f| (self.counts[f as usize], f)).collect();
         reasons.retain(|(count, _)| *count > 0);
         reasons.sort_by_key(|(count, _)| std::cmp::Reverse(*count));

@@ -71,6 +71,13 @@ struct Booking {
     proposed: bool,
 }
 
+/// Whether a task's resources are added to its node's usage or subtracted from it.
+#[derive(Debug, Clone, Copy)]
+enum UsageChange {
+    Add,
+    Subtract,
+}
+
 impl Scheduler {
     /// Creates an idle scheduler.
     pub fn new() -> Self {
@@ -114,24 +121,30 @@ impl Scheduler {
     }
 
     /// Adds a stored task's resources to its node's usage, or subtracts them.
-    fn account(&mut self, task: &Task, add: bool) {
-        let (Some(node), Some(service)) = (task.node_id.filter(|_| uses_node(task)), task.service_id) else { return };
+    fn account(&mut self, task: &Task, change: UsageChange) {
+        if !uses_node(task) {
+            return;
+        }
+        let (Some(node), Some(service)) = (task.node_id, task.service_id) else { return };
         let Some(info) = self.nodes.get_mut(node) else { return };
+
         let demand = Demand::of(&task.spec, task.endpoint.as_deref());
         let active = task.desired_state <= DesiredState::Complete;
-        if add {
-            info.add(service, active, &demand, &task.assigned_resources);
-        } else {
-            info.subtract(service, active, &demand, &task.assigned_resources);
+        match change {
+            UsageChange::Add => info.add(service, active, &demand, &task.assigned_resources),
+            UsageChange::Subtract => info.subtract(service, active, &demand, &task.assigned_resources),
         }
     }
 
     /// Removes a task's [`Booking`] and returns `true` if the assignment in the store matches the booking. The caller
     /// then doesn't need to add the task's resources to the node's usage, because the booking already did.
     fn confirm(&mut self, old: &Task, new: &Task) -> bool {
-        let Some(booking) = self.booked.get(&new.id).filter(|_| !uses_node(old) && uses_node(new)) else {
+        let just_assigned = !uses_node(old) && uses_node(new);
+        if !just_assigned {
             return false;
-        };
+        }
+        let Some(booking) = self.booked.get(&new.id) else { return false };
+
         let as_booked = new.node_id == Some(booking.node)
             && new.desired_state <= DesiredState::Complete
             && new.assigned_resources == booking.resources
@@ -148,17 +161,21 @@ impl Scheduler {
         if self.confirm(old, new) {
             return;
         }
+
         self.unbook(new.id, new.service_id);
-        let same = old.node_id == new.node_id
+        let same_usage = old.node_id == new.node_id
             && old.desired_state == new.desired_state
             && uses_node(old) == uses_node(new)
             && old.endpoint == new.endpoint
             && old.assigned_resources == new.assigned_resources;
-        if !same {
-            self.account(old, false);
-            self.account(new, true);
+        if !same_usage {
+            self.account(old, UsageChange::Subtract);
+            self.account(new, UsageChange::Add);
+            // The freed resources may make room for an unplaced task.
             self.retry |= uses_node(old);
         }
+
+        // Remember failures, so that the service's next tasks can avoid the node.
         let failed = matches!(new.status.state, TaskState::Failed | TaskState::Rejected);
         if failed
             && !old.status.state.is_terminal()
@@ -167,6 +184,8 @@ impl Scheduler {
         {
             info.failed(now, service, new.spec_version);
         }
+
+        // Update the queues. An unplaced task is queued again only if its requirements may have changed.
         if !awaits_node(new) {
             self.dequeue(new);
         } else if !awaits_node(old) || old.spec != new.spec || old.desired_state != new.desired_state {
@@ -209,6 +228,7 @@ impl Scheduler {
         }
     }
 
+    /// Books each task that already has a node, or explains why the node can't run it.
     fn check_preassigned(&mut self, store: &Store) {
         for id in std::mem::take(&mut self.preassigned) {
             let Some(task) = store.tasks().get(id).filter(|task| awaits_node(task)) else { continue };
@@ -216,37 +236,36 @@ impl Scheduler {
             if self.booked.contains_key(&id) {
                 continue;
             }
+
             let drivers = network_drivers(task, store);
             let requirements = Requirements::new(service, &task.spec, task.endpoint.as_deref(), &drivers);
-            let (index, info) = (self.nodes.index_of(node), self.nodes.get_mut(node));
-            let (Some(index), Some(info)) = (index, info) else {
+            let (Some(index), Some(info)) = (self.nodes.index_of(node), self.nodes.get_mut(node)) else {
                 self.unplaced.insert(id);
                 continue;
             };
-            match requirements.check(info) {
-                Ok(()) => {
-                    let resources = info.usage.claim(info.offered(), &requirements.demand);
-                    info.add(service, true, &requirements.demand, &resources);
-                    let booking = Booking {
-                        node,
-                        index,
-                        epoch: info.epoch,
-                        generation: info.generation,
-                        demand: Arc::new(requirements.demand),
-                        resources,
-                        message: "scheduler confirmed task can run on preassigned node",
-                        proposed: false,
-                    };
-                    self.booked.insert(id, booking);
-                    self.outbox.push_back(id);
-                }
-                Err(filter) => {
-                    let mut rejections = eligible::Rejections::default();
-                    rejections.count(filter);
-                    self.unplaced.insert(id);
-                    self.explanations.insert(id, rejections.explain());
-                }
+
+            if let Err(filter) = requirements.check(info) {
+                let mut rejections = eligible::Rejections::default();
+                rejections.count(filter);
+                self.unplaced.insert(id);
+                self.explanations.insert(id, rejections.explain());
+                continue;
             }
+
+            let resources = info.usage.claim(info.offered(), &requirements.demand);
+            info.add(service, true, &requirements.demand, &resources);
+            let booking = Booking {
+                node,
+                index,
+                epoch: info.epoch,
+                generation: info.generation,
+                demand: Arc::new(requirements.demand),
+                resources,
+                message: "scheduler confirmed task can run on preassigned node",
+                proposed: false,
+            };
+            self.booked.insert(id, booking);
+            self.outbox.push_back(id);
         }
     }
 
@@ -257,8 +276,7 @@ impl Scheduler {
             .sort_by_cached_key(|((id, _), _)| store.services().get(*id).map(|service| &service.spec.annotations.name));
 
         for ((service, spec_version), tasks) in groups {
-            let due = |id: &TaskId| !self.booked.contains_key(id);
-            let mut tasks: Vec<TaskId> = tasks.into_iter().filter(due).collect();
+            let mut tasks: Vec<TaskId> = tasks.into_iter().filter(|id| !self.booked.contains_key(id)).collect();
             tasks.sort_by_cached_key(|id| store.tasks().get(*id).map(|task| task.slot));
             let Some(first) = tasks.iter().find_map(|id| store.tasks().get(*id)) else { continue };
             let group = Group {
@@ -269,26 +287,33 @@ impl Scheduler {
                 network_drivers: network_drivers(first, store),
                 tasks,
             };
+
             let placed = place_group(&mut self.nodes, &group, now, &mut self.prepared);
-            for placement in placed.placements {
-                let Some(info) = self.nodes.nodes.get(placement.index) else { continue };
-                let booking = Booking {
-                    node: placement.node,
-                    index: placement.index,
-                    epoch: info.epoch,
-                    generation: info.generation,
-                    demand: placed.demand.clone(),
-                    resources: placement.resources,
-                    message: "scheduler assigned task to node",
-                    proposed: false,
-                };
-                self.booked.insert(placement.task, booking);
-                self.outbox.push_back(placement.task);
-            }
-            for task in placed.unplaced {
-                self.unplaced.insert(task);
-                self.explanations.insert(task, placed.explanation.clone());
-            }
+            self.book(placed);
+        }
+    }
+
+    /// Records a booking for each placed task, and an explanation for each of the others.
+    fn book(&mut self, placed: Placed) {
+        for placement in placed.placements {
+            let Some(info) = self.nodes.nodes.get(placement.index) else { continue };
+            let booking = Booking {
+                node: placement.node,
+                index: placement.index,
+                epoch: info.epoch,
+                generation: info.generation,
+                demand: placed.demand.clone(),
+                resources: placement.resources,
+                message: "scheduler assigned task to node",
+                proposed: false,
+            };
+            self.booked.insert(placement.task, booking);
+            self.outbox.push_back(placement.task);
+        }
+
+        for task in placed.unplaced {
+            self.unplaced.insert(task);
+            self.explanations.insert(task, placed.explanation.clone());
         }
     }
 
@@ -296,12 +321,15 @@ impl Scheduler {
         while actions.len() < MAX_ACTIONS {
             let Some(id) = self.outbox.pop_front() else { break };
             let Some(booking) = self.booked.get_mut(&id).filter(|booking| !booking.proposed) else { continue };
+
+            // Start over if the node or the task has changed since the booking.
             let info = self.nodes.find(booking.index, booking.node, booking.epoch);
             let booking_valid = info.is_some_and(|info| info.generation == booking.generation);
             let Some(task) = store.tasks().get(id).filter(|task| booking_valid && awaits_node(task)) else {
                 self.abandon(id, store);
                 continue;
             };
+
             booking.proposed = true;
             actions.push(StoreAction::AssignTask {
                 id,
@@ -345,7 +373,7 @@ impl Component for Scheduler {
             self.nodes.put(node.clone());
         }
         for task in store.tasks().iter() {
-            self.account(task, true);
+            self.account(task, UsageChange::Add);
             self.enqueue(task);
         }
     }
@@ -353,22 +381,24 @@ impl Component for Scheduler {
     fn handle(&mut self, now: Timestamp, event: &Event, store: &Store) {
         match event {
             Event::Created(Object::Task(task)) => {
-                self.account(task, true);
+                self.account(task, UsageChange::Add);
                 self.enqueue(task);
             }
             Event::Updated { old: Object::Task(old), new: Object::Task(new) } => self.task_updated(now, old, new),
             Event::Removed(Object::Task(task)) => {
                 self.unbook(task.id, task.service_id);
-                self.account(task, false);
+                self.account(task, UsageChange::Subtract);
                 self.dequeue(task);
                 self.retry |= uses_node(task);
             }
+
             Event::Created(Object::Node(node)) => {
                 self.nodes.put(node.clone());
                 // Add any existing tasks to the node's resource usage. A new node can already have tasks if it was
                 // removed and has rejoined with the same ID.
-                let tasks: Vec<Arc<Task>> = store.node_tasks(node.id).cloned().collect();
-                tasks.iter().for_each(|task| self.account(task, true));
+                for task in store.node_tasks(node.id) {
+                    self.account(task, UsageChange::Add);
+                }
                 self.retry = true;
             }
             Event::Updated { old: Object::Node(old), new: Object::Node(new) } if affects_placement(old, new) => {

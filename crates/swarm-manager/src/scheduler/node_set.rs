@@ -117,6 +117,7 @@ impl NodeSet {
             info.generation += 1;
             return;
         }
+
         self.epochs += 1;
         self.index.insert(node.id, self.nodes.len());
         self.nodes.push(NodeInfo {

@@ -88,12 +88,14 @@ impl Prepared {
         let requirements = Requirements::new(*service, spec, endpoint.as_deref(), network_drivers);
         let preferences: Vec<Preference> =
             spec.placement.iter().flat_map(|p| &p.preferences).filter_map(Preference::parse).collect();
+
         let mut candidates = Vec::with_capacity(nodes.nodes.len());
         for (index, info) in nodes.nodes.iter().enumerate() {
             if requirements.check(info).is_ok() {
                 candidates.push(Candidate::new(info, index, group, now));
             }
         }
+
         Self {
             service: *service,
             spec_version: *spec_version,
@@ -116,24 +118,25 @@ impl Prepared {
 }
 
 pub(super) fn place_group(nodes: &mut NodeSet, group: &Group, now: Timestamp, cache: &mut Option<Prepared>) -> Placed {
-    let prepared = cache.take().filter(|prepared| prepared.is_valid_for(nodes, group));
-    let mut prepared = prepared.unwrap_or_else(|| Prepared::new(nodes, group, now));
+    let mut prepared = match cache.take() {
+        Some(cached) if cached.is_valid_for(nodes, group) => cached,
+        _ => Prepared::new(nodes, group, now),
+    };
     let Prepared { requirements, candidates, .. } = &mut prepared;
+
     let mut placed = Placed { demand: Arc::new(requirements.demand.clone()), ..Placed::default() };
     placed.placements.reserve(group.tasks.len());
-    let mut tasks = group.tasks.iter();
-    for task in tasks.by_ref() {
-        let Some((candidate, resources)) = candidates.take(nodes, requirements) else {
-            placed.unplaced.push(*task);
-            break;
-        };
-        let Candidate { id: node, index, .. } = candidate;
-        placed.placements.push(Placement { task: *task, node, resources, index });
+    for task in &group.tasks {
+        let Some((candidate, resources)) = candidates.take(nodes, requirements) else { break };
+        placed.placements.push(Placement { task: *task, node: candidate.id, resources, index: candidate.index });
     }
-    placed.unplaced.extend(tasks);
+
+    // The tasks are identical, so once one doesn't fit, none of the rest do.
+    placed.unplaced = group.tasks[placed.placements.len()..].to_vec();
     if !placed.unplaced.is_empty() {
         placed.explanation = explain(nodes, requirements);
     }
+
     nodes.changes += 1;
     prepared.changes = nodes.changes;
     *cache = Some(prepared);
@@ -202,11 +205,13 @@ impl Branch {
         let Some((first, rest)) = preferences.split_first() else {
             return Self::Leaf(candidates.into_iter().map(Reverse).collect());
         };
+
         let mut by_value: BTreeMap<&str, Vec<Candidate>> = BTreeMap::new();
         for candidate in candidates {
             let value = nodes.nodes.get(candidate.index).map_or("", |info| first.value(&info.node));
             by_value.entry(value).or_default().push(candidate);
         }
+
         let mut open = BTreeSet::new();
         let mut children = Vec::with_capacity(by_value.len());
         for candidates in by_value.into_values() {
@@ -228,6 +233,7 @@ impl Branch {
                     std::collections::binary_heap::PeekMut::pop(best);
                     continue;
                 }
+
                 let resources = info.usage.claim(info.offered(), &requirements.demand);
                 info.add(requirements.service, true, &requirements.demand, &resources);
                 best.0.service_tasks += 1;
@@ -235,6 +241,7 @@ impl Branch {
                 return Some((best.0, resources));
             },
             Self::Split { children, open } => {
+                // Try the branch with the fewest tasks. A branch that turns out to be full isn't put back.
                 while let Some((count, child)) = open.pop_first() {
                     if let Some(taken) = children.get_mut(child).and_then(|c| c.take(nodes, requirements)) {
                         open.insert((count + 1, child));
@@ -257,12 +264,10 @@ impl Preference {
     /// Parses a preference. Like SwarmKit, we ignore unknown descriptors.
     fn parse(preference: &PlacementPreference) -> Option<Self> {
         let PlacementPreference::Spread { descriptor } = preference;
-        let label = |prefix: &str| {
-            let head = descriptor.get(..prefix.len())?;
-            let label = descriptor.get(prefix.len()..)?;
-            (head.eq_ignore_ascii_case(prefix) && !label.is_empty()).then(|| label.to_owned())
-        };
-        label("node.labels.").map(Self::NodeLabel).or_else(|| label("engine.labels.").map(Self::EngineLabel))
+        if let Some(label) = label_after("node.labels.", descriptor) {
+            return Some(Self::NodeLabel(label));
+        }
+        label_after("engine.labels.", descriptor).map(Self::EngineLabel)
     }
 
     /// Returns the node's value for the label. Nodes without the label form their own branch.
@@ -273,4 +278,10 @@ impl Preference {
         };
         value.map_or("", String::as_str)
     }
+}
+
+/// Returns the label name that follows a case-insensitive prefix.
+fn label_after(prefix: &str, descriptor: &str) -> Option<String> {
+    let (head, label) = descriptor.split_at_checked(prefix.len())?;
+    (head.eq_ignore_ascii_case(prefix) && !label.is_empty()).then(|| label.to_owned())
 }

@@ -61,7 +61,8 @@ use swarm_types::Placement;
 
 impl Swarm {
     fn new(nodes: impl IntoIterator<Item = Node>) -> Self {
-        let (store, scheduler) = (Store::default(), Scheduler::new());
+        let store = Store::default();
+        let scheduler = Scheduler::new();
         let mut swarm = Self { store, scheduler, index: 0, now: Timestamp::from_secs(1_000) };
         swarm.scheduler.start(swarm.now, &swarm.store);
         swarm.apply(nodes.into_iter().map(|node| StoreAction::Create(Object::Node(node.into()))).collect());
@@ -341,6 +342,7 @@ proptest! {
         let spec = reserving(Resources { memory_bytes: 1000, ..Resources::default() });
         let mut next = 1;
         for (op, pick, flag) in ops {
+            // Create tasks, stop one, fail one, or change a node's availability.
             let some_task = TaskId::from_bits(1 + pick);
             match op {
                 0 | 1 => {
@@ -360,6 +362,8 @@ proptest! {
                 }
                 _ => {}
             }
+
+            // The incremental accounting must match that of a scheduler that starts from the store.
             let mut rebuilt = Scheduler::new();
             rebuilt.start(swarm.now, &swarm.store);
             for node in swarm.store.nodes().iter() {

@@ -21,14 +21,16 @@ impl Store {
     /// actions take effect, but the store's version still advances.
     pub fn apply(&mut self, index: u64, proposal: Proposal) -> Applied {
         debug_assert!(index > self.version.0, "proposals must be applied once and in order");
-        let (version, now) = (Version(index), proposal.now);
+        let version = Version(index);
+        let now = proposal.now;
         let stamp = Meta { version, created: version, created_at: now, updated_at: now };
+
         let mut applied = Applied { events: Vec::with_capacity(proposal.actions.len()), refused: Vec::new() };
-        for (index, action) in proposal.actions.into_iter().enumerate() {
+        for (position, action) in proposal.actions.into_iter().enumerate() {
             match self.apply_action(stamp, action) {
                 Ok(event) => applied.events.push(event),
                 Err(refused) => {
-                    applied.refused.push((index, refused));
+                    applied.refused.push((position, refused));
                     if proposal.atomic {
                         self.undo(std::mem::take(&mut applied.events));
                         break;
@@ -36,7 +38,8 @@ impl Store {
                 }
             }
         }
-        self.version = Version(index);
+
+        self.version = version;
         applied
     }
 
@@ -67,42 +70,24 @@ impl Store {
 
     fn apply_action(&mut self, stamp: Meta, action: StoreAction) -> Result<Event, Refused> {
         match action {
-            StoreAction::Create(object) => {
-                let object = match object {
-                    Object::Cluster(o) => checked_new(&self.clusters, o, stamp)?,
-                    Object::Node(o) => checked_new(&self.nodes, o, stamp)?,
-                    Object::Service(o) => checked_new(&self.services, o, stamp)?,
-                    Object::Task(o) => checked_new(&self.tasks, o, stamp)?,
-                    Object::Network(o) => checked_new(&self.networks, o, stamp)?,
-                    Object::Secret(o) => checked_new(&self.secrets, o, stamp)?,
-                    Object::Config(o) => checked_new(&self.configs, o, stamp)?,
-                };
-                self.put(object.clone());
-                Ok(Event::Created(object))
-            }
-            StoreAction::Update(object) => {
-                let object = match object {
-                    Object::Cluster(o) => checked_update(&self.clusters, o, stamp)?,
-                    Object::Node(o) => checked_update(&self.nodes, o, stamp)?,
-                    Object::Service(o) => checked_update(&self.services, o, stamp)?,
-                    Object::Task(o) => checked_update(&self.tasks, o, stamp)?,
-                    Object::Network(o) => checked_update(&self.networks, o, stamp)?,
-                    Object::Secret(o) => checked_update(&self.secrets, o, stamp)?,
-                    Object::Config(o) => checked_update(&self.configs, o, stamp)?,
-                };
-                self.replace(object)
-            }
+            StoreAction::Create(object) => self.create(object, stamp),
+            StoreAction::Update(object) => self.update(object, stamp),
             StoreAction::Remove(id) => self.take(id).map(Event::Removed).ok_or(Refused::NotFound(id)),
+
             StoreAction::AllocateTask { id, read, networks, endpoint, status } => self.edit_task(id, stamp, |task| {
                 unchanged(task, read)?;
                 advances(task, status.state)?;
-                (task.networks, task.endpoint, task.status) = (networks, endpoint, status);
+                task.networks = networks;
+                task.endpoint = endpoint;
+                task.status = status;
                 Ok(())
             }),
             StoreAction::AssignTask { id, read, node, resources, status } => self.edit_task(id, stamp, |task| {
                 unchanged(task, read)?;
                 advances(task, status.state)?;
-                (task.node_id, task.assigned_resources, task.status) = (Some(node), resources, status);
+                task.node_id = Some(node);
+                task.assigned_resources = resources;
+                task.status = status;
                 Ok(())
             }),
             StoreAction::SetTaskStatus { id, status } => self.edit_task(id, stamp, |task| {
@@ -112,12 +97,14 @@ impl Store {
             }),
             StoreAction::SetDesiredState { id, desired } => self.edit_task(id, stamp, |task| {
                 if desired < task.desired_state {
-                    let (from, to) = (task.desired_state.as_str().to_owned(), desired.as_str().to_owned());
+                    let from = task.desired_state.as_str().to_owned();
+                    let to = desired.as_str().to_owned();
                     return Err(Refused::Backwards { id: ObjectId::Task(id), from, to });
                 }
                 task.desired_state = desired;
                 Ok(())
             }),
+
             StoreAction::SetNodeStatus { id, status } => {
                 let node = edited(&self.nodes, id, stamp, |node| node.status = status)?;
                 self.replace(Object::Node(node))
@@ -130,30 +117,60 @@ impl Store {
                 let node = edited(&self.nodes, id, stamp, |node| node.attachments = attachments)?;
                 self.replace(Object::Node(node))
             }
+
             StoreAction::SetNetworkKeys { id, keys } => {
                 let newest = |keys: &[EncryptionKey]| keys.iter().map(|key| key.lamport_time).max().unwrap_or(0);
-                let (from, to) = (newest(&found(&self.clusters, id)?.network_keys), newest(&keys));
+                let from = newest(&found(&self.clusters, id)?.network_keys);
+                let to = newest(&keys);
                 if to <= from {
-                    let (from, to) = (format!("key {from}"), format!("key {to}"));
+                    let from = format!("key {from}");
+                    let to = format!("key {to}");
                     return Err(Refused::Backwards { id: ObjectId::Cluster(id), from, to });
                 }
                 let cluster = edited(&self.clusters, id, stamp, |cluster| cluster.network_keys = keys)?;
                 self.replace(Object::Cluster(cluster))
             }
+
             StoreAction::SetServiceEndpoint { id, endpoint } => {
                 let service = edited(&self.services, id, stamp, |service| service.endpoint = Some(endpoint))?;
                 self.replace(Object::Service(service))
             }
             StoreAction::SetUpdateStatus { id, spec_version, status } => {
-                let current = found(&self.services, id)?;
-                if current.spec_version != spec_version {
-                    let (read, current) = (spec_version, current.spec_version);
-                    return Err(Refused::Stale { id: ObjectId::Service(id), read, current });
+                let current = found(&self.services, id)?.spec_version;
+                if current != spec_version {
+                    return Err(Refused::Stale { id: ObjectId::Service(id), read: spec_version, current });
                 }
                 let service = edited(&self.services, id, stamp, |service| service.update_status = Some(status))?;
                 self.replace(Object::Service(service))
             }
         }
+    }
+
+    fn create(&mut self, object: Object, stamp: Meta) -> Result<Event, Refused> {
+        let object = match object {
+            Object::Cluster(o) => checked_new(&self.clusters, o, stamp)?,
+            Object::Node(o) => checked_new(&self.nodes, o, stamp)?,
+            Object::Service(o) => checked_new(&self.services, o, stamp)?,
+            Object::Task(o) => checked_new(&self.tasks, o, stamp)?,
+            Object::Network(o) => checked_new(&self.networks, o, stamp)?,
+            Object::Secret(o) => checked_new(&self.secrets, o, stamp)?,
+            Object::Config(o) => checked_new(&self.configs, o, stamp)?,
+        };
+        self.put(object.clone());
+        Ok(Event::Created(object))
+    }
+
+    fn update(&mut self, object: Object, stamp: Meta) -> Result<Event, Refused> {
+        let object = match object {
+            Object::Cluster(o) => checked_update(&self.clusters, o, stamp)?,
+            Object::Node(o) => checked_update(&self.nodes, o, stamp)?,
+            Object::Service(o) => checked_update(&self.services, o, stamp)?,
+            Object::Task(o) => checked_update(&self.tasks, o, stamp)?,
+            Object::Network(o) => checked_update(&self.networks, o, stamp)?,
+            Object::Secret(o) => checked_update(&self.secrets, o, stamp)?,
+            Object::Config(o) => checked_update(&self.configs, o, stamp)?,
+        };
+        self.replace(object)
     }
 
     /// Replaces a task with a copy modified by `edit`, unless `edit` fails.

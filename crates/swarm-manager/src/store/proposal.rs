@@ -57,22 +57,28 @@ struct EncodedAction<'a>(usize, Option<OwnFields<'a>>);
 #[derive(Serialize, Deserialize)]
 struct OwnFields<'a>(u128, u64, Option<u128>, Cow<'a, [NetworkAttachment]>);
 
+impl<'a> OwnFields<'a> {
+    fn new(id: TaskId, slot: u64, node: Option<NodeId>, networks: &'a [NetworkAttachment]) -> Self {
+        Self(id.bits(), slot, node.map(Id::bits), Cow::Borrowed(networks))
+    }
+}
+
 impl Serialize for Proposal {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut kinds: Vec<&StoreAction> = Vec::new();
         let mut each = Vec::with_capacity(self.actions.len());
         for action in &self.actions {
+            // Only actions on tasks have fields of their own and can share a template.
             let fields = own_fields(action);
-            let known = match fields {
-                Some(_) => kinds.iter().rev().take(MAX_COMPARED_KINDS).position(|kind| matches_template(kind, action)),
-                None => None,
-            };
-            let index = known.map_or(kinds.len(), |back| kinds.len() - 1 - back);
-            if known.is_none() {
+            let template = if fields.is_some() { find_template(&kinds, action) } else { None };
+            if let Some(index) = template {
+                each.push(EncodedAction(index, fields));
+            } else {
+                each.push(EncodedAction(kinds.len(), fields));
                 kinds.push(action);
             }
-            each.push(EncodedAction(index, fields));
         }
+
         let mut encoded = serializer.serialize_struct("Proposal", 5)?;
         encoded.serialize_field("id", &self.id)?;
         encoded.serialize_field("now", &self.now)?;
@@ -81,6 +87,11 @@ impl Serialize for Proposal {
         encoded.serialize_field("each", &each)?;
         encoded.end()
     }
+}
+
+/// Returns the index of the most recent template that matches an action.
+fn find_template(kinds: &[&StoreAction], action: &StoreAction) -> Option<usize> {
+    (0..kinds.len()).rev().take(MAX_COMPARED_KINDS).find(|index| matches_template(kinds[*index], action))
 }
 
 /// A proposal as stored in the Raft log. The compact encoding uses the `kinds` and `each` fields, and the legacy
@@ -95,42 +106,55 @@ struct EncodedProposal {
     actions: Option<Vec<StoreAction>>,
 }
 
+/// The reason that an [`EncodedProposal`] can't be decoded.
+#[derive(Debug, thiserror::Error)]
+enum MalformedProposal {
+    #[error("an action refers to a missing entry of `kinds`")]
+    MissingTemplate,
+    #[error("an action's task fields don't match its entry in `kinds`")]
+    WrongTemplate,
+    #[error("a proposal must have either `kinds` and `each`, or `actions`")]
+    UnknownEncoding,
+}
+
 impl TryFrom<EncodedProposal> for Proposal {
-    type Error = &'static str;
+    type Error = MalformedProposal;
 
     fn try_from(encoded: EncodedProposal) -> Result<Self, Self::Error> {
         let EncodedProposal { id, now, atomic, kinds, each, actions } = encoded;
         let actions = match (kinds, each, actions) {
-            (Some(kinds), Some(each), None) => each
-                .into_iter()
-                .map(|EncodedAction(index, fields)| {
-                    let kind = kinds.get(index).ok_or("an action refers to a missing entry of `kinds`")?;
-                    fields
-                        .map_or_else(|| Some(kind.clone()), |fields| from_template(kind, fields))
-                        .ok_or("an action's task fields don't match its entry in `kinds`")
-                })
-                .collect::<Result<_, _>>()?,
+            (Some(kinds), Some(each), None) => {
+                each.into_iter().map(|action| decode_action(&kinds, action)).collect::<Result<_, _>>()?
+            }
             (None, None, Some(actions)) => actions,
-            _ => return Err("a proposal must have either `kinds` and `each`, or `actions`"),
+            _ => return Err(MalformedProposal::UnknownEncoding),
         };
         Ok(Self { id, now, atomic, actions })
     }
 }
 
+fn decode_action(
+    kinds: &[StoreAction],
+    EncodedAction(index, fields): EncodedAction<'static>,
+) -> Result<StoreAction, MalformedProposal> {
+    let kind = kinds.get(index).ok_or(MalformedProposal::MissingTemplate)?;
+    match fields {
+        Some(fields) => from_template(kind, fields).ok_or(MalformedProposal::WrongTemplate),
+        None => Ok(kind.clone()),
+    }
+}
+
 /// Returns the fields that a task action doesn't share with its template.
 fn own_fields(action: &StoreAction) -> Option<OwnFields<'_>> {
-    let fields = |id: TaskId, slot, node: Option<NodeId>, networks| {
-        Some(OwnFields(id.bits(), slot, node.map(Id::bits), Cow::Borrowed(networks)))
-    };
-    match action {
-        StoreAction::Create(Object::Task(task)) => fields(task.id, task.slot, task.node_id, &task.networks),
-        StoreAction::AllocateTask { id, networks, .. } => fields(*id, 0, None, networks),
-        StoreAction::AssignTask { id, node, .. } => fields(*id, 0, Some(*node), &[]),
+    Some(match action {
+        StoreAction::Create(Object::Task(task)) => OwnFields::new(task.id, task.slot, task.node_id, &task.networks),
+        StoreAction::AllocateTask { id, networks, .. } => OwnFields::new(*id, 0, None, networks),
+        StoreAction::AssignTask { id, node, .. } => OwnFields::new(*id, 0, Some(*node), &[]),
         StoreAction::SetTaskStatus { id, .. }
         | StoreAction::SetDesiredState { id, .. }
-        | StoreAction::Remove(ObjectId::Task(id)) => fields(*id, 0, None, &[]),
-        _ => None,
-    }
+        | StoreAction::Remove(ObjectId::Task(id)) => OwnFields::new(*id, 0, None, &[]),
+        _ => return None,
+    })
 }
 
 /// Returns whether two task actions differ only in their [`OwnFields`].
@@ -161,16 +185,23 @@ fn from_template(
 ) -> Option<StoreAction> {
     let mut action = kind.clone();
     let own_id = TaskId::from_bits(own_id);
+
     match &mut action {
         StoreAction::Create(Object::Task(task)) => {
             let task = Arc::make_mut(task);
-            (task.id, task.slot, task.node_id) = (own_id, own_slot, own_node.map(Id::from_bits));
+            task.id = own_id;
+            task.slot = own_slot;
+            task.node_id = own_node.map(Id::from_bits);
             task.networks = own_networks.into_owned();
         }
         StoreAction::AllocateTask { id, networks, .. } => {
-            (*id, *networks) = (own_id, own_networks.into_owned());
+            *id = own_id;
+            *networks = own_networks.into_owned();
         }
-        StoreAction::AssignTask { id, node, .. } => (*id, *node) = (own_id, NodeId::from_bits(own_node?)),
+        StoreAction::AssignTask { id, node, .. } => {
+            *id = own_id;
+            *node = NodeId::from_bits(own_node?);
+        }
         StoreAction::SetTaskStatus { id, .. }
         | StoreAction::SetDesiredState { id, .. }
         | StoreAction::Remove(ObjectId::Task(id)) => *id = own_id,
@@ -198,6 +229,7 @@ fn same_shared_fields(kind: &Task, task: &Task) -> bool {
         assigned_resources,
         job_iteration,
     } = kind;
+
     *service_id == task.service_id
         && *meta == task.meta
         && *spec_version == task.spec_version

@@ -107,7 +107,8 @@ impl<T: Stored> Table<T> {
     }
 
     pub(super) fn put(&mut self, object: Arc<T>) -> Option<Arc<T>> {
-        let (id, name) = (object.id(), object.unique_name().map(str::to_lowercase));
+        let id = object.id();
+        let name = object.unique_name().map(str::to_lowercase);
         let old = self.objects.insert(id, object);
         if let Some(old_name) = old.as_ref().and_then(|old| old.unique_name().map(str::to_lowercase)) {
             self.names.remove(&old_name);

@@ -71,6 +71,7 @@ fn an_atomic_proposal_with_one_refusal_changes_nothing() {
     let mut store = Store::default();
     propose(&mut store, true, vec![create_service(1, "web"), create_task(1, 1)]);
     let before = store.snapshot();
+
     let renamed = StoreAction::Update(Object::Service(Arc::new(Service {
         meta: *store.services().by_name("web").unwrap().meta(),
         ..service(1, "renamed")
@@ -93,6 +94,7 @@ fn an_atomic_proposal_with_one_refusal_changes_nothing() {
             create_service(3, "WEB"),
         ],
     );
+
     assert!(applied.events.is_empty());
     assert!(matches!(applied.refused.as_slice(), [(5, Refused::NameTaken { .. })]), "{:?}", applied.refused);
     assert_eq!(store.snapshot().objects, before.objects);
@@ -133,6 +135,7 @@ fn states_of_tasks_only_advance() {
     propose(&mut store, false, vec![create_task(1, 1)]);
     let set = |state| StoreAction::SetTaskStatus { id, status: status(state) };
     let desire = |desired| StoreAction::SetDesiredState { id, desired };
+
     let applied = propose(
         &mut store,
         false,
@@ -144,6 +147,7 @@ fn states_of_tasks_only_advance() {
             set(TaskState::Shutdown),
         ],
     );
+
     let indexes: Vec<usize> = applied.refused.iter().map(|(index, _)| *index).collect();
     assert_eq!(indexes, [1, 3]);
     assert!(applied.refused.iter().all(|(_, refused)| matches!(refused, Refused::Backwards { .. })));
@@ -212,10 +216,12 @@ fn assert_indices_consistent(store: &Store) {
         assert_eq!(named.id, service.id);
     }
     assert_eq!(store.services.names().count(), store.services().len());
+
     let mut service_tasks: Vec<TaskId> =
         (0..4).flat_map(|bits| store.service_tasks(ServiceId::from_bits(bits))).map(|task| task.id).collect();
     service_tasks.sort();
     assert_eq!(service_tasks, store.tasks().iter().map(|task| task.id).collect::<Vec<_>>());
+
     for node in (0..2).map(NodeId::from_bits) {
         let on_node: Vec<TaskId> = store.node_tasks(node).map(|task| task.id).collect();
         let expected: Vec<TaskId> =
@@ -242,10 +248,12 @@ fn tasks_with_one_spec_encode_compactly_and_share_it_when_decoded() {
     let tasks = (1..=1000).map(|bits| Task { slot: bits as u64, spec: spec.clone(), ..task(bits, 1) });
     let actions: Vec<StoreAction> = tasks.map(|task| StoreAction::Create(Object::Task(Arc::new(task)))).collect();
     let proposal = Proposal { id: ProposalId::default(), now: Timestamp::ZERO, atomic: false, actions };
+
     let bytes = rmp_serde::to_vec_named(&proposal).unwrap();
     assert!(bytes.len() < 50_000, "{} bytes", bytes.len());
     let read: Proposal = rmp_serde::from_slice(&bytes).unwrap();
     assert_eq!(read, proposal);
+
     let specs = read.actions.iter().map(|action| match action {
         StoreAction::Create(Object::Task(task)) => Arc::as_ptr(&task.spec),
         other => panic!("{other:?}"),
@@ -258,7 +266,9 @@ proptest! {
     fn proposals_round_trip_in_both_encodings(
         actions in prop::collection::vec(action(), 0..20),
     ) {
-        let (id, now, atomic) = (ProposalId { proposer: 1, serial: 2 }, Timestamp::from_secs(3), true);
+        let id = ProposalId { proposer: 1, serial: 2 };
+        let now = Timestamp::from_secs(3);
+        let atomic = true;
         let proposal = Proposal { id, now, atomic, actions: actions.clone() };
         let written = rmp_serde::to_vec_named(&proposal).unwrap();
         prop_assert_eq!(&rmp_serde::from_slice::<Proposal>(&written).unwrap(), &proposal);
@@ -278,9 +288,11 @@ proptest! {
             if atomic && !applied.refused.is_empty() {
                 prop_assert_eq!(store.snapshot().objects, before.objects);
             }
+
             propose(&mut follower, atomic, actions);
             prop_assert_eq!(store.snapshot(), follower.snapshot());
             assert_indices_consistent(&store);
+
             let restored = Store::restore(store.snapshot());
             prop_assert_eq!(restored.snapshot(), store.snapshot());
             assert_indices_consistent(&restored);

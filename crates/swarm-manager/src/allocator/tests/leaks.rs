@@ -140,6 +140,7 @@ impl Simulation {
                     self.swarm.apply(vec![StoreAction::Remove(ObjectId::Network(id.parse().unwrap()))]);
                 }
             }
+
             Op::CreateService { networks, ports, dnsrr } => {
                 let bits = self.fresh();
                 let ports = (0..*ports).map(|_| port(0)).collect();
@@ -167,6 +168,7 @@ impl Simulation {
                     self.swarm.apply(vec![StoreAction::Remove(ObjectId::Service(service.id))]);
                 }
             }
+
             Op::CreateTask(number) => {
                 if let Some(service) = pick(self.services(), *number) {
                     let bits = self.fresh();
@@ -193,30 +195,37 @@ impl Simulation {
             }
             Op::Attach { network, node } => {
                 let networks = self.attachments(&[*network]);
-                if let (Some(node), false) = (pick(self.nodes(), *node), networks.is_empty()) {
+                if !networks.is_empty()
+                    && let Some(node) = pick(self.nodes(), *node)
+                {
                     let bits = self.fresh();
                     let mut new = task(bits, &service(1, "none", vec![], &[]));
                     let attachment = Some(AttachmentSpec { container_id: format!("c{bits}") });
                     new.spec = TaskSpec { attachment, networks, ..TaskSpec::default() }.into();
-                    (new.service_id, new.node_id) = (None, Some(node));
+                    new.service_id = None;
+                    new.node_id = Some(node);
                     self.create(Object::Task(new.into()));
                 }
             }
+
             Op::AddNode => {
                 let bits = self.fresh();
                 self.create(Object::Node(node(bits).into()));
             }
             Op::RemoveNode(number) => {
-                if let Some(id) = pick(self.nodes(), *number).filter(|_| self.nodes().len() > 1) {
-                    let lost = self.tasks().into_iter().filter(|t| t.node_id == Some(id)).map(|task| {
+                if self.nodes().len() > 1
+                    && let Some(id) = pick(self.nodes(), *number)
+                {
+                    let mut actions = Vec::new();
+                    for task in self.tasks().into_iter().filter(|task| task.node_id == Some(id)) {
                         let status = TaskStatus { state: TaskState::Orphaned, ..task.status.clone() };
-                        StoreAction::SetTaskStatus { id: task.id, status }
-                    });
-                    let mut actions: Vec<StoreAction> = lost.collect();
+                        actions.push(StoreAction::SetTaskStatus { id: task.id, status });
+                    }
                     actions.push(StoreAction::Remove(ObjectId::Node(id)));
                     self.swarm.apply(actions);
                 }
             }
+
             Op::NewLeader => {
                 self.swarm.allocator = Allocator::new();
                 self.swarm.allocator.start(Timestamp::ZERO, &self.swarm.store);
@@ -229,21 +238,20 @@ impl Simulation {
     fn holders(&self) -> BTreeMap<(NetworkId, IpAddr), BTreeSet<String>> {
         let store = &self.swarm.store;
         let mut holders: BTreeMap<(NetworkId, IpAddr), BTreeSet<String>> = BTreeMap::new();
-        let mut hold = |network: NetworkId, address: IpAddr, holder: String| {
-            if store.networks().get(network).is_some() {
-                holders.entry((network, address)).or_default().insert(holder);
-            }
-        };
+        let mut hold = |network, address, holder| holders.entry((network, address)).or_default().insert(holder);
+
         for network in store.networks().iter() {
             for config in network.ipam.iter().flat_map(|ipam| &ipam.configs) {
                 hold(network.id, config.gateway.parse().unwrap(), "gateway".to_owned());
             }
         }
+
         for service in store.services().iter() {
             for vip in service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips) {
                 hold(vip.network_id, vip.address.address, format!("service {}", service.id));
             }
         }
+
         for task in store.tasks().iter().filter(|task| !task.status.state.is_terminal()) {
             for attachment in &task.networks {
                 for cidr in &attachment.addresses {
@@ -256,6 +264,7 @@ impl Simulation {
                 hold(vip.network_id, vip.address.address, format!("service {service}"));
             }
         }
+
         for node in store.nodes().iter() {
             for attachment in node.attachments.values() {
                 for cidr in &attachment.addresses {
@@ -263,6 +272,8 @@ impl Simulation {
                 }
             }
         }
+
+        holders.retain(|(network, _), _| store.networks().get(*network).is_some());
         holders
     }
 
@@ -272,11 +283,13 @@ impl Simulation {
         for ((network, address), names) in &holders {
             assert_eq!(names.len(), 1, "{address} on {network} is held by {names:?}");
         }
+
         let store = &self.swarm.store;
         for network in store.networks().iter() {
             let known = holders.keys().filter(|(id, _)| *id == network.id).count();
             assert_eq!(self.swarm.allocator.networks.in_use(network.id), known, "on {}", network.spec.annotations.name);
         }
+
         for task in store.tasks().iter().filter(|t| t.status.state > TaskState::New && !t.status.state.is_terminal()) {
             for attachment in &task.networks {
                 let Some(network) = store.networks().get(attachment.network_id) else { continue };
@@ -284,6 +297,7 @@ impl Simulation {
                 assert_eq!(attachment.addresses.len(), families, "task {} on {}", task.id, network.id);
             }
         }
+
         let mut ports = BTreeMap::new();
         for service in store.services().iter() {
             for port in service.endpoint.iter().flat_map(|endpoint| &endpoint.ports) {
@@ -337,10 +351,13 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
         sim.create(Object::Network(new.into()));
     }
     sim.swarm.settle();
-    let (mut done, mut round) = (0, 0u64);
+
+    let mut done = 0;
+    let mut round = 0u64;
     while done < 10_000 {
         round += 1;
-        let (service_bits, first) = (sim.fresh(), sim.next + 1);
+        let service_bits = sim.fresh();
+        let first = sim.next + 1;
         let ports = vec![port(0), port(8_080), PortConfig { protocol: PortProtocol::Udp, ..port(0) }];
         let mut web = service(service_bits, &format!("s{service_bits}"), ports, &["front", "back", "six"]);
         if round.is_multiple_of(5) {
@@ -348,27 +365,32 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
             web.spec.endpoint = Some(EndpointSpec { mode: EndpointMode::DnsRoundRobin, ports: Vec::new() });
         }
         sim.create(Object::Service(web.clone().into()));
+
         let tasks: Vec<u128> = (0..99).map(|_| sim.fresh()).collect();
         let create = |bits: &u128| StoreAction::Create(Object::Task(task(*bits, &web).into()));
         sim.swarm.apply(tasks.iter().map(create).collect());
         sim.apply_op(&Op::Attach { network: round.to_le_bytes()[0], node: 0 });
         sim.swarm.settle();
+
         for bits in &tasks {
             let read = sim.swarm.task(*bits).meta.version;
             let status = TaskStatus { state: TaskState::Assigned, ..TaskStatus::default() };
-            let (id, node) = (TaskId::from_bits(*bits), NodeId::from_bits(1));
+            let id = TaskId::from_bits(*bits);
+            let node = NodeId::from_bits(1);
             sim.swarm.apply(vec![StoreAction::AssignTask { id, read, node, resources: Vec::new(), status }]);
         }
         sim.swarm.settle();
-        let on_mesh = usize::from(!round.is_multiple_of(5));
-        assert_eq!(sim.swarm.task(first).networks.len(), 3 + on_mesh);
+
+        let on_mesh = !round.is_multiple_of(5);
+        assert_eq!(sim.swarm.task(first).networks.len(), if on_mesh { 4 } else { 3 });
         let endpoint = sim.swarm.task(first).endpoint.as_ref().unwrap();
-        assert_eq!(endpoint.virtual_ips.len(), if on_mesh == 1 { 5 } else { 0 });
+        assert_eq!(endpoint.virtual_ips.len(), if on_mesh { 5 } else { 0 });
         if round % 10 == 1 {
             sim.check();
             sim.apply_op(&Op::NewLeader);
             sim.apply_op(&Op::LoseProposal);
         }
+
         // Remove some tasks after they terminate and others while they run. Remove the service before its last tasks.
         let terminations = tasks.iter().step_by(2).map(|bits| StoreAction::SetTaskStatus {
             id: TaskId::from_bits(*bits),
@@ -380,10 +402,12 @@ fn ten_thousand_tasks_and_services_leave_nothing_behind() {
         let ids = attached.chain(tasks.iter().map(|bits| TaskId::from_bits(*bits)));
         sim.swarm.apply(ids.map(|id| StoreAction::Remove(ObjectId::Task(id))).collect());
         sim.swarm.settle();
+
         let in_use = |bits| sim.swarm.allocator.networks.in_use(NetworkId::from_bits(bits));
         assert_eq!([in_use(1), in_use(2), in_use(3), in_use(4)], [2, 1, 1, 2], "gateways, and a node on the mesh");
         assert_eq!(sim.swarm.allocator.ports.in_use(), 0, "in round {round}");
         done += 100;
     }
+
     sim.end();
 }

@@ -89,7 +89,7 @@ fn tasks_services_and_nodes_get_both_ipv4_and_ipv6() {
 
 #[test]
 fn the_default_ipv6_subnet_is_derived_from_the_cluster_id() {
-    let swarm = |id: u128| {
+    fn swarm(id: u128) -> Swarm {
         let cluster = Cluster {
             default_address_pool: vec!["172.30.0.0/16".to_owned(), "172.20.0.0/16".to_owned()],
             subnet_size: 26,
@@ -101,11 +101,13 @@ fn the_default_ipv6_subnet_is_derived_from_the_cluster_id() {
         two.spec.ipv6 = true;
         let networks = [one, two].map(|network| Object::Network(network.into()));
         Swarm::new(std::iter::once(Object::Cluster(cluster.into())).chain(networks).collect())
-    };
-    let subnets = |swarm: &Swarm| -> Vec<String> {
+    }
+
+    fn subnets(swarm: &Swarm) -> Vec<String> {
         let networks = swarm.store.networks().iter();
         networks.flat_map(|n| &n.ipam.as_ref().unwrap().configs).map(|config| config.subnet.clone()).collect()
-    };
+    }
+
     let first = swarm(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef);
     assert_eq!(subnets(&first), ["172.20.0.0/26", "fd01:2345:6789::/64", "172.20.0.64/26", "fd01:2345:6789:1::/64"]);
     assert_eq!(subnets(&swarm(0x0123_4567_89ab_cdef_0123_4567_89ab_cdef)), subnets(&first));
@@ -114,7 +116,7 @@ fn the_default_ipv6_subnet_is_derived_from_the_cluster_id() {
 
 #[test]
 fn a_requested_address_is_allocated_or_reported_as_in_use() {
-    let attached = |bits: u128, requested: &[&str]| {
+    fn attached(bits: u128, requested: &[&str]) -> StoreAction {
         let mut attached = task(bits, &service(9, "none", vec![], &[]));
         let addresses = requested.iter().map(|text| (*text).to_owned()).collect();
         let networks = vec![NetworkAttachmentConfig {
@@ -127,17 +129,21 @@ fn a_requested_address_is_allocated_or_reported_as_in_use() {
         attached.node_id = Some(NodeId::from_bits(1));
         attached.service_id = None;
         StoreAction::Create(Object::Task(attached.into()))
-    };
+    }
+
     let mut swarm = swarm(vec![config("10.5.0.0/24", "10.5.0.128/25", ""), config("fd05::/64", "", "")], true, 1);
+
     swarm.apply(vec![
         attached(11, &["10.5.0.9", "fd05::99"]),
         attached(12, &["10.5.0.9"]),
         attached(13, &["10.7.0.1"]),
     ]);
     swarm.settle();
+
     assert_eq!(addresses(&swarm, 11), ["10.5.0.9/24", "fd05::99/64"]);
     assert_eq!(swarm.task(12).status.err, "Address already in use: 10.5.0.9");
     assert_eq!(swarm.task(13).status.err, "address 10.7.0.1 is not on network front");
+
     swarm.apply(vec![StoreAction::Remove(ObjectId::Task(TaskId::from_bits(11)))]);
     swarm.settle();
     assert_eq!(addresses(&swarm, 12)[0], "10.5.0.9/24");
@@ -183,32 +189,41 @@ fn updating_a_service_reallocates_its_ports_and_virtual_ips() {
     let web = service(1, "web", vec![port(8080)], &["front"]);
     let networks = [network(2, "front"), network(3, "back")].map(|network| Object::Network(network.into()));
     let mut swarm = Swarm::new([mesh(), Object::Service(web.into())].into_iter().chain(networks).collect());
-    let mut update = |edit: &dyn Fn(&mut ServiceSpec)| {
-        let mut web = Service::clone(swarm.store.services().get(ServiceId::from_bits(1)).unwrap());
-        edit(&mut web.spec);
-        swarm.apply(vec![StoreAction::Update(Object::Service(web.into()))]);
-        swarm.settle();
-        let endpoint = swarm.endpoint(1).clone();
-        let vips: Vec<String> = endpoint.virtual_ips.iter().map(|vip| vip.address.to_string()).collect();
-        (vips, endpoint.ports.iter().map(|port| port.published_port).collect::<Vec<_>>())
-    };
-    let on = |names: &'static [&'static str]| {
-        move |spec: &mut ServiceSpec| {
-            let attach = |name: &&str| NetworkAttachmentConfig { target: (*name).to_owned(), ..Default::default() };
-            Arc::make_mut(&mut spec.task).networks = names.iter().map(attach).collect();
-        }
-    };
-    let ports =
-        |ports: Vec<PortConfig>| move |spec: &mut ServiceSpec| spec.endpoint.as_mut().unwrap().ports.clone_from(&ports);
-    let text = |texts: &[&str]| texts.iter().map(|text| (*text).to_owned()).collect::<Vec<_>>();
-    assert_eq!(update(&|_| {}), (text(&["10.0.0.2/24", "10.0.1.2/24"]), vec![8080]));
-    assert_eq!(update(&on(&["back", "front"])).0, ["10.0.0.2/24", "10.0.1.2/24", "10.0.2.2/24"]);
-    assert_eq!(update(&on(&["back"])).0, ["10.0.0.2/24", "10.0.2.2/24"]);
-    assert_eq!(update(&ports(vec![port(0), port(9090)])).1, [30_000, 9090]);
-    assert_eq!(update(&ports(vec![])), (text(&["10.0.2.2/24"]), vec![]));
-    let dnsrr = |spec: &mut ServiceSpec| spec.endpoint.as_mut().unwrap().mode = EndpointMode::DnsRoundRobin;
-    assert_eq!(update(&dnsrr).0, [""; 0]);
+    assert_eq!(update_web(&mut swarm, |_| {}), ["10.0.0.2/24", "10.0.1.2/24"]);
+    assert_eq!(published_ports(&swarm), [8080]);
+
+    let vips = update_web(&mut swarm, |spec| set_networks(spec, &["back", "front"]));
+    assert_eq!(vips, ["10.0.0.2/24", "10.0.1.2/24", "10.0.2.2/24"]);
+    let vips = update_web(&mut swarm, |spec| set_networks(spec, &["back"]));
+    assert_eq!(vips, ["10.0.0.2/24", "10.0.2.2/24"]);
+
+    update_web(&mut swarm, |spec| spec.endpoint.as_mut().unwrap().ports = vec![port(0), port(9090)]);
+    assert_eq!(published_ports(&swarm), [30_000, 9090]);
+    let vips = update_web(&mut swarm, |spec| spec.endpoint.as_mut().unwrap().ports.clear());
+    assert_eq!(vips, ["10.0.2.2/24"]);
+    assert!(published_ports(&swarm).is_empty());
+
+    let vips = update_web(&mut swarm, |spec| spec.endpoint.as_mut().unwrap().mode = EndpointMode::DnsRoundRobin);
+    assert_eq!(vips, [""; 0]);
     for id in [1, 2, 3] {
         assert_eq!(swarm.allocator.networks.in_use(NetworkId::from_bits(id)), 1, "the gateway");
     }
+}
+
+/// Edits service 1 and returns its resulting virtual IPs.
+fn update_web(swarm: &mut Swarm, edit: impl FnOnce(&mut ServiceSpec)) -> Vec<String> {
+    let mut web = Service::clone(swarm.store.services().get(ServiceId::from_bits(1)).unwrap());
+    edit(&mut web.spec);
+    swarm.apply(vec![StoreAction::Update(Object::Service(web.into()))]);
+    swarm.settle();
+    swarm.endpoint(1).virtual_ips.iter().map(|vip| vip.address.to_string()).collect()
+}
+
+fn published_ports(swarm: &Swarm) -> Vec<u16> {
+    swarm.endpoint(1).ports.iter().map(|port| port.published_port).collect()
+}
+
+fn set_networks(spec: &mut ServiceSpec, names: &[&str]) {
+    let attach = |name: &&str| NetworkAttachmentConfig { target: (*name).to_owned(), ..Default::default() };
+    Arc::make_mut(&mut spec.task).networks = names.iter().map(attach).collect();
 }

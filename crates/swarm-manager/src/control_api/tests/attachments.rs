@@ -36,6 +36,7 @@ fn an_attachment_is_a_task_without_a_service_on_its_own_node() {
     let mut leader = Leader::of(1, 2);
     overlay(&mut leader, "open", true);
     let node = worker(&leader, 0);
+
     let id = attached(&mut leader, &attach(node, "open", "c0ffee"));
     let task = leader.store.tasks().get(id).unwrap().clone();
     assert_eq!((task.node_id, task.service_id, task.desired_state), (Some(node), None, DesiredState::Running));
@@ -53,6 +54,7 @@ fn an_attachment_is_a_task_without_a_service_on_its_own_node() {
         leader.refused(&ControlRequest::DetachNetwork { node: other, attachment: id }),
         format!("rpc error: code = PermissionDenied desc = attachment {id} doesn't belong to this node")
     );
+
     leader.ask(&ControlRequest::DetachNetwork { node, attachment: id }).unwrap();
     assert_eq!(
         leader.refused(&ControlRequest::DetachNetwork { node, attachment: id }),
@@ -66,6 +68,7 @@ fn invalid_attachments_are_refused() {
     overlay(&mut leader, "closed", false);
     overlay(&mut leader, "open", true);
     let node = worker(&leader, 0);
+
     let denied = leader.ask(&attach(node, "closed", "c0ffee")).unwrap_err();
     assert_eq!(denied.kind, ControlErrorKind::PermissionDenied);
     assert_eq!(denied.message, "rpc error: code = PermissionDenied desc = network closed not manually attachable");
@@ -73,8 +76,10 @@ fn invalid_attachments_are_refused() {
         leader.refused(&attach(node, "nowhere", "c0ffee")),
         "rpc error: code = NotFound desc = network nowhere not found"
     );
+
     assert!(leader.refused(&attach(node, "open", "../etc")).contains("hexadecimal"));
     assert!(leader.refused(&attach(NodeId::from_bits(1), "open", "c0ffee")).contains("not found"));
+
     let request = ControlRequest::AttachNetwork {
         node,
         network: "open".to_owned(),

@@ -70,9 +70,11 @@ fn settings_out_of_bounds_are_refused() {
             "modification of cluster name is not allowed",
         ),
     ];
+
     for (request, message) in requests {
         assert_eq!(leader.refused(&request), format!("rpc error: code = InvalidArgument desc = {message}"));
     }
+
     let old = update(leader, |spec| spec.task_history_retention_limit = 2, Rotate::default());
     leader.ask(&old).unwrap();
     assert_eq!(leader.store.cluster().unwrap().spec.task_history_retention_limit, 2);
@@ -85,11 +87,13 @@ fn rotating_changes_the_secret_of_one_token_and_keeps_the_digest() {
     let both = Rotate { worker_token: true, manager_token: true, ..Rotate::default() };
     leader.ask(&update(&leader, |_| {}, both)).unwrap();
     let tokens = leader.store.cluster().unwrap().root_ca.join_tokens.clone();
-    let (worker, manager) = (JoinToken::parse(&tokens.worker.0).unwrap(), JoinToken::parse(&tokens.manager.0).unwrap());
+    let worker = JoinToken::parse(&tokens.worker.0).unwrap();
+    let manager = JoinToken::parse(&tokens.manager.0).unwrap();
     assert_eq!(worker.secret.0, "w".repeat(25));
     assert_eq!(manager.secret.0, "m".repeat(25));
     assert_eq!(worker.digest, manager.digest);
     assert_eq!(worker.digest, format!("{}1", "0".repeat(49)));
+
     let one = Rotate { worker_token: true, ..Rotate::default() };
     leader.ask(&update(&leader, |_| {}, one)).unwrap();
     assert_eq!(leader.store.cluster().unwrap().root_ca.join_tokens.manager, tokens.manager);
@@ -123,6 +127,7 @@ fn managers_report_their_raft_status() {
         })
         .collect();
     assert_eq!(leaders, [Some(true), Some(false), None]);
+
     let filters = NodeFilters { roles: vec![NodeRole::Worker], ..NodeFilters::default() };
     let Ok(ControlResponse::Objects(workers)) = leader.ask(&ControlRequest::ListNodes(filters)) else {
         panic!("expected a list")
@@ -137,6 +142,7 @@ fn demotion_cannot_remove_the_last_manager_or_break_quorum() {
         leader.refused(&demote(&leader, "m1")),
         "rpc error: code = FailedPrecondition desc = attempting to demote the last manager of the swarm"
     );
+
     let mut leader = Leader::of(3, 0);
     let lost = id(&leader, "m3");
     leader.view.managers.get_mut(&lost).unwrap().reachability = Reachability::Unreachable;
@@ -145,6 +151,7 @@ fn demotion_cannot_remove_the_last_manager_or_break_quorum() {
         "rpc error: code = FailedPrecondition desc = can't remove member from the raft: this would result in a loss \
          of quorum"
     );
+
     leader.ask(&demote(&leader, "m3")).unwrap();
     leader.view.managers.remove(&lost);
     leader.ask(&demote(&leader, "m2")).unwrap();
@@ -173,6 +180,7 @@ fn a_node_is_promoted_labelled_and_drained_by_its_spec() {
 fn removing_a_ready_node_needs_force_and_managers_cannot_be_removed() {
     let mut leader = Leader::of(2, 2);
     let remove = |node: &str, force| ControlRequest::RemoveNode { node: node.into(), force };
+
     for force in [false, true] {
         let manager = id(&leader, "m2");
         assert_eq!(
@@ -183,6 +191,7 @@ fn removing_a_ready_node_needs_force_and_managers_cannot_be_removed() {
             )
         );
     }
+
     let worker = id(&leader, "w1");
     assert_eq!(
         leader.refused(&remove("w1", false)),
@@ -205,7 +214,8 @@ fn removing_a_ready_node_needs_force_and_managers_cannot_be_removed() {
 fn tasks_of_a_removed_node_become_orphans() {
     let mut leader = Leader::of(1, 1);
     leader.create(&spec("web"));
-    let (service, node) = (leader.service("web"), id(&leader, "w1"));
+    let service = leader.service("web");
+    let node = id(&leader, "w1");
     let task = Task {
         id: TaskId::from_bits(1),
         meta: Meta::default(),
@@ -224,6 +234,7 @@ fn tasks_of_a_removed_node_become_orphans() {
     };
     let id = task.id;
     leader.apply(vec![StoreAction::Create(Object::Task(std::sync::Arc::new(task)))]);
+
     leader.ask(&ControlRequest::RemoveNode { node: "w1".into(), force: true }).unwrap();
     assert_eq!(leader.store.tasks().get(id).unwrap().status.state, TaskState::Orphaned);
 }

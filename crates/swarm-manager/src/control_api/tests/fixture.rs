@@ -24,6 +24,7 @@ impl Leader {
             now: Timestamp::from_secs(1_000_000),
             ids: IdSource::from_seed(1),
         };
+
         let root_ca = RootCa {
             rotation: None,
             key: SecretString("the key".into()),
@@ -36,6 +37,7 @@ impl Leader {
             network_keys: vec![EncryptionKey::default()],
             ..Cluster::new(ClusterId::from_bits(1))
         })))]);
+
         for number in 1..=managers {
             leader.join(100 + u128::from(number), format!("m{number}"), NodeRole::Manager);
         }

@@ -32,6 +32,7 @@ fn invalid_subnets_and_addresses_are_refused() {
     let mut leader = Leader::of(1, 0);
     let mut aux = config("10.1.0.0/24", "", "");
     aux.reserved = [("router".to_owned(), "10.2.0.1".to_owned())].into();
+
     for (config, message) in [
         (config("10.1", "", ""), "invalid subnet 10.1: invalid CIDR block notation"),
         (config("10.1.0.0/33", "", ""), "invalid subnet 10.1.0.0/33: invalid CIDR block notation"),
@@ -52,6 +53,7 @@ fn invalid_subnets_and_addresses_are_refused() {
     ] {
         assert_eq!(leader.refused(&with(vec![config])), format!("invalid network config:\n{message}"));
     }
+
     let many = config("10.1.0.7/24", "10.1.0.0/16", "");
     let message = leader.refused(&with(vec![many]));
     assert_eq!(
@@ -59,11 +61,13 @@ fn invalid_subnets_and_addresses_are_refused() {
         "invalid network config:\n* invalid subnet 10.1.0.7/24: it should be 10.1.0.0/24\n* invalid ip-range \
          10.1.0.0/16: CIDR block is bigger than its parent subnet 10.1.0.7/24"
     );
+
     for (gateway, reserved) in [("10.1.0.0", None), ("10.1.0.255", None), ("10.1.0.9", Some("10.1.0.9"))] {
         let mut taken = config("10.1.0.0/24", "", gateway);
         taken.reserved = reserved.into_iter().map(|text| ("a".to_owned(), text.to_owned())).collect();
         assert!(leader.refused(&with(vec![taken])).ends_with("Address already in use"), "{gateway}");
     }
+
     leader.ask(&with(vec![config("10.1.0.0/24", "10.1.0.128/25", "10.1.0.1"), config("fd01::/64", "", "")])).unwrap();
 }
 
@@ -103,16 +107,13 @@ fn exhausted_pools_require_an_explicit_subnet() {
 #[test]
 fn drivers_and_options_are_checked() {
     let mut leader = Leader::of(1, 0);
-    let driver = |name: &str, options: &[(&str, &str)]| {
-        let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
-        Some(Driver { name: name.to_owned(), options })
-    };
     let with_driver = |driver| create("n", |spec| spec.driver = driver);
     assert_eq!(
         leader.refused(&with_driver(driver("weave", &[]))),
         "rpc error: code = InvalidArgument desc = error during lookup of plugin weave"
     );
     assert_eq!(leader.ask(&with_driver(driver("macvlan", &[]))).unwrap_err().kind, ControlErrorKind::Unimplemented);
+
     let vxlan = "com.docker.network.driver.overlay.vxlanid_list";
     for bad in ["x", "-1", "16777216", "1,x"] {
         assert!(
@@ -120,6 +121,7 @@ fn drivers_and_options_are_checked() {
             "{bad}"
         );
     }
+
     assert_eq!(
         leader.refused(&create("n", |spec| spec.scope = "local".to_owned())),
         "cannot downgrade network scope for overlay networks"
@@ -127,22 +129,33 @@ fn drivers_and_options_are_checked() {
     let label =
         create("n", |spec| drop(spec.annotations.labels.insert(PREDEFINED_LABEL.to_owned(), "true".to_owned())));
     assert_eq!(leader.ask(&label).unwrap_err().kind, ControlErrorKind::PermissionDenied);
+
     leader.ask(&with_driver(driver("overlay", &[(vxlan, "5000,5001")]))).unwrap();
     assert_eq!(leader.refused(&create("N", |_| {})), "network with name N already exists");
+}
+
+fn driver(name: &str, options: &[(&str, &str)]) -> Option<Driver> {
+    let options = options.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+    Some(Driver { name: name.to_owned(), options })
 }
 
 #[test]
 fn the_ingress_network_is_unique_and_removable_only_when_unused() {
     let mut leader = Leader::of(1, 0).with_ingress();
     let prefix = "rpc error: code =";
-    let both = create("mesh", |spec| (spec.ingress, spec.attachable) = (true, true));
+    let both = create("mesh", |spec| {
+        spec.ingress = true;
+        spec.attachable = true;
+    });
     assert_eq!(leader.refused(&both), format!("{prefix} InvalidArgument desc = ingress network cannot be attachable"));
+
     let id = leader.store.networks().by_name("ingress").unwrap().id;
     let mesh = || create("mesh", |spec| spec.ingress = true);
     assert_eq!(
         leader.refused(&mesh()),
         format!("{prefix} AlreadyExists desc = ingress network ({id}) is already present")
     );
+
     let mut web = spec("web");
     web.endpoint = Some(EndpointSpec {
         ports: vec![PortConfig { target_port: 80, ..PortConfig::default() }],
@@ -156,11 +169,14 @@ fn the_ingress_network_is_unique_and_removable_only_when_unused() {
             "{prefix} FailedPrecondition desc = ingress network cannot be removed because service {web} depends on it"
         )
     );
+
     leader.ask(&ControlRequest::RemoveService("web".into())).unwrap();
     leader.ask(&remove).unwrap();
     leader.ask(&mesh()).unwrap();
+
     let other = create("n", |spec| {
-        (spec.ingress, spec.driver) = (true, Some(Driver { name: "bridge".into(), ..Driver::default() }));
+        spec.ingress = true;
+        spec.driver = driver("bridge", &[]);
     });
     assert_eq!(leader.refused(&other), "Ingress network can only be global scope network");
 }
@@ -169,10 +185,8 @@ fn the_ingress_network_is_unique_and_removable_only_when_unused() {
 fn a_network_in_use_cannot_be_removed() {
     let mut leader = Leader::of(1, 0);
     leader.ask(&create("n", |_| {})).unwrap();
-    let mut web = spec("web");
-    Arc::make_mut(&mut web.task).networks =
-        vec![NetworkAttachmentConfig { target: "n".into(), ..NetworkAttachmentConfig::default() }];
-    let web = leader.create(&web);
+    let web = leader.create(&on_network("web", "n"));
+
     let service = leader.store.services().get(web).unwrap();
     let task = Task {
         id: TaskId::from_bits(1),
@@ -191,12 +205,25 @@ fn a_network_in_use_cannot_be_removed() {
         job_iteration: None,
     };
     leader.apply(vec![crate::store::StoreAction::Create(Object::Task(Arc::new(task)))]);
+
     let message = leader.refused(&ControlRequest::RemoveNetwork("n".into()));
     assert!(message.ends_with(&format!("is in use by service {web}")), "{message}");
+
     leader.ask(&ControlRequest::RemoveService("web".into())).unwrap();
     // The network can be removed while the task is still running, because `docker stack rm` doesn't wait for tasks to
     // stop.
     leader.ask(&ControlRequest::RemoveNetwork("n".into())).unwrap();
+}
+
+fn on_network(name: &str, target: &str) -> ServiceSpec {
+    let mut spec = spec(name);
+    Arc::make_mut(&mut spec.task).networks =
+        vec![NetworkAttachmentConfig { target: target.into(), ..Default::default() }];
+    spec
+}
+
+fn named(name: &str, ipam: IpamConfig) -> ControlRequest {
+    create(name, |spec| spec.ipam = Some(IpamOptions { configs: vec![ipam], ..IpamOptions::default() }))
 }
 
 /// Each request must fail without changing the store, and [`Leader::refused`] checks this. The expected messages come
@@ -207,18 +234,21 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
     let mut cluster = Cluster::clone(leader.store.cluster().unwrap());
     cluster.default_address_pool = vec!["10.60.0.0/24".to_owned()];
     leader.apply(vec![crate::store::StoreAction::Update(Object::Cluster(Arc::new(cluster)))]);
-    let named = |name: &str, ipam: IpamConfig| {
-        create(name, |spec| spec.ipam = Some(IpamOptions { configs: vec![ipam], ..IpamOptions::default() }))
-    };
+
+    // Use up the default pool, and create networks for a service and for a container.
     leader.ask(&named("pool", config("10.60.0.0/24", "", ""))).unwrap();
     leader.ask(&named("used", config("10.99.0.0/24", "", ""))).unwrap();
     let open = create("open", |spec| {
         let configs = vec![config("10.97.0.0/24", "", "")];
-        (spec.attachable, spec.ipam) = (true, Some(IpamOptions { configs, ..IpamOptions::default() }));
+        spec.attachable = true;
+        spec.ipam = Some(IpamOptions { configs, ..IpamOptions::default() });
     });
     leader.ask(&open).unwrap();
     let id = |leader: &Leader, name: &str| leader.store.networks().by_name(name).unwrap().id;
-    let (used, open, ingress) = (id(&leader, "used"), id(&leader, "open"), id(&leader, "ingress"));
+    let used = id(&leader, "used");
+    let open = id(&leader, "open");
+    let ingress = id(&leader, "ingress");
+
     let node = leader.store.nodes().iter().next().unwrap().id;
     let attach = |network: &str| ControlRequest::AttachNetwork {
         node,
@@ -229,31 +259,20 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
     let Ok(ControlResponse::Created { id: ObjectId::Task(attached), .. }) = leader.ask(&attach("open")) else {
         panic!("expected an attachment")
     };
+
     let web = leader.create(&publishing("web", 82, PublishMode::Ingress));
     let dns = leader.create(&publishing("dns", 53, PublishMode::Host));
-    let mut on = spec("on");
-    let attachment = |target: &str| NetworkAttachmentConfig { target: target.into(), ..Default::default() };
-    Arc::make_mut(&mut on.task).networks = vec![attachment("used")];
-    let on = leader.create(&on);
+    let on = leader.create(&on_network("on", "used"));
 
     let service = |spec: ServiceSpec| ControlRequest::CreateService(Box::new(spec));
-    let target_0 = |mut spec: ServiceSpec| {
-        spec.endpoint.as_mut().unwrap().ports[0].target_port = 0;
-        service(spec)
-    };
-    let attached_to = |target: &str| {
-        let mut spec = spec("late");
-        Arc::make_mut(&mut spec.task).networks = vec![attachment(target)];
-        service(spec)
-    };
-    let driver = |name: &str| {
-        let driver = Some(Driver { name: name.to_owned(), ..Driver::default() });
-        create("n", |spec| spec.driver = driver)
-    };
+    let mut no_target_port = publishing("late", 81, PublishMode::Ingress);
+    no_target_port.endpoint.as_mut().unwrap().ports[0].target_port = 0;
+    let attached_to = |target: &str| service(on_network("late", target));
     let remove = |name: &str| ControlRequest::RemoveNetwork(name.to_owned());
     let bad = |ipam| named("n", ipam);
-    let (bad_arg, failed) =
-        ("rpc error: code = InvalidArgument desc = ", "rpc error: code = FailedPrecondition desc = ");
+    let bad_arg = "rpc error: code = InvalidArgument desc = ";
+    let failed = "rpc error: code = FailedPrecondition desc = ";
+
     let lines: Vec<(ControlRequest, String)> = vec![
         // Subnets, gateways, pools.
         (bad(config("x", "", "")), "invalid network config:\ninvalid subnet x: invalid CIDR block notation".into()),
@@ -283,7 +302,10 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
             named(&"a".repeat(64), config("10.98.0.0/24", "", "")),
             format!("{bad_arg}name must be 63 characters or fewer"),
         ),
-        (driver("weave"), format!("{bad_arg}error during lookup of plugin weave")),
+        (
+            create("n", |spec| spec.driver = driver("weave", &[])),
+            format!("{bad_arg}error during lookup of plugin weave"),
+        ),
         // Networks in use.
         (remove("used"), format!("{failed}network {used} is in use by service {on}")),
         (remove("open"), format!("{failed}network {open} is in use by task {attached}")),
@@ -294,7 +316,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         (remove("none-such"), "network none-such not found".into()),
         // Invalid ports. Port 65536 isn't tested, because it would be rejected before reaching the control API.
         (
-            target_0(publishing("late", 81, PublishMode::Ingress)),
+            service(no_target_port),
             format!("{bad_arg}EndpointSpec: a published port needs a target port between 1 and 65535"),
         ),
         (
@@ -318,6 +340,7 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
         (attach("used"), "rpc error: code = PermissionDenied desc = network used not manually attachable".into()),
         (attach("none-such"), "rpc error: code = NotFound desc = network none-such not found".into()),
     ];
+
     for (request, message) in lines {
         assert_eq!(leader.refused(&request), message);
     }
@@ -329,16 +352,12 @@ fn invalid_networks_and_ports_are_refused_without_side_effects() {
 #[test]
 fn services_can_use_predefined_networks() {
     let mut leader = Leader::of(1, 0);
-    let on = |target: &str| {
-        let mut web = spec("web");
-        Arc::make_mut(&mut web.task).networks =
-            vec![NetworkAttachmentConfig { target: target.into(), ..NetworkAttachmentConfig::default() }];
-        ControlRequest::CreateService(Box::new(web))
-    };
+    let on = |target: &str| ControlRequest::CreateService(Box::new(on_network("web", target)));
     assert_eq!(
         leader.refused(&on("none")),
         "could not find the corresponding predefined swarm network: network none not found"
     );
+
     let mut host = Network {
         id: NetworkId::from_bits(5 << 100),
         meta: Meta::default(),
@@ -350,6 +369,7 @@ fn services_can_use_predefined_networks() {
     host.spec.annotations.labels.insert(PREDEFINED_LABEL.to_owned(), "true".to_owned());
     let id = host.id;
     leader.apply(vec![crate::store::StoreAction::Create(Object::Network(Arc::new(host)))]);
+
     leader.ask(&on("host")).unwrap();
     assert_eq!(leader.service("web").spec.task.networks[0].target, id.to_string());
     assert!(leader.refused(&ControlRequest::RemoveNetwork("host".into())).contains("is a swarm predefined network"));

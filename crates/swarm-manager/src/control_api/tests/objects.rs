@@ -29,26 +29,15 @@ fn reader(leader: &Leader, name: &str) -> ServiceSpec {
     let target = FileTarget { name: "file".into(), ..FileTarget::default() };
     let mut spec = spec(name);
     let container = &mut Arc::make_mut(&mut spec.task).container;
-    container.secrets = leader
-        .store
-        .secrets()
-        .iter()
-        .map(|secret| SecretReference {
-            secret_id: secret.id,
-            secret_name: secret.spec.annotations.name.clone(),
-            target: target.clone(),
-        })
-        .collect();
-    container.configs = leader
-        .store
-        .configs()
-        .iter()
-        .map(|config| ConfigReference {
-            config_id: config.id,
-            config_name: config.spec.annotations.name.clone(),
-            target: Some(target.clone()),
-        })
-        .collect();
+
+    for secret in leader.store.secrets().iter() {
+        let secret_name = secret.spec.annotations.name.clone();
+        container.secrets.push(SecretReference { secret_id: secret.id, secret_name, target: target.clone() });
+    }
+    for config in leader.store.configs().iter() {
+        let config_name = config.spec.annotations.name.clone();
+        container.configs.push(ConfigReference { config_id: config.id, config_name, target: Some(target.clone()) });
+    }
     spec
 }
 
@@ -56,6 +45,7 @@ fn reader(leader: &Leader, name: &str) -> ServiceSpec {
 fn a_secret_value_is_never_returned() {
     let mut leader = Leader::of(1, 0);
     leader.ask(&secret("s", b"value")).unwrap();
+
     let shown = [
         leader.ask(&ControlRequest::GetSecret("s".into())).unwrap(),
         leader.ask(&ControlRequest::ListSecrets(ObjectFilters::default())).unwrap(),
@@ -69,6 +59,7 @@ fn a_secret_value_is_never_returned() {
         let [Object::Secret(secret)] = objects.as_slice() else { panic!("expected one secret") };
         assert!(secret.spec.data.0.is_empty());
     }
+
     leader.ask(&config("c", b"value")).unwrap();
     let Ok(ControlResponse::Object(Object::Config(config))) = leader.ask(&ControlRequest::GetConfig("c".into())) else {
         panic!("expected a config")
@@ -106,9 +97,11 @@ fn a_rollback_returns_to_a_secret_that_is_gone() {
         target: FileTarget { name: "key".into(), ..FileTarget::default() },
     }];
     leader.create(&with_secret);
+
     let update = leader.update_of("web", |spec| Arc::make_mut(&mut spec.task).container.secrets.clear());
     leader.ask(&update).unwrap();
     leader.ask(&ControlRequest::RemoveSecret("key".into())).unwrap();
+
     let version = leader.service("web").meta.version;
     let rollback =
         ControlRequest::UpdateService { service: "web".into(), version, spec: Box::new(spec("web")), rollback: true };
@@ -121,6 +114,7 @@ fn secrets_and_configs_in_use_cannot_be_removed() {
     let mut leader = Leader::of(1, 0);
     leader.ask(&secret("s", b"v")).unwrap();
     leader.ask(&config("c", b"v")).unwrap();
+
     for name in ["web", "api"] {
         let spec = reader(&leader, name);
         leader.create(&spec);
@@ -133,6 +127,7 @@ fn secrets_and_configs_in_use_cannot_be_removed() {
     }
     let message = leader.refused(&ControlRequest::RemoveConfig("c".into()));
     assert!(message.contains("config 'c' is in use by the following services: "), "{message}");
+
     for name in ["web", "api"] {
         leader.ask(&ControlRequest::RemoveService(name.into())).unwrap();
     }
@@ -168,9 +163,11 @@ fn only_labels_of_secrets_and_configs_change() {
         edit(&mut spec);
         ControlRequest::UpdateSecret { secret: "s".into(), version: stored.meta.version, spec: Box::new(spec) }
     };
+
     let refused = "rpc error: code = InvalidArgument desc = only updates to Labels are allowed";
     assert_eq!(leader.refused(&update(&|spec| spec.data = SecretBytes(b"other".to_vec()))), refused);
     assert_eq!(leader.refused(&update(&|spec| spec.annotations.name = "t".into())), refused);
+
     let label = update(&|spec| drop(spec.annotations.labels.insert("a".into(), "b".into())));
     leader.ask(&label).unwrap();
     let after = leader.store.secrets().by_name("s").unwrap().clone();

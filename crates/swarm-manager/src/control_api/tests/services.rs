@@ -15,12 +15,12 @@ fn create(spec: ServiceSpec) -> ControlRequest {
 
 #[test]
 fn invalid_specs_get_swarmkit_error_messages() {
-    let task = |edit: fn(&mut TaskSpec)| {
+    fn task(edit: fn(&mut TaskSpec)) -> ServiceSpec {
         let mut spec = spec("web");
         edit(Arc::make_mut(&mut spec.task));
         spec
-    };
-    let resources = |resources| Some(ResourceRequirements { limits: Some(resources), ..Default::default() });
+    }
+
     let mut leader = Leader::of(1, 0);
     for (spec, message) in [
         (spec(""), "meta: name must be provided"),
@@ -66,14 +66,17 @@ fn invalid_specs_get_swarmkit_error_messages() {
         let expected = format!("rpc error: code = InvalidArgument desc = {message}");
         assert_eq!(leader.refused(&create(spec)), expected);
     }
+
     for (limit, message) in [
         (Resources { nano_cpus: 1000, ..Resources::default() }, "invalid cpu value 0.000001: Must be at least 0.001"),
         (Resources { memory_bytes: 7, ..Resources::default() }, "invalid memory value 7: Must be at least 4MiB"),
     ] {
         let mut spec = spec("web");
-        Arc::make_mut(&mut spec.task).resources = resources(limit);
+        Arc::make_mut(&mut spec.task).resources =
+            Some(ResourceRequirements { limits: Some(limit), ..Default::default() });
         assert_eq!(leader.refused(&create(spec)), format!("rpc error: code = InvalidArgument desc = {message}"));
     }
+
     let mut constrained = spec("web");
     Arc::make_mut(&mut constrained.task).placement =
         Some(Placement { constraints: vec!["node.role=manager".into()], ..Placement::default() });
@@ -81,6 +84,7 @@ fn invalid_specs_get_swarmkit_error_messages() {
         leader.refused(&create(constrained)),
         "rpc error: code = Unknown desc = constraint expected one operator from ==, !="
     );
+
     let mut plugin = spec("web");
     Arc::make_mut(&mut plugin.task).runtime = "plugin".into();
     assert_eq!(leader.ask(&create(plugin)).unwrap_err().kind, ControlErrorKind::Unimplemented);
@@ -89,12 +93,7 @@ fn invalid_specs_get_swarmkit_error_messages() {
 #[test]
 fn invalid_templates_are_refused() {
     let mut leader = Leader::of(1, 0);
-    let with = |change: &dyn Fn(&mut ContainerSpec)| {
-        let mut spec = spec("web");
-        spec.annotations.labels.insert("tier".into(), "front".into());
-        change(&mut Arc::make_mut(&mut spec.task).container);
-        create(spec)
-    };
+
     // These messages come from Docker 20.10.
     for (env, why) in [
         ("A={{.Nope}}", "1:2: executing \"expansion\" at <.Nope>: can't evaluate field Nope in type *template.Context"),
@@ -110,12 +109,13 @@ fn invalid_templates_are_refused() {
         ("A={{", "1: unclosed action"),
     ] {
         let message = format!("expanding env failed: expanding env {env:?}: template: expansion:{why}");
-        let refused = leader.refused(&with(&|container| container.env = vec![env.into()]));
+        let refused = leader.refused(&create_with(|container| container.env = vec![env.into()]));
         assert_eq!(refused, format!("rpc error: code = InvalidArgument desc = {message}"));
     }
+
     let reason = "template: expansion:1:3: executing \"expansion\" at <.Nope>: can't evaluate field Nope in type *template.Context";
     assert_eq!(
-        leader.refused(&with(&|container| {
+        leader.refused(&create_with(|container| {
             let mount = Mount { source: "v{{.Nope}}".into(), target: "/x".into(), ..Mount::default() };
             container.mounts = vec![mount];
         })),
@@ -123,8 +123,17 @@ fn invalid_templates_are_refused() {
             "rpc error: code = InvalidArgument desc = expanding mounts failed: expanding mount source \"v{{{{.Nope}}}}\": {reason}"
         )
     );
+
     let good = "{{.Service.Labels.tier}}-{{.Node.Hostname}}-{{if eq .Task.Slot \"1\"}}first{{end}}";
-    assert!(leader.ask(&with(&|container| container.hostname = good.into())).is_ok());
+    assert!(leader.ask(&create_with(|container| container.hostname = good.into())).is_ok());
+}
+
+/// Returns the request for a service with the label `tier=front` and an edited container spec.
+fn create_with(edit: impl FnOnce(&mut ContainerSpec)) -> ControlRequest {
+    let mut spec = spec("web");
+    spec.annotations.labels.insert("tier".into(), "front".into());
+    edit(&mut Arc::make_mut(&mut spec.task).container);
+    create(spec)
 }
 
 #[test]
@@ -159,12 +168,14 @@ fn published_ports_belong_to_one_service() {
             format!("{prefix}port '80' is already in use by service 'web' ({web}) as an ingress port")
         );
     }
+
     let dns = leader.create(&publishing("dns", 53, PublishMode::Host));
     leader.create(&publishing("dns2", 53, PublishMode::Host));
     assert_eq!(
         leader.refused(&create(publishing("dns3", 53, PublishMode::Ingress))),
         format!("{prefix}port '53' is already in use by service 'dns' ({dns}) as a host-published port")
     );
+
     // A service doesn't conflict with its own ports, and dynamic ports don't conflict at all.
     let update = leader.update_of("web", |spec| {
         let ports = &mut spec.endpoint.as_mut().unwrap().ports;
@@ -178,6 +189,7 @@ fn published_ports_belong_to_one_service() {
     let ports = &mut twice.endpoint.as_mut().unwrap().ports;
     ports.push(ports[0].clone());
     assert_eq!(leader.refused(&create(twice)), format!("{prefix}EndpointSpec: duplicate published ports provided"));
+
     let mut dnsrr = publishing("dnsrr", 90, PublishMode::Ingress);
     dnsrr.endpoint.as_mut().unwrap().mode = EndpointMode::DnsRoundRobin;
     assert_eq!(
@@ -198,6 +210,7 @@ fn publishing_needs_the_ingress_network() {
 fn an_update_keeps_the_previous_spec_and_a_rollback_returns_to_it() {
     let mut leader = Leader::of(1, 0);
     leader.create(&spec("web"));
+
     let update = leader.update_of("web", |spec| Arc::make_mut(&mut spec.task).container.image = "nginx:2".into());
     leader.ask(&update).unwrap();
     let updated = leader.service("web");
@@ -212,6 +225,7 @@ fn an_update_keeps_the_previous_spec_and_a_rollback_returns_to_it() {
         rollback: true,
     };
     leader.ask(&rollback).unwrap();
+
     let back = leader.service("web");
     assert_eq!(back.spec, spec("web"));
     assert_eq!(back.previous_spec.as_deref(), Some(&updated.spec));
@@ -233,6 +247,7 @@ fn an_update_without_a_change_keeps_the_spec_version() {
 fn updates_that_services_do_not_allow_are_refused() {
     let mut leader = Leader::of(1, 0);
     let id = leader.create(&spec("web"));
+
     let version = leader.service("web").meta.version;
     let rollback =
         ControlRequest::UpdateService { service: "web".into(), version, spec: Box::new(spec("web")), rollback: true };
@@ -240,10 +255,12 @@ fn updates_that_services_do_not_allow_are_refused() {
         leader.refused(&rollback),
         format!("rpc error: code = FailedPrecondition desc = service {id} does not have a previous spec")
     );
+
     let mode = leader.update_of("web", |spec| spec.mode = ServiceMode::Global);
     assert_eq!(leader.refused(&mode), "rpc error: code = Unimplemented desc = service mode change is not allowed");
     let rename = leader.update_of("web", |spec| spec.annotations.name = "web2".into());
     assert_eq!(leader.refused(&rename), "rpc error: code = Unimplemented desc = renaming services is not supported");
+
     let first = leader.update_of("web", |spec| spec.mode = ServiceMode::Replicated { replicas: 2 });
     let second = leader.update_of("web", |spec| spec.mode = ServiceMode::Replicated { replicas: 3 });
     leader.ask(&first).unwrap();
@@ -269,18 +286,13 @@ fn network_names_are_resolved_to_ids() {
     let mut leader = Leader::of(1, 0).with_ingress();
     let network = NetworkSpec { annotations: Annotations::named("back"), ..NetworkSpec::default() };
     leader.ask(&ControlRequest::CreateNetwork(Box::new(network))).unwrap();
-    let attached = |target: &str| {
-        let mut spec = spec("web");
-        Arc::make_mut(&mut spec.task).networks =
-            vec![NetworkAttachmentConfig { target: target.into(), ..NetworkAttachmentConfig::default() }];
-        spec
-    };
     assert_eq!(leader.refused(&create(attached("nonesuch"))), "network nonesuch not found");
     assert_eq!(
         leader.refused(&create(attached("ingress"))),
         "rpc error: code = InvalidArgument desc = Service cannot be explicitly attached to the ingress network \
          \"ingress\""
     );
+
     leader.create(&attached("back"));
     let id = leader.store.networks().by_name("back").unwrap().id;
     assert_eq!(leader.service("web").spec.task.networks[0].target, id.to_string());
@@ -291,6 +303,13 @@ fn network_names_are_resolved_to_ids() {
             leader.service("web").id
         )
     );
+}
+
+fn attached(target: &str) -> ServiceSpec {
+    let mut spec = spec("web");
+    Arc::make_mut(&mut spec.task).networks =
+        vec![NetworkAttachmentConfig { target: target.into(), ..NetworkAttachmentConfig::default() }];
+    spec
 }
 
 #[test]
@@ -322,19 +341,8 @@ fn lists_are_narrowed_by_all_filters_together() {
         }
         leader.create(&spec);
     }
-    let mut names = |filters: ServiceFilters| -> Vec<String> {
-        let response = leader.ask(&ControlRequest::ListServices(filters)).unwrap();
-        let ControlResponse::Objects(objects) = response else { panic!("expected a list") };
-        let mut names: Vec<String> = objects
-            .iter()
-            .map(|object| match object {
-                Object::Service(service) => service.spec.annotations.name.clone(),
-                other => panic!("{other:?}"),
-            })
-            .collect();
-        names.sort();
-        names
-    };
+
+    let mut names = |filters| service_names(&mut leader, filters);
     let text = |text: &str| vec![text.to_owned()];
     assert_eq!(names(ServiceFilters::default()), ["db", "web1", "web2"]);
     assert_eq!(names(ServiceFilters { names: text("web"), ..Default::default() }), ["web1", "web2"]);
@@ -342,6 +350,19 @@ fn lists_are_narrowed_by_all_filters_together() {
     assert_eq!(names(ServiceFilters { labels: text("tier"), ..Default::default() }), ["db", "web1", "web2"]);
     assert_eq!(names(ServiceFilters { labels: text("tier=back"), names: text("web"), ..Default::default() }), ["web2"]);
     assert_eq!(names(ServiceFilters { modes: text("global"), ..Default::default() }), ["db"]);
+}
+
+fn service_names(leader: &mut Leader, filters: ServiceFilters) -> Vec<String> {
+    let response = leader.ask(&ControlRequest::ListServices(filters)).unwrap();
+    let ControlResponse::Objects(objects) = response else { panic!("expected a list") };
+
+    let mut names = Vec::new();
+    for object in &objects {
+        let Object::Service(service) = object else { panic!("{object:?}") };
+        names.push(service.spec.annotations.name.clone());
+    }
+    names.sort();
+    names
 }
 
 /// Stores a task created from the current spec of `web`, as the orchestrator would.
@@ -403,12 +424,14 @@ fn tasks_are_listed_by_service_node_and_desired_state() {
     leader.create(&spec("web"));
     add_task(&mut leader, 1, DesiredState::Running);
     add_task(&mut leader, 2, DesiredState::Shutdown);
+
     let mut count = |filters| listed(&mut leader, filters).map(|tasks| tasks.len());
     let text = |text: &str| vec![text.to_owned()];
     assert_eq!(count(TaskFilters::default()), Ok(2));
     assert_eq!(count(TaskFilters { desired_states: text("running"), ..Default::default() }), Ok(1));
     assert_eq!(count(TaskFilters { services: text("web"), nodes: text("m1"), ..Default::default() }), Ok(2));
     assert_eq!(count(TaskFilters { names: text("web.1"), nodes: text("w1"), ..Default::default() }), Ok(0));
+
     assert_eq!(
         count(TaskFilters { services: text("nonesuch"), ..Default::default() }),
         Err("service nonesuch not found".to_owned())

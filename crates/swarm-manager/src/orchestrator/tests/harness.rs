@@ -44,6 +44,7 @@ impl World {
             ignore_stop: false,
         };
         world.new_leader();
+
         let cluster = Cluster::new(world.ids.id());
         world.apply(vec![StoreAction::Create(Object::Cluster(Arc::new(cluster)))]);
         for number in 1..=count {
@@ -118,6 +119,7 @@ impl World {
             endpoint: None,
         };
         edit(&mut spec);
+
         let service = Service {
             id: self.ids.id(),
             meta: Meta::default(),
@@ -202,6 +204,7 @@ impl World {
                 assert!(actions.len() <= MAX_ACTIONS, "{} proposed too many actions", self.components[position].name());
                 self.in_flight[position] = actions;
             }
+
             count += self.in_flight[position].len();
             let in_progress = self.lagging && self.ids.below(2) == 0;
             if !in_progress && !self.in_flight[position].is_empty() {
@@ -237,6 +240,7 @@ impl World {
             if self.now >= end {
                 return self;
             }
+
             let wake = self.components.iter().filter_map(|component| component.poll_timeout()).min();
             assert!(
                 wake.is_none_or(|wake| wake > self.now),
@@ -246,69 +250,72 @@ impl World {
     }
 
     fn step_nodes(&mut self) -> usize {
-        let mut actions = Vec::new();
-        let mut load: Vec<(usize, NodeId)> = self
-            .store
-            .nodes()
-            .iter()
-            .filter(|n| n.status.state == NodeState::Ready && n.spec.availability == NodeAvailability::Active)
-            .map(|n| (self.store.node_tasks(n.id).filter(|t| t.desired_state < DesiredState::Shutdown).count(), n.id))
-            .collect();
-        let mut tasks: Vec<&Arc<Task>> = self.store.tasks().iter().collect();
-        tasks.sort_by_key(|task| (task.service_id, task.slot));
-        for task in tasks {
-            let status = |state| TaskStatus { timestamp: self.now, state, ..TaskStatus::default() };
-            let assigned_node = task.node_id.and_then(|id| self.store.nodes().get(id));
-            let node_ready = assigned_node.is_some_and(|node| node.status.state == NodeState::Ready);
-            if task.status.state < TaskState::Assigned && task.desired_state < DesiredState::Shutdown {
-                let node = match task.node_id {
-                    Some(node) => Some(node),
-                    None => {
-                        load.sort_by_key(|(count, id)| (*count, self.name_of(*id)));
-                        let fits = |id: NodeId| {
-                            let node = self.store.nodes().get(id).unwrap();
-                            crate::outdated::matches_constraints(&task.spec, node)
-                        };
-                        load.iter_mut().find(|(_, id)| fits(*id)).map(|(count, id)| {
-                            *count += 1;
-                            *id
-                        })
-                    }
-                };
-                if let Some(node) = node {
-                    actions.push(StoreAction::AssignTask {
-                        id: task.id,
-                        read: task.meta.version,
-                        node,
-                        resources: Vec::new(),
-                        status: status(TaskState::Assigned),
-                    });
-                }
-                continue;
-            }
-            if !node_ready || task.status.state < TaskState::Assigned || task.status.state.is_terminal() {
-                continue;
-            }
-            let image = task.spec.container.image.as_str();
-            let next = match task.desired_state {
-                DesiredState::Shutdown | DesiredState::Remove if self.ignore_stop => task.status.state,
-                DesiredState::Shutdown | DesiredState::Remove => TaskState::Shutdown,
-                _ if image.starts_with("bad") => TaskState::Rejected,
-                DesiredState::Ready => TaskState::Ready,
-                _ if task.status.state == TaskState::Running && image.starts_with("crash") => TaskState::Failed,
-                _ if task.status.state == TaskState::Running && image.starts_with("done") => TaskState::Complete,
-                _ if image.starts_with("slow") => TaskState::Starting,
-                _ => TaskState::Running,
-            };
-            if next > task.status.state {
-                actions.push(StoreAction::SetTaskStatus { id: task.id, status: status(next) });
+        let mut load = Vec::new();
+        for node in self.store.nodes().iter() {
+            if node.status.state == NodeState::Ready && node.spec.availability == NodeAvailability::Active {
+                let active = self.store.node_tasks(node.id).filter(|task| task.desired_state < DesiredState::Shutdown);
+                load.push((active.count(), node.id));
             }
         }
-        let count = actions.len();
+
+        let mut tasks: Vec<&Arc<Task>> = self.store.tasks().iter().collect();
+        tasks.sort_by_key(|task| (task.service_id, task.slot));
+        let mut actions = Vec::new();
+        for task in tasks {
+            if task.status.state >= TaskState::Assigned {
+                actions.extend(self.advance_task(task));
+            } else if task.desired_state < DesiredState::Shutdown {
+                actions.extend(self.assign_task(task, &mut load));
+            }
+        }
+
         for chunk in actions.chunks(MAX_ACTIONS) {
             self.apply(chunk.to_vec());
         }
-        count
+        actions.len()
+    }
+
+    /// Stands in for the scheduler. `load` holds the number of active tasks on each available node.
+    fn assign_task(&self, task: &Task, load: &mut [(usize, NodeId)]) -> Option<StoreAction> {
+        let node = match task.node_id {
+            Some(node) => node,
+            None => {
+                load.sort_by_key(|(count, id)| (*count, self.name_of(*id)));
+                let fits = |id| crate::outdated::matches_constraints(&task.spec, self.store.nodes().get(id).unwrap());
+                let (count, id) = load.iter_mut().find(|(_, id)| fits(*id))?;
+                *count += 1;
+                *id
+            }
+        };
+
+        let status = TaskStatus { timestamp: self.now, state: TaskState::Assigned, ..TaskStatus::default() };
+        Some(StoreAction::AssignTask { id: task.id, read: task.meta.version, node, resources: Vec::new(), status })
+    }
+
+    /// Stands in for an agent. The image's name decides what becomes of the task.
+    fn advance_task(&self, task: &Task) -> Option<StoreAction> {
+        let node = self.store.nodes().get(task.node_id?)?;
+        if node.status.state != NodeState::Ready || task.status.state.is_terminal() {
+            return None;
+        }
+
+        let image = task.spec.container.image.as_str();
+        let next = match task.desired_state {
+            DesiredState::Shutdown | DesiredState::Remove if self.ignore_stop => task.status.state,
+            DesiredState::Shutdown | DesiredState::Remove => TaskState::Shutdown,
+            _ if image.starts_with("bad") => TaskState::Rejected,
+            DesiredState::Ready => TaskState::Ready,
+            _ if task.status.state == TaskState::Running && image.starts_with("crash") => TaskState::Failed,
+            _ if task.status.state == TaskState::Running && image.starts_with("done") => TaskState::Complete,
+            _ if image.starts_with("slow") => TaskState::Starting,
+            _ => TaskState::Running,
+        };
+        if next <= task.status.state {
+            return None;
+        }
+
+        let status = TaskStatus { timestamp: self.now, state: next, ..TaskStatus::default() };
+        Some(StoreAction::SetTaskStatus { id: task.id, status })
     }
 
     fn name_of(&self, id: NodeId) -> String {
@@ -334,7 +341,8 @@ impl World {
             .tasks_of(service)
             .iter()
             .map(|task| {
-                let (image, desired) = (&task.spec.container.image, task.desired_state.as_str());
+                let image = &task.spec.container.image;
+                let desired = task.desired_state.as_str();
                 let position = self.position(task);
                 let key = if task.slot == 0 { position.clone() } else { String::new() };
                 (task.slot, key, format!("{position} {image} {desired}/{}", task.status.state.as_str()))

@@ -79,20 +79,24 @@ proptest! {
         for step in &steps {
             take(&mut world, step);
         }
+
         for node in 1..4 {
             take(&mut world, &Step::Up(node));
             take(&mut world, &Step::Activate(node));
         }
+
         // An earlier update may have been paused, and it wouldn't resume automatically. Finish with a new update that
         // succeeds.
         world.set_image("web", "last");
         world.pass(secs(900));
+
         let service = world.service("web");
         let ServiceMode::Replicated { replicas } = service.spec.mode else { unreachable!() };
         let wanted = format!(" {} running/running", service.spec.task.container.image);
         let active = world.active("web");
         prop_assert_eq!(active.len() as u64, replicas, "{:?}", world.show("web"));
         prop_assert!(active.iter().all(|line| line.ends_with(&wanted)), "{:?}", world.show("web"));
+
         let mut slots: Vec<u64> =
             world.tasks_of("web").iter().filter(|t| t.desired_state == DesiredState::Running).map(|t| t.slot).collect();
         slots.dedup();

@@ -134,9 +134,10 @@ fn tasks_of_a_removed_node_are_replaced() {
 
 #[test]
 fn a_task_whose_node_loses_a_required_label_moves_to_one_that_has_it() {
-    let label = |node: &mut Node| {
+    fn label(node: &mut Node) {
         node.spec.annotations.labels.insert("disk".into(), "ssd".into());
-    };
+    }
+
     let mut world = World::with_nodes(3);
     world.edit_node("n1", label);
     world.create("db", "db", 1, |spec| {
@@ -145,6 +146,7 @@ fn a_task_whose_node_loses_a_required_label_moves_to_one_that_has_it() {
     });
     world.settle();
     assert_eq!(world.show("db"), ["1 n1 db running/running"]);
+
     world.edit_node("n3", label);
     world.edit_node("n1", |node| node.spec.annotations.labels.clear());
     world.settle();

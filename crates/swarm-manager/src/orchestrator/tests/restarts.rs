@@ -33,6 +33,7 @@ fn setting_the_clock_back_does_not_block_restarts_or_updates() {
     let mut world = World::with_nodes(1);
     world.create("web", "web", 1, |_| {});
     world.settle();
+
     for _ in 0..3 {
         world.end("web", "1", TaskState::Failed);
         world.settle();
@@ -42,6 +43,7 @@ fn setting_the_clock_back_does_not_block_restarts_or_updates() {
         assert_eq!(world.active("web"), ["1 n1 web running/running"]);
         assert_eq!(world.show("web").last(), Some(&"1 n1 web running/running".into()), "the newest task sorts last");
     }
+
     world.set_image("web", "web2");
     world.set_clock(-3_600_000_000_000);
     world.pass(secs(60));

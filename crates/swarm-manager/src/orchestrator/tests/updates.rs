@@ -175,13 +175,16 @@ fn a_change_of_labels_or_replicas_replaces_no_task() {
 
 #[test]
 fn force_and_new_ports_replace_tasks() {
-    let force = |spec: &mut ServiceSpec| Arc::make_mut(&mut spec.task).force_update += 1;
-    let publish = |spec: &mut ServiceSpec| {
+    fn force(spec: &mut ServiceSpec) {
+        Arc::make_mut(&mut spec.task).force_update += 1;
+    }
+
+    fn publish(spec: &mut ServiceSpec) {
         let ports = vec![PortConfig { target_port: 80, published_port: 8080, ..PortConfig::default() }];
         spec.endpoint = Some(EndpointSpec { ports, ..EndpointSpec::default() });
-    };
-    let edits: [&dyn Fn(&mut ServiceSpec); 2] = [&force, &publish];
-    for edit in edits {
+    }
+
+    for edit in [force, publish] {
         let mut world = World::with_nodes(2);
         world.create("web", "v1", 2, |_| {});
         world.settle();
