@@ -102,12 +102,6 @@ impl Agent {
         self.managers.set_max_backoff(max_backoff);
     }
 
-    /// The former name of [`set_max_backoff`](Self::set_max_backoff).
-    #[deprecated(since = "0.2.0", note = "renamed to `set_max_backoff`")]
-    pub fn set_longest_wait(&mut self, max_backoff: Duration) {
-        self.set_max_backoff(max_backoff);
-    }
-
     /// Handles an input.
     pub fn handle(&mut self, now: Timestamp, input: Input) {
         match input {
@@ -132,6 +126,7 @@ impl Agent {
             }
             Input::Leave => self.leave(now),
         }
+
         self.flush(now);
     }
 
@@ -246,7 +241,8 @@ impl Agent {
     }
 
     fn send_session(&mut self) {
-        let (session, description) = (self.session, Box::new(self.description.clone()));
+        let session = self.session;
+        let description = Box::new(self.description.clone());
         self.outputs.push_back(Output::Send(AgentMessage::Session { session, description }));
     }
 
@@ -255,6 +251,7 @@ impl Agent {
             // Ignore late messages from a closed connection.
             return;
         }
+
         self.heartbeat.last_received = now;
         match message {
             DispatcherMessage::Session {
@@ -272,27 +269,31 @@ impl Agent {
                 if self.link != Link::Open || self.session != Some(session) {
                     self.on_session_opened(now, session);
                 }
+
                 let facts = SessionFacts { node, managers, network_keys, data_path_port, trust_root, issuer };
                 self.outputs.push_back(Output::Session(Box::new(facts)));
             }
             DispatcherMessage::HeartbeatAck { heartbeat_period } => self.set_period(now, heartbeat_period),
             DispatcherMessage::StatusesStored { tasks } => self.reporter.stored(&tasks),
-            DispatcherMessage::Assignments(set) => {
-                if self.leaving != Leaving::No || self.link != Link::Open {
-                    return;
-                }
-                let mut outcome = Ok(());
-                self.with_worker(|worker, reporter, out| outcome = worker.assign(now, set, reporter, out));
-                if outcome.is_err() {
-                    self.session = None;
-                    self.drop_connection(now);
-                }
-            }
+            DispatcherMessage::Assignments(set) => self.apply_assignments(now, set),
             DispatcherMessage::SessionInvalid { leader, .. } => {
                 self.session = None;
                 self.managers.hint(leader);
                 self.drop_connection(now);
             }
+        }
+    }
+
+    fn apply_assignments(&mut self, now: Timestamp, set: Assignments) {
+        if self.leaving != Leaving::No || self.link != Link::Open {
+            return;
+        }
+
+        let outcome = self.with_worker(|worker, reporter, out| worker.assign(now, set, reporter, out));
+        if outcome.is_err() {
+            // An earlier message was missed. A new session starts with the complete set.
+            self.session = None;
+            self.drop_connection(now);
         }
     }
 
@@ -366,6 +367,7 @@ impl Agent {
                 self.outputs.push_back(Output::Send(AgentMessage::TaskStatuses { session, statuses }));
             }
         }
+
         if self.leaving == Leaving::Yes && self.worker.is_empty() {
             self.leaving = Leaving::Done;
             self.link = Link::Waiting { until: None };
@@ -374,9 +376,10 @@ impl Agent {
         }
     }
 
-    fn with_worker(&mut self, work: impl FnOnce(&mut Worker, &mut Reporter, &mut Vec<Output>)) {
+    fn with_worker<T>(&mut self, work: impl FnOnce(&mut Worker, &mut Reporter, &mut Vec<Output>) -> T) -> T {
         let mut outputs = Vec::new();
-        work(&mut self.worker, &mut self.reporter, &mut outputs);
+        let result = work(&mut self.worker, &mut self.reporter, &mut outputs);
         self.outputs.extend(outputs);
+        result
     }
 }

@@ -28,6 +28,7 @@
 //! and only passes that information on as [`Output::Session`].
 
 mod agent;
+mod compat;
 mod connection;
 mod input;
 mod limits;

@@ -51,7 +51,18 @@ pub(crate) enum Missing {
     /// The first complete set of assignments hasn't arrived yet.
     NotYet,
     /// The assignments have arrived, but they lack a network, secret or config that the task needs.
-    Never(String),
+    Never(UnknownDependency),
+}
+
+/// An object that a task needs but the node doesn't have.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum UnknownDependency {
+    #[error("network {0} not found")]
+    Network(NetworkId),
+    #[error("secret {name} not found")]
+    Secret { name: String },
+    #[error("config {name} not found")]
+    Config { name: String },
 }
 
 /// The result of a call to `drive`.
@@ -144,20 +155,7 @@ impl TaskController {
     pub fn handle(&mut self, now: Timestamp, event: RuntimeEvent) -> bool {
         match event {
             RuntimeEvent::Prepared { container_id } => {
-                match self.container {
-                    Container::Preparing | Container::None | Container::Unknown => {
-                        self.container = Container::Prepared;
-                    }
-                    // Preparation finished before `Stop` could interrupt it. The response to `Stop` is still coming.
-                    _ => {}
-                }
-                self.container_status().container_id = container_id;
-                if self.status.state > TaskState::Ready && !self.status.state.is_terminal() {
-                    // The status on disk says that the task started, but the container runtime says that the container
-                    // never did. The node must have crashed between saving the status and starting the container, so
-                    // fail the task.
-                    self.fail(now, TaskState::Failed, "task: container was not started".to_owned());
-                }
+                self.prepared(now, container_id);
                 true
             }
             RuntimeEvent::PrepareFailed { reason } => {
@@ -168,10 +166,12 @@ impl TaskController {
                 }
                 !stopping
             }
+
             RuntimeEvent::Started { container_id, pid, host_ports, health_check } => {
                 self.started(now, container_id, pid, host_ports, health_check);
                 true
             }
+
             RuntimeEvent::Healthy => {
                 let due = self.status.state == TaskState::Starting && self.container == Container::Starting;
                 if due {
@@ -186,6 +186,7 @@ impl TaskController {
                 }
                 false
             }
+
             RuntimeEvent::StartFailed { reason, exit_code } => {
                 self.container = Container::Ended;
                 self.container_status().exit_code = exit_code;
@@ -195,6 +196,7 @@ impl TaskController {
                 }
                 true
             }
+
             RuntimeEvent::Exited { code, oom: _, message } => self.exited(now, code, &message),
             RuntimeEvent::Stopped => {
                 if self.container == Container::Stopping {
@@ -206,11 +208,27 @@ impl TaskController {
         }
     }
 
+    fn prepared(&mut self, now: Timestamp, container_id: String) {
+        // In any other state, preparation finished before `Stop` could interrupt it, and the response to `Stop` is
+        // still coming.
+        if matches!(self.container, Container::Preparing | Container::None | Container::Unknown) {
+            self.container = Container::Prepared;
+        }
+        self.container_status().container_id = container_id;
+
+        if self.status.state > TaskState::Ready && !self.status.state.is_terminal() {
+            // The status on disk says that the task started, but the container runtime says that the container never
+            // did. The node must have crashed between saving the status and starting the container, so fail the task.
+            self.fail(now, TaskState::Failed, "task: container was not started".to_owned());
+        }
+    }
+
     fn started(&mut self, now: Timestamp, container_id: String, pid: i32, ports: Vec<PortConfig>, health_check: bool) {
         let container = self.container_status();
         container.container_id = container_id;
         container.pid = pid;
         self.status.host_ports = ports;
+
         match self.container {
             // The container is already being stopped or removed, so ignore the report that it has started.
             Container::Stopping | Container::Removing => {}
@@ -226,8 +244,10 @@ impl TaskController {
         }
     }
 
+    /// Handles the container's exit and returns whether the task's state changed.
     fn exited(&mut self, now: Timestamp, code: i32, message: &str) -> bool {
-        let (stop_requested, unhealthy) = (self.wants_stop(), self.unhealthy);
+        let stop_requested = self.wants_stop();
+        let unhealthy = self.unhealthy;
         if self.container == Container::Removing {
             return false;
         }
@@ -235,6 +255,7 @@ impl TaskController {
         if self.status.state.is_terminal() {
             return false;
         }
+
         let container = self.container_status();
         container.exit_code = code;
         container.pid = 0;
@@ -242,6 +263,7 @@ impl TaskController {
             // Don't change the task's state here, because `drive` sets it to `SHUTDOWN`.
             return false;
         }
+
         if code == 0 {
             self.advance(now, TaskState::Complete, "finished");
         } else {
@@ -281,6 +303,8 @@ impl TaskController {
             self.wind_down(now, &mut effects);
             return effects;
         }
+
+        // Take each step of the lifecycle in turn, because one step may enable the next.
         if self.status.state < TaskState::Accepted {
             self.advance(now, TaskState::Accepted, "accepted");
             effects.changed = true;
@@ -314,7 +338,7 @@ impl TaskController {
             Err(Missing::NotYet) => {}
             Err(Missing::Never(reason)) => {
                 self.advance(now, TaskState::Preparing, "preparing");
-                self.fail(now, TaskState::Rejected, reason);
+                self.fail(now, TaskState::Rejected, reason.to_string());
                 effects.changed = true;
             }
             Ok(Dependencies { networks, secrets, configs }) => {
@@ -334,11 +358,13 @@ impl TaskController {
             let grace = self.task.spec.container.stop_grace_period.unwrap_or(DEFAULT_STOP_GRACE);
             effects.commands.push(RuntimeCommand::Stop { task: self.task.id, grace });
         }
+
         let stopped = matches!(self.container, Container::None | Container::Prepared | Container::Ended);
         if stopped && !self.status.state.is_terminal() {
             self.advance(now, TaskState::Shutdown, "shutdown");
             effects.changed = true;
         }
+
         if !self.assigned && stopped {
             if self.container == Container::None {
                 effects.gone = true;

@@ -8,7 +8,7 @@ use swarm_types::*;
 use crate::input::{Output, RuntimeEvent, StoredTask};
 use crate::limits::MAX_TASKS;
 use crate::reporter::Reporter;
-use crate::task_controller::{Dependencies, Missing, TaskController};
+use crate::task_controller::{Dependencies, Missing, TaskController, UnknownDependency};
 
 #[derive(Debug, Default)]
 pub(crate) struct Worker {
@@ -26,7 +26,8 @@ pub(crate) struct Worker {
 impl Worker {
     pub fn restore(&mut self, stored: Vec<StoredTask>, outputs: &mut Vec<Output>) {
         for StoredTask { task, assigned } in stored {
-            let (id, controller) = (task.id, TaskController::restored(Arc::new(task), assigned));
+            let id = task.id;
+            let controller = TaskController::restored(Arc::new(task), assigned);
             outputs.extend(controller.recovery().map(Output::Runtime));
             self.tasks.insert(id, controller);
         }
@@ -63,8 +64,10 @@ impl Worker {
             }
         };
         self.sequence = Some(set.results_in);
-        let first = complete && !self.complete_seen;
+        let first_complete = complete && !self.complete_seen;
         self.complete_seen |= complete;
+
+        // Apply the changes. A complete set also removes everything that it doesn't name.
         let named: BTreeSet<ObjectId> =
             if complete { set.changes.iter().filter_map(updated_object).collect() } else { BTreeSet::new() };
         let mut touched = BTreeSet::new();
@@ -78,9 +81,12 @@ impl Worker {
         if complete {
             self.keep_only(&named, reporter, &mut touched);
         }
-        if first || self.networks != networks_before {
+
+        // Announce the networks before any runtime command that needs them.
+        if first_complete || self.networks != networks_before {
             outputs.push(Output::Networks(self.networks.values().cloned().collect()));
         }
+
         for task in touched {
             self.drive(now, task, Change::Assignment, reporter, outputs);
         }
@@ -105,32 +111,33 @@ impl Worker {
     ) {
         match assignment {
             Assignment::Task(task) => {
-                let (id, task, full) = (task.id, Arc::<Task>::from(task), self.tasks.len() >= MAX_TASKS);
-                let controller = self.tasks.entry(id);
-                match controller {
-                    std::collections::btree_map::Entry::Occupied(mut entry) => {
-                        let known = entry.get_mut();
-                        // Report the status again if the managers' copy is out of date, which can happen after a leader
-                        // change.
-                        if task.status.state < known.status().state {
-                            reporter.observe(id, known.status().clone());
-                        }
-                        known.update(task);
-                    }
-                    std::collections::btree_map::Entry::Vacant(entry) => {
-                        let controller = entry.insert(TaskController::assigned(task));
-                        outputs.extend(controller.recovery().map(Output::Runtime));
-                        if full && controller.reject(now, &format!("node has reached the limit of {MAX_TASKS} tasks")) {
-                            reporter.observe(id, controller.status().clone());
-                        }
-                    }
-                }
-                touched.insert(id);
+                touched.insert(task.id);
+                self.update_task(now, Arc::from(task), reporter, outputs);
             }
             Assignment::Network(network) => drop(self.networks.insert(network.id, Arc::from(network))),
             Assignment::Secret(secret) => drop(self.secrets.insert(secret.id, Arc::from(secret))),
             Assignment::Config(config) => drop(self.configs.insert(config.id, Arc::from(config))),
         }
+    }
+
+    fn update_task(&mut self, now: Timestamp, task: Arc<Task>, reporter: &mut Reporter, outputs: &mut Vec<Output>) {
+        let id = task.id;
+        if let Some(known) = self.tasks.get_mut(&id) {
+            // Report the status again if the managers' copy is out of date, which can happen after a leader change.
+            if task.status.state < known.status().state {
+                reporter.observe(id, known.status().clone());
+            }
+            known.update(task);
+            return;
+        }
+
+        let mut controller = TaskController::assigned(task);
+        outputs.extend(controller.recovery().map(Output::Runtime));
+        let is_full = self.tasks.len() >= MAX_TASKS;
+        if is_full && controller.reject(now, &format!("node has reached the limit of {MAX_TASKS} tasks")) {
+            reporter.observe(id, controller.status().clone());
+        }
+        self.tasks.insert(id, controller);
     }
 
     fn remove(&mut self, id: ObjectId, touched: &mut BTreeSet<TaskId>) {
@@ -185,6 +192,7 @@ impl Worker {
         }
     }
 
+    /// Advances a task, then reports and saves whatever changed.
     fn drive(
         &mut self,
         now: Timestamp,
@@ -194,17 +202,18 @@ impl Worker {
         outputs: &mut Vec<Output>,
     ) {
         let Some(controller) = self.tasks.get_mut(&id) else { return };
-        let (networks, secrets, configs, complete) = (&self.networks, &self.secrets, &self.configs, self.complete_seen);
         let effects = controller.drive(now, |task| {
-            gather(task, networks, secrets, configs)
-                .map_err(|reason| if complete { Missing::Never(reason) } else { Missing::NotYet })
+            gather(task, &self.networks, &self.secrets, &self.configs)
+                .map_err(|reason| if self.complete_seen { Missing::Never(reason) } else { Missing::NotYet })
         });
+
         if effects.gone {
             self.tasks.remove(&id);
             reporter.forget(id);
             outputs.push(Output::Forget(id));
             return;
         }
+
         let assigned = controller.is_assigned();
         if assigned && (effects.changed || change == Change::Status) {
             reporter.observe(id, controller.status().clone());
@@ -263,19 +272,27 @@ fn gather(
     networks: &BTreeMap<NetworkId, Arc<Network>>,
     secrets: &BTreeMap<SecretId, Arc<Secret>>,
     configs: &BTreeMap<ConfigId, Arc<Config>>,
-) -> Result<Dependencies, String> {
+) -> Result<Dependencies, UnknownDependency> {
     let mut found = Dependencies::default();
     for attachment in &task.networks {
-        let network = networks.get(&attachment.network_id);
-        found.networks.push(network.ok_or_else(|| format!("network {} not found", attachment.network_id))?.clone());
+        let Some(network) = networks.get(&attachment.network_id) else {
+            return Err(UnknownDependency::Network(attachment.network_id));
+        };
+        found.networks.push(network.clone());
     }
+
     for reference in &task.spec.container.secrets {
-        let secret = secrets.get(&reference.secret_id);
-        found.secrets.push(secret.ok_or_else(|| format!("secret {} not found", reference.secret_name))?.clone());
+        let Some(secret) = secrets.get(&reference.secret_id) else {
+            return Err(UnknownDependency::Secret { name: reference.secret_name.clone() });
+        };
+        found.secrets.push(secret.clone());
     }
+
     for reference in &task.spec.container.configs {
-        let config = configs.get(&reference.config_id);
-        found.configs.push(config.ok_or_else(|| format!("config {} not found", reference.config_name))?.clone());
+        let Some(config) = configs.get(&reference.config_id) else {
+            return Err(UnknownDependency::Config { name: reference.config_name.clone() });
+        };
+        found.configs.push(config.clone());
     }
     Ok(found)
 }

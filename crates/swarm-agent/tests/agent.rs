@@ -171,7 +171,8 @@ fn a_task_goes_from_assigned_to_running_and_fails_by_its_exit_code() {
 }
 
 fn network(bits: u128) -> AssignmentChange {
-    let (id, spec) = (NetworkId::from_bits(bits), NetworkSpec::default());
+    let id = NetworkId::from_bits(bits);
+    let spec = NetworkSpec::default();
     let network = Network { id, meta: Meta::default(), spec, driver_state: None, ipam: None, pending_delete: false };
     AssignmentChange::Update(Assignment::Network(Box::new(network)))
 }
@@ -190,6 +191,7 @@ fn networks_are_emitted_before_their_tasks_and_only_on_change() {
     let mut set = |kind, results_in, changes| {
         node.feed(Input::Message(DispatcherMessage::Assignments(Assignments { kind, results_in, changes })))
     };
+
     let outputs = set(AssignmentsKind::Complete, 1, changes);
     assert_eq!(outputs, ["networks 8 9", "prepare 1 with 0 secrets", "1 preparing [preparing]"]);
     assert_eq!(
@@ -197,6 +199,7 @@ fn networks_are_emitted_before_their_tasks_and_only_on_change() {
         [""; 0],
         "the networks didn't change"
     );
+
     let gone = vec![AssignmentChange::Remove(ObjectId::Network(NetworkId::from_bits(8)))];
     assert_eq!(set(AssignmentsKind::Incremental { applies_to: 2 }, 3, gone), ["networks 9"]);
 }
@@ -267,7 +270,8 @@ fn a_shutdown_interrupts_a_preparation() {
 fn a_missing_secret_rejects_its_task() {
     let mut node = Node::new();
     let mut spec = TaskSpec::default();
-    let (secret_id, secret_name) = (SecretId::from_bits(4), "key".to_owned());
+    let secret_id = SecretId::from_bits(4);
+    let secret_name = "key".to_owned();
     spec.container.secrets.push(SecretReference { secret_id, secret_name, target: FileTarget::default() });
     let outputs = node.complete(vec![Task { spec: Arc::new(spec), ..task(1) }]);
     assert_eq!(outputs, ["1 rejected [preparing] secret key not found"]);
@@ -370,6 +374,7 @@ fn a_restarted_daemon_finds_its_tasks_again() {
         stored(3, TaskState::Preparing),
     ]);
     assert_eq!(outputs[..3], ["recover 1", "recover 2", "recover 3"]);
+
     node.runtime(1, started(false));
     node.runtime(2, exited(1));
     assert_eq!(node.runtime(3, RuntimeEvent::Removed), ["prepare 3 with 0 secrets"]);
@@ -417,7 +422,9 @@ proptest! {
     ) {
         let mut node = Node::new();
         node.complete(vec![wanted(1, DesiredState::Ready)]);
-        let (mut last, mut sequence) = (TaskState::New, 1);
+
+        let mut last = TaskState::New;
+        let mut sequence = 1;
         for (event, turn) in steps {
             let desired = match turn {
                 0 => Some(DesiredState::Ready),
@@ -430,6 +437,7 @@ proptest! {
                 sequence += 1;
                 node.assign(kind, sequence, vec![wanted(1, desired)]);
             }
+
             node.agent.handle(node.now, Input::Runtime { task: TaskId::from_bits(1), event });
             while let Some(output) = node.agent.poll_output() {
                 if let Output::Send(AgentMessage::TaskStatuses { statuses, .. }) = output {
