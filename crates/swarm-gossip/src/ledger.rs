@@ -90,15 +90,19 @@ impl Ledger {
         if before.is_some_and(|entry| entry.record.as_ref() == Some(&record)) {
             return true;
         }
+
         let bytes = encoded_len(&record);
-        let (held, held_bytes) = before.map_or((0, 0), |entry| (usize::from(entry.record.is_some()), entry.bytes));
+        let is_new = before.is_none_or(|entry| entry.record.is_none());
+        let total_records = self.entries.len() - self.removals.len() + usize::from(is_new);
+        let total_bytes = self.bytes + bytes - before.map_or(0, |entry| entry.bytes);
         if !limits::record_is_valid(&record)
             || bytes > limits::MAX_RECORD_BYTES
-            || self.entries.len() - self.removals.len() + 1 - held > limits::MAX_RECORDS
-            || self.bytes + bytes - held_bytes > limits::MAX_RECORDS_BYTES
+            || total_records > limits::MAX_RECORDS
+            || total_bytes > limits::MAX_RECORDS_BYTES
         {
             return false;
         }
+
         self.append(key, Some(record), bytes);
         true
     }
@@ -168,16 +172,21 @@ impl Ledger {
         if complete > self.version {
             return false;
         }
+
         let resend = self.resend;
         let Some(reader) = self.readers.get_mut(&member) else { return true };
         let before = std::mem::replace(&mut reader.acknowledged, complete);
         if complete >= reader.sent {
-            (reader.sent, reader.resend_at, reader.wait) = (complete, None, resend);
+            reader.sent = complete;
+            reader.resend_at = None;
+            reader.wait = resend;
         } else if complete != before {
             // The acknowledged version can decrease if an old message arrives late, or if the member dropped our
             // records because it considered this node down.
-            (reader.resend_at, reader.wait) = (Some(now.plus(resend)), resend);
+            reader.resend_at = Some(now.plus(resend));
+            reader.wait = resend;
         }
+
         if complete > before {
             self.collect();
         }

@@ -59,18 +59,21 @@ pub(crate) fn id_is_valid(id: &str) -> bool {
 }
 
 pub(crate) fn record_is_valid(record: &EndpointRecord) -> bool {
-    let name = |name: &String| name.len() <= MAX_NAME;
-    let names = |names: &[String]| names.len() <= MAX_ALIASES && names.iter().all(name);
-    let service = |service: &ServiceBinding| {
-        name(&service.name)
-            && names(&service.aliases)
-            && service.virtual_ips.len() <= MAX_ADDRESSES
-            && service.ports.len() <= MAX_PORTS
-            && service.ports.iter().all(|port| name(&port.name))
-    };
     id_is_valid(&record.id)
-        && name(&record.name)
-        && names(&record.aliases)
+        && record.name.len() <= MAX_NAME
+        && aliases_are_valid(&record.aliases)
         && record.addresses.len() <= MAX_ADDRESSES
-        && record.service.as_ref().is_none_or(service)
+        && record.service.as_ref().is_none_or(service_is_valid)
+}
+
+fn service_is_valid(service: &ServiceBinding) -> bool {
+    service.name.len() <= MAX_NAME
+        && aliases_are_valid(&service.aliases)
+        && service.virtual_ips.len() <= MAX_ADDRESSES
+        && service.ports.len() <= MAX_PORTS
+        && service.ports.iter().all(|port| port.name.len() <= MAX_NAME)
+}
+
+fn aliases_are_valid(aliases: &[String]) -> bool {
+    aliases.len() <= MAX_ALIASES && aliases.iter().all(|alias| alias.len() <= MAX_NAME)
 }

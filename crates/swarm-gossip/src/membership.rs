@@ -153,6 +153,7 @@ impl Membership {
             // Disable foca's periodic gossip. Our `spread` timer replaces it, and only runs while updates are pending.
             periodic_gossip: None,
         };
+
         Self {
             foca: Foca::new(me, config, SeededRng(IdSource::from_seed(seed)), SwimCodec),
             timers: Timers::default(),
@@ -248,12 +249,12 @@ impl Membership {
     /// each update is sent a limited number of times, and every copy may be lost during a partition.
     fn warn(&mut self) {
         let suspects = self.foca.iter_members().filter(|member| member.state() == State::Suspect);
-        let warnings = suspects.take(MAX_WARNINGS).filter_map(|member| {
+        for member in suspects.take(MAX_WARNINGS) {
             let body = Body::Hello { you: Some(status(member)), answer: false };
-            let payload = wire::frame_payload(&Frame { from: self.foca.identity().clone(), body })?;
-            Some((member.id().peer.addr, payload))
-        });
-        self.packets.extend(warnings.collect::<Vec<_>>());
+            if let Some(payload) = wire::frame_payload(&Frame { from: self.foca.identity().clone(), body }) {
+                self.packets.push_back((member.id().peer.addr, payload));
+            }
+        }
     }
 
     pub(crate) fn has_suspects(&self) -> bool {
@@ -277,6 +278,7 @@ impl Membership {
         } else {
             Epoch { renewal: seen.renewal.max(old.renewal).saturating_add(1), ..old }
         };
+
         if !me.epoch.is_valid() || me.epoch <= old || self.left {
             return false;
         }
@@ -306,6 +308,7 @@ impl Membership {
             let event = entry.remove();
             let _ = self.drive(now, |foca, runtime| foca.handle_timer(event, runtime));
         }
+
         if self.spread_at.is_some_and(|at| at <= now) {
             self.spread_at = None;
             self.warn();

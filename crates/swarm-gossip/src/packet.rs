@@ -17,8 +17,8 @@ use crate::wire::Malformed;
 pub(crate) struct SwimCodec;
 
 impl From<TryGetError> for Malformed {
-    fn from(_: TryGetError) -> Self {
-        Self("truncated packet".into())
+    fn from(error: TryGetError) -> Self {
+        Self::Truncated(error)
     }
 }
 
@@ -56,12 +56,13 @@ impl foca::Codec<Identity> for SwimCodec {
     }
 
     fn decode_member(&mut self, mut buffer: impl Buf) -> Result<Member<Identity>, Malformed> {
-        let (id, incarnation) = (identity(&mut buffer)?, buffer.try_get_u16()?);
+        let id = identity(&mut buffer)?;
+        let incarnation = buffer.try_get_u16()?;
         let state = match buffer.try_get_u8()? {
             0 => State::Alive,
             1 => State::Suspect,
             2 => State::Down,
-            state => return Err(Malformed(format!("unknown member state {state}"))),
+            state => return Err(Malformed::MemberState(state)),
         };
         Ok(Member::new(id, incarnation, state))
     }
@@ -70,7 +71,7 @@ impl foca::Codec<Identity> for SwimCodec {
 /// Copies all of `bytes` into `buffer`, or nothing if they don't fit.
 fn put_all(bytes: &[u8], mut buffer: impl BufMut) -> Result<(), Malformed> {
     if buffer.remaining_mut() < bytes.len() {
-        return Err(Malformed("the packet buffer is too small".into()));
+        return Err(Malformed::BufferTooSmall);
     }
     buffer.put_slice(bytes);
     Ok(())
@@ -93,10 +94,10 @@ fn identity(buffer: &mut impl Buf) -> Result<Identity, Malformed> {
     let epoch = Epoch { generation: buffer.try_get_u64()?, renewal: buffer.try_get_u32()? };
     let mut name = vec![0; buffer.try_get_u8()?.into()];
     buffer.try_copy_to_slice(&mut name)?;
-    let name = String::from_utf8(name).map_err(|_| Malformed("node name is not valid UTF-8".into()))?;
+    let name = String::from_utf8(name).map_err(Malformed::NodeName)?;
     let addr = SocketAddr::new(address(buffer)?, buffer.try_get_u16()?);
     let identity = Identity { peer: NetworkPeer { id, name, addr, data_path: address(buffer)? }, epoch };
-    if identity.is_valid() { Ok(identity) } else { Err(Malformed("invalid node identity".into())) }
+    if identity.is_valid() { Ok(identity) } else { Err(Malformed::Identity) }
 }
 
 fn put_address(bytes: &mut Vec<u8>, address: IpAddr) {
@@ -116,7 +117,7 @@ fn address(buffer: &mut impl Buf) -> Result<IpAddr, Malformed> {
     match buffer.try_get_u8()? {
         4 => Ok(Ipv4Addr::from_bits(buffer.try_get_u32()?).into()),
         6 => Ok(Ipv6Addr::from_bits(buffer.try_get_u128()?).into()),
-        kind => Err(Malformed(format!("unknown IP version {kind}"))),
+        version => Err(Malformed::IpVersion(version)),
     }
 }
 
@@ -134,6 +135,7 @@ fn put_message(bytes: &mut Vec<u8>, message: &Message<Identity>) {
         Message::Broadcast => (9, None, None),
         Message::TurnUndead => (10, None, None),
     };
+
     bytes.put_u8(kind);
     if let Some(other) = other {
         put_identity(bytes, other);
@@ -156,7 +158,7 @@ fn message(buffer: &mut impl Buf) -> Result<Message<Identity>, Malformed> {
         8 => Message::Gossip,
         9 => Message::Broadcast,
         10 => Message::TurnUndead,
-        kind => return Err(Malformed(format!("unknown message type {kind}"))),
+        kind => return Err(Malformed::MessageType(kind)),
     })
 }
 
@@ -212,6 +214,7 @@ mod tests {
                 prop_assert!(rest.is_empty());
                 prop_assert!((0..bytes.len()).all(|cut| SwimCodec.decode_header(&bytes[..cut]).is_err()));
             }
+
             for state in [State::Alive, State::Suspect, State::Down] {
                 let member = Member::new(other.clone(), at, state);
                 let mut bytes = Vec::new();

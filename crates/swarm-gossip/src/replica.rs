@@ -54,6 +54,20 @@ impl Fresh {
     }
 }
 
+/// The records that a snapshot lists, which are all that exist as of version `through`.
+struct Snapshot {
+    generation: u64,
+    through: u64,
+    keys: BTreeSet<Key>,
+}
+
+impl Snapshot {
+    /// Returns whether the snapshot shows that the owner has removed a stored entry.
+    fn removes(&self, key: &Key, stored: &StoredEntry) -> bool {
+        !self.keys.contains(key) && stored.generation == self.generation && stored.version <= self.through
+    }
+}
+
 /// This node's copy of another node's records. That other node is called the owner.
 #[derive(Debug, Clone)]
 pub(crate) struct Replica {
@@ -118,7 +132,8 @@ impl Replica {
         self.entries.retain(|_, stored| stored.record.is_some());
         debug_assert!(generation > self.generation, "generations must increase");
         self.generation = generation;
-        (self.complete, self.floor) = (0, 0);
+        self.complete = 0;
+        self.floor = 0;
         self.ahead.clear();
         self.sweep_at = (!self.entries.is_empty()).then_some(sweep_at);
     }
@@ -137,27 +152,33 @@ impl Replica {
     /// Applies a delta. The caller must have checked that it belongs to the owner's current generation.
     pub(crate) fn apply(&mut self, delta: Delta) -> Applied {
         let Delta { after, through, whole, entries, .. } = delta;
-        let whole = whole && through > self.complete;
-        // A snapshot lists every record that exists as of version `through`. If an entry up to that version isn't
-        // listed, the owner has removed it.
-        let listed: Option<BTreeSet<Key>> = whole.then(|| entries.iter().map(|entry| entry.update.key()).collect());
-        let generation = self.generation;
-        let dead = |key: &Key, stored: &StoredEntry| {
-            let unlisted = listed.as_ref().is_some_and(|listed| !listed.contains(key));
-            unlisted && stored.generation == generation && stored.version <= through
-        };
+        let is_new_snapshot = whole && through > self.complete;
+        let snapshot = is_new_snapshot.then(|| Snapshot {
+            generation: self.generation,
+            through,
+            keys: entries.iter().map(|entry| entry.update.key()).collect(),
+        });
+        let is_removed = |key: &Key, stored: &StoredEntry| snapshot.as_ref().is_some_and(|s| s.removes(key, stored));
+
         let fresh: Vec<Fresh> = entries.into_iter().filter(|entry| self.is_fresh(entry)).map(Fresh::new).collect();
-        if !self.has_room(&fresh, dead) {
+        if !self.has_room(&fresh, is_removed) {
             return Applied::Refused;
         }
-        let mut changes = self.remove_where(dead);
-        let mut updated = !fresh.is_empty();
-        changes.extend(fresh.into_iter().filter_map(|fresh| self.store(fresh)));
-        updated |= self.advance(if whole { 0 } else { after }, through);
-        if whole {
+
+        let has_fresh_entries = !fresh.is_empty();
+        let mut changes = self.remove_where(is_removed);
+        for entry in fresh {
+            changes.extend(self.store(entry));
+        }
+
+        // A snapshot covers all versions from the beginning, and makes their tombstones unnecessary.
+        let range_start = if is_new_snapshot { 0 } else { after };
+        let is_new_range = self.advance(range_start, through);
+        if is_new_snapshot {
             self.forget(through);
         }
-        if updated { Applied::Updated(changes) } else { Applied::Unchanged }
+
+        if has_fresh_entries || is_new_range { Applied::Updated(changes) } else { Applied::Unchanged }
     }
 
     /// Returns whether an update is newer than the stored state.
@@ -169,24 +190,25 @@ impl Replica {
     /// Returns whether the owner's records stay within the size and count limits after adding `fresh` and removing the
     /// entries for which `dead` returns `true`.
     fn has_room(&self, fresh: &[Fresh], dead: impl Fn(&Key, &StoredEntry) -> bool) -> bool {
-        let within_limits =
-            |count: usize, bytes: usize| count <= limits::MAX_ENTRIES && bytes <= limits::MAX_RECORDS_BYTES;
-        let added: usize = fresh.iter().map(|fresh| fresh.bytes).sum();
         if fresh.iter().any(|fresh| fresh.bytes > limits::MAX_RECORD_BYTES) {
             return false;
         }
+
+        let added: usize = fresh.iter().map(|fresh| fresh.bytes).sum();
         if within_limits(self.entries.len() + fresh.len(), self.bytes + added) {
             return true;
         }
+
         // The quick estimate is over the limit, so count exactly. Leave out the entries that this delta removes or
         // replaces, and the entries from before the owner's last restart.
         let replaced: BTreeSet<&Key> = fresh.iter().map(|fresh| &fresh.key).collect();
-        let is_retained = |(key, stored): &(&Key, &StoredEntry)| {
-            stored.generation == self.generation && !dead(key, stored) && !replaced.contains(key)
-        };
-        let (mut count, mut bytes) = (fresh.len(), added);
-        for (_, stored) in self.entries.iter().filter(is_retained) {
-            (count, bytes) = (count + 1, bytes + stored.bytes);
+        let mut count = fresh.len();
+        let mut bytes = added;
+        for (key, stored) in &self.entries {
+            if stored.generation == self.generation && !dead(key, stored) && !replaced.contains(key) {
+                count += 1;
+                bytes += stored.bytes;
+            }
         }
         within_limits(count, bytes)
     }
@@ -225,6 +247,8 @@ impl Replica {
         if through <= self.complete {
             return false;
         }
+
+        // Earlier versions are still missing, so remember the range for later.
         if after > self.complete {
             if self.ahead.len() >= MAX_AHEAD && !self.ahead.contains_key(&after) {
                 return false;
@@ -234,6 +258,8 @@ impl Replica {
             *known = through.max(*known);
             return new;
         }
+
+        // The range may have closed the gap before ranges that arrived early.
         self.complete = through;
         while let Some(range) = self.ahead.first_entry() {
             if *range.key() > self.complete {
@@ -247,7 +273,8 @@ impl Replica {
     /// Discards tombstones up to version `floor`. The owner has reported that no live member needs them.
     pub(crate) fn forget(&mut self, floor: u64) {
         self.floor = self.floor.max(floor.min(self.complete));
-        let (generation, floor) = (self.generation, self.floor);
+        let generation = self.generation;
+        let floor = self.floor;
         self.entries
             .retain(|_, stored| stored.record.is_some() || stored.generation < generation || stored.version > floor);
     }
@@ -267,4 +294,8 @@ impl Replica {
         entries.sort_by_key(|entry| entry.version);
         entries
     }
+}
+
+fn within_limits(entries: usize, bytes: usize) -> bool {
+    entries <= limits::MAX_ENTRIES && bytes <= limits::MAX_RECORDS_BYTES
 }

@@ -86,6 +86,7 @@ pub fn network_view<'a>(
 ) -> NetworkView {
     let mut view = NetworkView::default();
     let mut services: BTreeMap<ServiceId, MergedService<'a>> = BTreeMap::new();
+
     for (owner, record) in records.filter(|(_, record)| record.network == network) {
         if owner != me {
             // The endpoint is unreachable until its node's address is known. The node's `Up` event will trigger a new
@@ -93,16 +94,12 @@ pub fn network_view<'a>(
             let Some(peer) = peers.get(&owner) else { continue };
             view.remote.insert(RemoteEndpoint { addresses: record.addresses.clone(), data_path: peer.data_path });
         }
+
         if record.kind == EndpointKind::LoadBalancer {
             continue;
         }
-        let mut names = vec![record.name.clone()];
-        names.extend(record.aliases.iter().cloned());
-        names.extend(record.id.get(..SHORT_ID_LENGTH).map(str::to_owned));
-        names.retain(|name| !name.is_empty());
-        names.dedup();
-        let reverse = Some(record.name.clone());
-        view.names.push(NameView { names, addresses: record.addresses.clone(), reverse });
+        view.names.push(container_names(record));
+
         if let Some(binding) = &record.service {
             let merged = services.entry(binding.id).or_insert_with(|| MergedService::new(binding));
             merged.merge(binding);
@@ -111,10 +108,21 @@ pub fn network_view<'a>(
             }
         }
     }
+
     for (id, merged) in services {
         merged.add_to(id, &mut view);
     }
     view
+}
+
+/// Returns the DNS entry for a container's name, aliases and short ID.
+fn container_names(record: &EndpointRecord) -> NameView {
+    let mut names = vec![record.name.clone()];
+    names.extend(record.aliases.iter().cloned());
+    names.extend(record.id.get(..SHORT_ID_LENGTH).map(str::to_owned));
+    names.retain(|name| !name.is_empty());
+    names.dedup();
+    NameView { names, addresses: record.addresses.clone(), reverse: Some(record.name.clone()) }
 }
 
 /// The merged records of one service on one network.
@@ -147,14 +155,17 @@ impl<'a> MergedService<'a> {
         names.extend(binding.aliases.iter().filter(|alias| **alias != binding.name).cloned());
         let tasks = names.iter().map(|name| format!("tasks.{name}")).collect();
         let backends: Vec<IpAddr> = backends.into_iter().collect();
+
+        // A service without a healthy task has no name, which is why nginx fails to start before its upstream does.
+        let resolves_to_vip = !binding.virtual_ips.is_empty() && !backends.is_empty();
+        let addresses = if resolves_to_vip { binding.virtual_ips.clone() } else { backends.clone() };
+
         // As in Docker, a reverse DNS lookup never returns a service name. For a task's address it returns the task's
         // name, and for a virtual IP it returns nothing.
-        // A service without a healthy task has no name, which is why nginx fails to start before its upstream does.
-        let by_task = binding.virtual_ips.is_empty() || backends.is_empty();
-        let addresses = if by_task { backends.clone() } else { binding.virtual_ips.clone() };
         view.names.push(NameView { names, addresses, reverse: None });
         view.names.push(NameView { names: tasks, addresses: backends.clone(), reverse: None });
         view.names.retain(|entry| !entry.addresses.is_empty());
+
         if !binding.virtual_ips.is_empty() || !ports.is_empty() {
             let virtual_ips = binding.virtual_ips.clone();
             let ports = ports.into_iter().collect();
@@ -275,7 +286,8 @@ mod tests {
     #[test]
     fn load_balancers_are_reachable_and_nameless() {
         let mut record = task('l', "10.0.1.9", false, &[]);
-        (record.kind, record.service) = (EndpointKind::LoadBalancer, None);
+        record.kind = EndpointKind::LoadBalancer;
+        record.service = None;
         let seen = view(&[(node(2), record)]);
         assert_eq!(seen.remote.len(), 1);
         assert!(seen.names.is_empty());

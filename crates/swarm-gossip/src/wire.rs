@@ -223,6 +223,7 @@ impl Delta {
         let valid_if_whole =
             !self.whole || (self.after == 0 && self.entries.iter().all(|e| matches!(e.update, Update::Here(_))));
         let keys: std::collections::BTreeSet<_> = self.entries.iter().map(|entry| entry.update.key()).collect();
+
         bounds
             && ascending
             && above
@@ -235,6 +236,14 @@ impl Delta {
     }
 }
 
+impl Summary {
+    fn is_valid(&self) -> bool {
+        self.floor <= self.complete
+            && self.complete <= Epoch::MAX_GENERATION
+            && (1..=Epoch::MAX_GENERATION).contains(&self.generation)
+    }
+}
+
 impl Body {
     fn is_valid(&self) -> bool {
         match self {
@@ -242,20 +251,40 @@ impl Body {
             Self::Bye => true,
             Self::Delta(delta) => delta.is_valid(),
             Self::Digest { summaries, .. } => {
-                let valid_bounds =
-                    |summary: &Summary| summary.floor <= summary.complete && summary.complete <= Epoch::MAX_GENERATION;
-                let valid_generation = |summary: &Summary| (1..=Epoch::MAX_GENERATION).contains(&summary.generation);
-                summaries.len() <= MAX_SUMMARIES
-                    && summaries.iter().all(|summary| valid_bounds(summary) && valid_generation(summary))
+                summaries.len() <= MAX_SUMMARIES && summaries.iter().all(Summary::is_valid)
             }
         }
     }
 }
 
 /// The error for a payload that no correct node would send.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("malformed gossip: {0}")]
-pub(crate) struct Malformed(pub(crate) String);
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum Malformed {
+    #[error("malformed gossip: empty payload")]
+    Empty,
+    #[error("malformed gossip: unsupported format (version {0})")]
+    Version(u8),
+    #[error("malformed gossip: {0}")]
+    Decode(#[from] rmp_serde::decode::Error),
+    #[error("malformed gossip: trailing bytes after the frame")]
+    TrailingBytes,
+    #[error("malformed gossip: a field is out of range")]
+    OutOfRange,
+    #[error("malformed gossip: truncated packet")]
+    Truncated(bytes::TryGetError),
+    #[error("malformed gossip: the packet buffer is too small")]
+    BufferTooSmall,
+    #[error("malformed gossip: unknown member state {0}")]
+    MemberState(u8),
+    #[error("malformed gossip: unknown message type {0}")]
+    MessageType(u8),
+    #[error("malformed gossip: unknown IP version {0}")]
+    IpVersion(u8),
+    #[error("malformed gossip: node name is not valid UTF-8")]
+    NodeName(#[source] std::string::FromUtf8Error),
+    #[error("malformed gossip: invalid node identity")]
+    Identity,
+}
 
 /// A decoded payload.
 #[derive(Debug, PartialEq)]
@@ -271,7 +300,7 @@ fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<(T, usize), Malformed> {
     let mut rest = bytes;
     let mut deserializer = rmp_serde::Deserializer::new(&mut rest);
     deserializer.set_max_depth(MAX_DEPTH);
-    let value = T::deserialize(&mut deserializer).map_err(|error| Malformed(error.to_string()))?;
+    let value = T::deserialize(&mut deserializer)?;
     Ok((value, bytes.len() - rest.len()))
 }
 
@@ -282,15 +311,15 @@ pub(crate) fn open(payload: &[u8]) -> Result<Payload<'_>, Malformed> {
         [VERSION, FRAME, frame @ ..] => {
             let (frame, read) = decode::<Frame>(frame)?;
             if HEADER_SIZE + read != payload.len() {
-                return Err(Malformed("trailing bytes after the frame".into()));
+                return Err(Malformed::TrailingBytes);
             }
             if !frame.body.is_valid() {
-                return Err(Malformed("a field is out of range".into()));
+                return Err(Malformed::OutOfRange);
             }
             Ok(Payload::Frame(Box::new(frame)))
         }
-        [version, ..] => Err(Malformed(format!("unsupported format (version {version})"))),
-        [] => Err(Malformed("empty payload".into())),
+        [version, ..] => Err(Malformed::Version(*version)),
+        [] => Err(Malformed::Empty),
     }
 }
 

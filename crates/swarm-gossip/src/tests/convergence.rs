@@ -112,6 +112,7 @@ fn a_node_that_joins_gets_everything() {
             net.withdraw(n, &format!("{n}-{i}"));
         }
     }
+
     net.start(3);
     let elapsed = net.until(secs(5), "known", Net::converged);
     assert!(elapsed < secs(2), "{elapsed:?}");
@@ -124,9 +125,11 @@ fn an_idle_cluster_sends_little_traffic() {
     let mut net = Net::joined(5, 8);
     burst(&mut net);
     net.run(secs(30));
-    let (datagrams, bytes) = (net.datagrams + net.streams, net.bytes);
+    let datagrams = net.datagrams + net.streams;
+    let bytes = net.bytes;
     net.run(secs(60));
-    let (datagrams, bytes) = (net.datagrams + net.streams - datagrams, net.bytes - bytes);
+    let datagrams = net.datagrams + net.streams - datagrams;
+    let bytes = net.bytes - bytes;
     // Each node sends two probes, two replies and one digest per second.
     assert!(datagrams <= 5 * 60 * 6, "{datagrams} datagrams");
     assert!(bytes <= 5 * 60 * 1500, "{bytes} bytes");
@@ -209,11 +212,16 @@ proptest! {
         steps in proptest::collection::vec(step(4), 1..60),
     ) {
         let mut net = Net::new(4, seed);
-        (net.loss, net.copies, net.delay) = (loss, 10, (ms(0), MAX_DELAY));
+        net.loss = loss;
+        net.copies = 10;
+        net.delay = (ms(0), MAX_DELAY);
         for step in &steps {
             take(&mut net, step);
         }
-        (net.loss, net.copies, net.cut) = (0, 0, Default::default());
+
+        net.loss = 0;
+        net.copies = 0;
+        net.cut.clear();
         // Node 0 must be running, because it is the only seed (the node that the others contact to join).
         take(&mut net, &Step::Start(0));
         // Let packets in flight arrive. Otherwise the nodes may agree on an empty state while a publish and its removal
@@ -221,6 +229,7 @@ proptest! {
         net.run(MAX_DELAY);
         net.until(secs(30), "settled", is_settled);
         net.check_events();
+
         // The state must stay converged: no late packet may resurrect a removed record.
         let removals: Vec<usize> = net.seen.iter().map(|seen| seen.removals).collect();
         net.run(secs(5));
@@ -232,10 +241,14 @@ proptest! {
     #[test]
     fn removed_records_never_reappear(seed: u64, loss in 0..30u64) {
         let mut net = Net::joined(4, seed);
-        (net.loss, net.copies, net.delay) = (loss, 20, (ms(0), ms(300)));
+        net.loss = loss;
+        net.copies = 20;
+        net.delay = (ms(0), ms(300));
         let mut random = IdSource::from_seed(seed);
+
         for round in 0..20 {
-            let (owner, id) = (random.below(4) as usize, format!("{round}"));
+            let owner = random.below(4) as usize;
+            let id = format!("{round}");
             for state in 0..random.below(4) as u32 + 1 {
                 net.publish(owner, &id, state);
                 net.run(Duration::from_millis(random.below(50)));
@@ -244,6 +257,7 @@ proptest! {
             net.run(Duration::from_millis(random.below(200)));
             net.publish(owner, &format!("kept-{round}"), 0);
         }
+
         net.until(secs(30), "converged", Net::converged);
         // Each node saw each of the 20 endpoints removed at most once, and no node was evicted.
         for seen in &net.seen {

@@ -36,16 +36,20 @@ fn deltas_for_the_receiver_or_an_unknown_owner_are_ignored() {
     let mut net = Net::joined(3, 1);
     net.publish(1, "a", 0);
     net.until(secs(1), "known", Net::converged);
+
     let now = generation(&net);
     let from = identity(2, now);
     let entries = vec![Entry { version: 9, update: Update::Gone(NETWORK, "a".into()) }];
+
     // A delta for the receiver's own records is ignored.
     send(&mut net, 1, &Frame { from: from.clone(), body: Body::Delta(delta(1, now, entries.clone())) });
     assert_eq!(net.records_on(1).len(), 1);
+
     // A delta for an unknown generation is ignored.
     for generation in [now - 1, now + 1] {
         send(&mut net, 0, &Frame { from: from.clone(), body: Body::Delta(delta(1, generation, entries.clone())) });
     }
+
     // A delta for a node that isn't a member is ignored.
     send(&mut net, 0, &Frame { from, body: Body::Delta(delta(8, now, vec![live_entry(1, "x")])) });
     assert_eq!(net.records_on(0), net.expected_records());
@@ -89,14 +93,8 @@ fn a_forged_future_version_triggers_a_new_generation() {
 fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
     let mut net = Net::joined(2, 4);
     let now = generation(&net);
-    let refused = |net: &mut Net, body: Body, from: Identity| {
-        let before = net.node(0).stats().malformed;
-        let bytes = wire::frame_payload(&Frame { from, body }).unwrap();
-        net.input(0, Input::Stream { from: addr(9), bytes });
-        assert_eq!(net.node(0).stats().malformed, before + 1);
-        assert!(net.converged() && net.records_on(0).is_empty());
-    };
     let honest = || identity(1, now);
+
     let mut long_id = record("a", 0);
     long_id.id = "x".repeat(limits::MAX_ID + 1);
     let mut long_name = record("a", 0);
@@ -109,14 +107,17 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
         let entries = vec![Entry { version: 1, update: Update::Here(bad) }];
         refused(&mut net, Body::Delta(delta(1, now, entries)), honest());
     }
+
     let many = (1..=limits::MAX_ENTRIES as u64 + 1).map(|version| live_entry(version, &version.to_string())).collect();
     refused(&mut net, Body::Delta(delta(1, now, many)), honest());
     refused(&mut net, Body::Delta(delta(1, now, vec![live_entry(2, "a"), live_entry(1, "b")])), honest());
     refused(&mut net, Body::Delta(delta(1, now, vec![live_entry(1, "a"), live_entry(2, "a")])), honest());
     refused(&mut net, Body::Delta(Delta { after: 2, through: 1, ..delta(1, now, vec![]) }), honest());
     refused(&mut net, Body::Delta(Delta { hops: 200, ..delta(1, now, vec![]) }), honest());
+
     let summary = Summary { owner: node(1), generation: now, complete: 0, floor: 0 };
     refused(&mut net, Body::Digest { summaries: vec![summary; 100], members: None, answer: true }, honest());
+
     refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, 0));
     refused(&mut net, Body::Hello { you: None, answer: true }, identity(1, u64::MAX));
     for bad in ["0.0.0.0:7946", "224.0.0.1:7946", "255.255.255.255:7946", "10.0.0.1:0"] {
@@ -127,6 +128,15 @@ fn sizes_counts_and_addresses_beyond_the_limits_are_refused() {
     let mut from = identity(5, now);
     from.peer.name = "x".repeat(100);
     refused(&mut net, Body::Hello { you: None, answer: true }, from);
+}
+
+/// Asserts that node 0 counts a frame as malformed and ignores it.
+fn refused(net: &mut Net, body: Body, from: Identity) {
+    let before = net.node(0).stats().malformed;
+    let bytes = wire::frame_payload(&Frame { from, body }).unwrap();
+    net.input(0, Input::Stream { from: addr(9), bytes });
+    assert_eq!(net.node(0).stats().malformed, before + 1);
+    assert!(net.converged() && net.records_on(0).is_empty());
 }
 
 #[test]
@@ -164,6 +174,7 @@ fn hello_replies_are_rate_limited() {
         incarnation: 0,
         state: MemberState::Down,
     });
+
     for _ in 0..10_000 {
         send(&mut net, 0, &Frame { from: identity(9, now), body: Body::Hello { you, answer: true } });
     }
@@ -214,6 +225,7 @@ fn honest_payloads() -> Vec<Vec<u8>> {
     ];
     let mut payloads: Vec<Vec<u8>> =
         bodies.into_iter().map(|body| wire::frame_payload(&Frame { from: identity(1, now), body }).unwrap()).collect();
+
     let header = foca::Header {
         src: identity(1, now),
         src_incarnation: 3,
@@ -260,6 +272,7 @@ proptest! {
     ) {
         let mut net = Net::joined(3, 1);
         net.publish(2, "kept", 0);
+
         let mut bytes = honest_payloads().swap_remove(payload_index);
         for (at, byte) in damage {
             let at = at.index(bytes.len());
@@ -268,8 +281,11 @@ proptest! {
         if whether_cut {
             bytes.truncate(cut.index(bytes.len()));
         }
+
         net.input(0, Input::Datagram { from: addr(1), bytes });
         net.run(secs(1));
+
+        // The payload claims to be from node 1, so only that node's records may be wrong.
         net.until(secs(40), "the honest nodes converge again", |net| {
             let truth = net.expected_records();
             net.live().iter().all(|n| {

@@ -40,12 +40,14 @@ fn a_restarted_node_rejoins_immediately_and_keeps_its_records_meanwhile() {
         net.publish(1, id, 0);
     }
     net.until(secs(1), "known", Net::converged);
+
     net.crash(1);
     net.run(secs(1));
     net.start(1);
     net.publish(1, "a", 0);
     net.until(secs(1), "back", Net::all_up);
     assert_eq!(net.seen[0].removals, 0, "a restart should not remove records");
+
     let elapsed = net.until(secs(5), "records that were not republished are removed", Net::converged);
     assert!(elapsed > secs(1), "{elapsed:?}");
     assert_eq!((net.records_on(2).len(), net.seen[0].removals), (1, 1));
@@ -78,11 +80,13 @@ fn an_evicted_node_rejoins_with_its_records() {
             net.publish(n, &n.to_string(), 0);
         }
         net.until(secs(1), "known", Net::converged);
+
         net.partition(&partition);
         net.run(secs(20));
         for n in partition.iter() {
             assert_eq!(net.records_on(*n).len(), partition.len());
         }
+
         net.publish(0, "0", 1);
         net.cut.clear();
         let elapsed = net.until(secs(10), "together again", Net::converged);
@@ -99,6 +103,7 @@ fn a_paused_node_learns_about_removals_it_missed() {
         net.publish(0, id, 0);
     }
     net.until(secs(1), "known", Net::converged);
+
     // Pause the node rather than crash it, so that it resumes with stale state. It will still believe that all members
     // are alive, and will have missed the tombstone for endpoint `a`.
     let paused = net.nodes[2].take();
@@ -107,6 +112,7 @@ fn a_paused_node_learns_about_removals_it_missed() {
     net.until(secs(5), "known", Net::converged);
     net.publish(0, "c", 0);
     net.run(secs(5));
+
     net.nodes[2] = paused;
     net.until(secs(10), "converged", Net::converged);
     let ids: Vec<String> = net.records_on(2).into_keys().map(|(_, id)| id).collect();
@@ -177,14 +183,10 @@ fn a_new_node_at_the_same_address_replaces_the_old_one() {
         let mut net = Net::joined(4, seed);
         net.publish(1, "a", 0);
         net.until(secs(1), "known", Net::converged);
+
         net.crash(1);
         let other = NetworkPeer { id: node(9), ..peer(1) };
         net.start_with(1, Config::new(other, 0));
-        let nodes: BTreeSet<NodeId> = [node(0), node(9), node(2), node(3)].into();
-        let sees_all = |net: &Net, n: usize| {
-            let me = if n == 1 { node(9) } else { node(n) };
-            net.node(n).peers().map(|peer| peer.id).chain([me]).collect::<BTreeSet<_>>() == nodes
-        };
         net.until(secs(10), "the new one is in, the old one out", |net| (0..4).all(|n| sees_all(net, n)));
         net.run(secs(5));
         for n in 0..4 {
@@ -196,6 +198,13 @@ fn a_new_node_at_the_same_address_replaces_the_old_one() {
     }
 }
 
+/// Returns whether the node at address `n` knows exactly the members that remain once node 9 has replaced node 1.
+fn sees_all(net: &Net, n: usize) -> bool {
+    let me = if n == 1 { node(9) } else { node(n) };
+    let known: BTreeSet<NodeId> = net.node(n).peers().map(|peer| peer.id).chain([me]).collect();
+    known == BTreeSet::from([0, 9, 2, 3].map(node))
+}
+
 #[test]
 fn a_rejoining_node_does_not_get_healthy_members_evicted() {
     for seed in 0..10 {
@@ -204,11 +213,13 @@ fn a_rejoining_node_does_not_get_healthy_members_evicted() {
             net.publish(n, "a", 0);
         }
         net.until(secs(2), "known", Net::converged);
+
         // The isolated node wrongly declares the other nodes down, one by one. The partition heals partway through, so
         // the node gossips those false reports to the members that it still considers alive.
         net.partition(&[1]);
         net.run(ms(3500 + 200 * seed));
         net.cut.clear();
+
         net.until(secs(15), "together", |net| net.all_up() && net.converged());
         for n in [0, 2, 3, 4, 5] {
             let lost: BTreeSet<NodeId> = net.seen[n].downs.iter().map(|(_, lost)| *lost).collect();

@@ -188,6 +188,7 @@ impl Net {
         while let Some(output) = gossip.poll_output() {
             outputs.push(output);
         }
+
         for output in outputs {
             match output {
                 Output::Event(event) => self.seen[n].event(self.now, event),
@@ -243,6 +244,7 @@ impl Net {
                 self.input(to, if stream { Input::Stream { from, bytes } } else { Input::Datagram { from, bytes } });
             }
         }
+
         for n in 0..self.nodes.len() {
             let now = self.now;
             if let Some(gossip) = &mut self.nodes[n]

@@ -1,0 +1,320 @@
+//! Replicates records between members: sending and forwarding changes, retransmission, and anti-entropy rounds.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use swarm_types::NodeId;
+
+use super::{Gossip, MAX_DIRECT_MEMBERS};
+use crate::identity::{Epoch, Identity};
+use crate::limits::{self, MAX_DATAGRAM};
+use crate::replica::Applied;
+use crate::wire::{self, Body, Delta, Entry, Frame, MAX_HOPS, MAX_SUMMARIES, Summary, Update, encoded_len};
+
+/// The number of members to which a change is sent or forwarded in a large cluster.
+const FAN_OUT: usize = 6;
+/// The maximum number of datagrams for one delta (a batch of record changes). A larger delta is sent over a TCP stream.
+const MAX_DATAGRAMS: usize = 8;
+/// The minimum time to wait for a member to acknowledge changes that were sent over a TCP stream.
+const STREAM_WAIT: Duration = Duration::from_secs(1);
+/// The delay between retransmission rounds. It applies when one round couldn't cover all the members whose
+/// acknowledgement is overdue.
+const RESEND_PAUSE: Duration = Duration::from_millis(100);
+
+impl Gossip {
+    /// Applies a delta (a batch of record changes) from a live member. Returns `false` if it exceeds a limit.
+    pub(super) fn delta(&mut self, from: &Identity, delta: Delta) -> bool {
+        let owner = delta.owner;
+        // Check the node that owns the records, which may not be the node that sent the delta. The owner must be a live
+        // member, and the delta must be from the owner's current generation.
+        if self.live.get(&owner).is_none_or(|identity| identity.epoch.generation != delta.generation) {
+            return true;
+        }
+        let Some(replica) = self.replicas.get_mut(&owner) else { return true };
+
+        let should_forward = delta.hops > 0 && self.live.len() > MAX_DIRECT_MEMBERS;
+        let forward = should_forward.then(|| delta.clone());
+        let floor = delta.floor;
+        let applied = replica.apply(delta);
+
+        // Only the owner knows which tombstones may be discarded.
+        if from.node() == owner && applied != Applied::Refused {
+            replica.forget(floor);
+            self.acknowledge.insert(owner);
+        }
+
+        match applied {
+            Applied::Refused => return false,
+            Applied::Unchanged => {}
+            Applied::Updated(changes) => {
+                self.announce(owner, changes);
+                self.acknowledge.insert(owner);
+                if let Some(delta) = forward {
+                    self.forward(from.node(), delta);
+                }
+            }
+        }
+        true
+    }
+
+    fn forward(&mut self, from: NodeId, mut delta: Delta) {
+        delta.hops -= 1;
+        let others: Vec<NodeId> =
+            self.live.keys().copied().filter(|member| *member != from && *member != delta.owner).collect();
+        let chosen = self.choose(others, FAN_OUT);
+        let Some(payload) = self.encode(Body::Delta(delta)) else { return };
+        for member in chosen {
+            self.send_to(member, payload.clone());
+        }
+    }
+
+    /// Compares a member's digest (a summary of the record versions that the member has) with the local state. The two
+    /// nodes then exchange the changes that either of them lacks.
+    pub(super) fn compare(&mut self, from: &Identity, summaries: &[Summary], members: Option<u64>, answer: bool) {
+        let member = from.node();
+        let mut behind_on = Vec::new();
+        for remote in summaries {
+            if remote.owner == self.membership.me().node() {
+                self.handle_own_summary(member, *remote);
+                continue;
+            }
+
+            let Some(replica) = self.replicas.get_mut(&remote.owner) else { continue };
+            if replica.generation() != remote.generation {
+                continue;
+            }
+
+            // Only the owner knows which tombstones may be discarded.
+            if remote.owner == member {
+                replica.forget(remote.floor);
+            }
+            if remote.complete > replica.complete() {
+                behind_on.push(remote.owner);
+            } else if remote.complete < replica.complete() && remote.owner != member {
+                self.relay(member, remote.owner, remote.complete);
+            }
+        }
+
+        // SWIM sends each membership update to random members a limited number of times, so a member can miss an
+        // update. Detect and repair that here.
+        let local_digest = self.members_digest();
+        let differ = members.is_some_and(|remote| remote != local_digest);
+        if differ {
+            self.membership.ask_for_members(self.now, from);
+        }
+
+        // Ask for the changes that we lack by replying with our own summaries.
+        if answer && (differ || !behind_on.is_empty()) {
+            let summaries = behind_on.into_iter().filter_map(|owner| self.summary(owner)).collect();
+            self.send(member, Body::Digest { summaries, members: differ.then_some(local_digest), answer: false });
+        }
+    }
+
+    /// Processes a member's report of how far it has replicated this node's own records.
+    fn handle_own_summary(&mut self, member: NodeId, remote: Summary) {
+        let local_generation = self.ledger.generation();
+        if remote.generation > local_generation {
+            self.renew_beyond(Epoch { generation: remote.generation, renewal: 0 });
+        } else if remote.generation == local_generation && !self.ledger.acknowledge(self.now, member, remote.complete) {
+            // The member claims a version that this node never issued. That version is either forged, or from another
+            // generation of this node that started at the same instant.
+            self.renew_beyond(Epoch { generation: local_generation.saturating_add(1), renewal: 0 });
+        }
+    }
+
+    /// Sends new local changes to the members that haven't been sent them yet.
+    pub(super) fn push(&mut self) {
+        let behind = self.ledger.behind();
+        if behind.is_empty() {
+            return;
+        }
+
+        // In a large cluster, send to a few members and allow time for them to forward the changes to the rest.
+        let direct = self.live.len() <= MAX_DIRECT_MEMBERS;
+        let chosen = if direct { behind.clone() } else { self.choose(behind.clone(), FAN_OUT) };
+        let hops = if direct { 0 } else { MAX_HOPS };
+        let forwarding_delay = if direct { Duration::ZERO } else { self.timings.resend };
+
+        // Members that were last sent the same version share one delta.
+        let mut batches: BTreeMap<u64, Vec<NodeId>> = BTreeMap::new();
+        for member in behind {
+            let version = self.ledger.version();
+            let Some(reader) = self.ledger.reader(member) else { continue };
+            if chosen.contains(&member) {
+                batches.entry(reader.sent).or_default().push(member);
+            }
+            reader.sent = version;
+            reader.resend_at.get_or_insert(self.now.plus(reader.wait + forwarding_delay));
+        }
+
+        for (after, members) in batches {
+            self.send_own(&members, after, hops);
+        }
+    }
+
+    /// Retransmits changes that weren't acknowledged in time.
+    pub(super) fn resend(&mut self) {
+        let overdue = self.ledger.overdue(self.now);
+        let chosen = if self.live.len() <= MAX_DIRECT_MEMBERS {
+            overdue.clone()
+        } else {
+            self.choose(overdue.clone(), MAX_DIRECT_MEMBERS)
+        };
+
+        // Group the chosen members by acknowledged version and double their timeouts. The others wait their turn.
+        let mut batches: BTreeMap<u64, Vec<NodeId>> = BTreeMap::new();
+        for member in overdue {
+            let version = self.ledger.version();
+            let Some(reader) = self.ledger.reader(member) else { continue };
+            if chosen.contains(&member) {
+                batches.entry(reader.acknowledged).or_default().push(member);
+                reader.sent = version;
+                reader.wait = (reader.wait * 2).min(self.timings.resend_most);
+                reader.resend_at = Some(self.now.plus(reader.wait));
+            } else {
+                reader.resend_at = Some(self.now.plus(RESEND_PAUSE));
+            }
+        }
+
+        for (after, members) in batches {
+            self.send_own(&members, after, 0);
+        }
+    }
+
+    /// Sends the local changes with versions greater than `after`.
+    fn send_own(&mut self, members: &[NodeId], after: u64, hops: u8) {
+        let head = Delta {
+            owner: self.membership.me().node(),
+            generation: self.ledger.generation(),
+            floor: self.ledger.floor(),
+            after,
+            through: self.ledger.version(),
+            whole: false,
+            hops,
+            entries: Vec::new(),
+        };
+        let ledger = &self.ledger;
+        let payloads = self.encode_deltas(head, |after| ledger.listing(after));
+
+        // A stream takes longer than a datagram, so wait longer for its acknowledgement.
+        let streamed = payloads.iter().any(|payload| payload.len() > MAX_DATAGRAM);
+        for member in members {
+            if streamed && let Some(reader) = self.ledger.reader(*member) {
+                reader.resend_at = reader.resend_at.max(Some(self.now.plus(STREAM_WAIT)));
+            }
+            for payload in &payloads {
+                self.send_to(*member, payload.clone());
+            }
+        }
+    }
+
+    /// Sends `member` the changes to the records of another node, `owner`, that have versions greater than `after`.
+    fn relay(&mut self, member: NodeId, owner: NodeId, after: u64) {
+        let Some(replica) = self.replicas.get(&owner) else { return };
+        let head = Delta {
+            owner,
+            generation: replica.generation(),
+            floor: replica.floor(),
+            after,
+            through: replica.complete(),
+            whole: false,
+            hops: 0,
+            entries: Vec::new(),
+        };
+        let payloads = self.encode_deltas(head, |after| replica.listing(after));
+        for payload in payloads {
+            self.send_to(member, payload);
+        }
+    }
+
+    /// Encodes the changes with versions greater than `head.after`. `listing` supplies those changes. Falls back to a
+    /// full snapshot if tombstones in that range have been discarded. Small deltas are split into datagrams, and large
+    /// ones are sent as one stream.
+    fn encode_deltas(&self, mut head: Delta, listing: impl Fn(u64) -> Vec<Entry>) -> Vec<Vec<u8>> {
+        let mut entries = listing(head.after);
+        let mut sizes: Vec<usize> = entries.iter().map(encoded_len).collect();
+        if head.after < head.floor || sizes.iter().sum::<usize>() > limits::MAX_RECORDS_BYTES {
+            head.after = 0;
+            head.whole = true;
+            entries = listing(0);
+            entries.retain(|entry| matches!(entry.update, Update::Here(_)));
+            sizes = entries.iter().map(encoded_len).collect();
+        }
+
+        let empty = Frame { from: self.membership.me().clone(), body: Body::Delta(head.clone()) };
+        // Reserve two extra bytes for the array's length prefix, which takes one byte in this empty frame but can grow
+        // to three.
+        let room = MAX_DATAGRAM.saturating_sub(encoded_len(&empty) + wire::HEADER_SIZE + 2);
+
+        let total: usize = sizes.iter().sum();
+        let splits = !head.whole && total <= MAX_DATAGRAMS * room && sizes.iter().all(|size| *size <= room);
+        let parts = if splits { split(head, entries, &sizes, room) } else { vec![Delta { entries, ..head }] };
+        parts.into_iter().filter_map(|delta| self.encode(Body::Delta(delta))).collect()
+    }
+
+    fn summary(&self, owner: NodeId) -> Option<Summary> {
+        if owner == self.membership.me().node() {
+            let ledger = &self.ledger;
+            return Some(Summary {
+                owner,
+                generation: ledger.generation(),
+                complete: ledger.version(),
+                floor: ledger.floor(),
+            });
+        }
+        let replica = self.replicas.get(&owner)?;
+        Some(Summary { owner, generation: replica.generation(), complete: replica.complete(), floor: 0 })
+    }
+
+    /// Sends the pending acknowledgements to the nodes whose record changes were received.
+    pub(super) fn acknowledge(&mut self) {
+        for owner in std::mem::take(&mut self.acknowledge) {
+            if let Some(summary) = self.summary(owner) {
+                self.send(owner, Body::Digest { summaries: vec![summary], members: None, answer: false });
+            }
+        }
+    }
+
+    /// Runs an anti-entropy round: sends a random member a summary of the record versions that this node has, so that
+    /// missed changes can be exchanged.
+    pub(super) fn digest(&mut self) {
+        let members: Vec<NodeId> = self.live.keys().copied().collect();
+        self.digest_at = (!members.is_empty()).then(|| self.now.plus(self.timings.anti_entropy));
+        let Some(member) = self.choose(members.clone(), 1).pop() else { return };
+        let owners: Vec<NodeId> = [self.membership.me().node()].into_iter().chain(members).collect();
+        let mut digest = Some(self.members_digest());
+        for owners in owners.chunks(MAX_SUMMARIES) {
+            let summaries = owners.iter().filter_map(|owner| self.summary(*owner)).collect();
+            self.send(member, Body::Digest { summaries, members: digest.take(), answer: true });
+        }
+    }
+
+    fn members_digest(&self) -> u64 {
+        wire::members_digest(self.live.values().chain([self.membership.me()]))
+    }
+}
+
+/// Splits a delta into parts whose entries take at most `room` bytes each.
+fn split(head: Delta, entries: Vec<Entry>, sizes: &[usize], room: usize) -> Vec<Delta> {
+    let mut parts = Vec::new();
+    let mut part = Delta { entries: Vec::new(), ..head };
+    let mut used = 0;
+    for (entry, size) in entries.into_iter().zip(sizes) {
+        if used + size > room
+            && let Some(last) = part.entries.last()
+        {
+            // The delta may contain entries with versions above `head.through`, but no part's version range may end
+            // later than the whole delta's.
+            let end = last.version.min(head.through);
+            let next = Delta { after: end, through: head.through, entries: Vec::new(), ..part };
+            parts.push(Delta { through: end, ..part });
+            part = next;
+            used = 0;
+        }
+
+        used += size;
+        part.entries.push(entry);
+    }
+    parts.push(part);
+    parts
+}
