@@ -22,7 +22,7 @@ pub(crate) fn concerns(event: &Event) -> bool {
 
 /// The owner of an address on a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Holder {
+pub(crate) enum Holder {
     Gateway,
     Service(ServiceId),
     Task(TaskId),
@@ -30,32 +30,46 @@ enum Holder {
 }
 
 /// Checks the address and port allocations in `store`.
-pub(crate) fn check(store: &Store) -> Result<(), String> {
+pub(crate) fn check(store: &Store) -> Result<(), AddressError> {
+    check_unique_addresses(store)?;
+    check_task_addresses(store)?;
+    check_unique_ports(store)
+}
+
+fn check_unique_addresses(store: &Store) -> Result<(), AddressError> {
     let mut holders: BTreeMap<(NetworkId, IpAddr), Holder> = BTreeMap::new();
     for (network, address, holder) in held(store) {
         if let Some(other) = holders.insert((network, address), holder).filter(|other| *other != holder) {
-            return Err(format!("{address} on network {network} is held by {holder:?} and {other:?}"));
+            return Err(AddressError::DuplicateAddress { address, network, holder, other });
         }
     }
+    Ok(())
+}
+
+fn check_task_addresses(store: &Store) -> Result<(), AddressError> {
     for task in store.tasks().iter().filter(|task| is_placed(task)) {
         for attachment in &task.networks {
             let network = store.networks().get(attachment.network_id);
             let expected = network.map_or(0, |network| families(network));
             if attachment.addresses.len() < expected {
-                return Err(format!("task {} has too few addresses on a network: {:?}", task.id, attachment.addresses));
+                return Err(AddressError::TooFewAddresses { task: task.id, addresses: attachment.addresses.clone() });
             }
         }
         if task.networks.len() < task.spec.networks.len() {
-            return Err(format!("task {} is not attached to all of its networks", task.id));
+            return Err(AddressError::TaskNotAttached { task: task.id });
         }
     }
+    Ok(())
+}
+
+fn check_unique_ports(store: &Store) -> Result<(), AddressError> {
     let mut ports: BTreeMap<(PortProtocol, u16), ServiceId> = BTreeMap::new();
     for service in store.services().iter() {
         for port in service.endpoint.iter().flat_map(|endpoint| &endpoint.ports) {
             let other = ports.insert((port.protocol, port.published_port), service.id);
             if let Some(other) = other.filter(|other| port.publish_mode == PublishMode::Ingress && *other != service.id)
             {
-                return Err(format!("port {} is held by services {} and {other}", port.published_port, service.id));
+                return Err(AddressError::DuplicatePort { port: port.published_port, service: service.id, other });
             }
         }
     }
@@ -63,34 +77,45 @@ pub(crate) fn check(store: &Store) -> Result<(), String> {
 }
 
 /// Returns every allocated address on the networks that still exist.
-fn held(store: &Store) -> impl Iterator<Item = (NetworkId, IpAddr, Holder)> {
-    let gateways = store.networks().iter().flat_map(|network| {
-        let configs = network.ipam.iter().flat_map(|ipam| &ipam.configs);
-        configs.filter_map(|config| Some((network.id, config.gateway.parse().ok()?, Holder::Gateway)))
-    });
-    let services = store.services().iter().flat_map(|service| {
-        let vips = service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
-        vips.map(|vip| (vip.network_id, vip.address.address, Holder::Service(service.id)))
-    });
-    let tasks = store.tasks().iter().filter(|task| !task.status.state.is_terminal()).flat_map(|task| {
-        task.networks.iter().flat_map(|attachment| {
-            attachment.addresses.iter().map(|a| (attachment.network_id, a.address, Holder::Task(task.id)))
-        })
-    });
-    let nodes = store.nodes().iter().flat_map(|node| {
-        node.attachments.values().flat_map(|attachment| {
-            attachment.addresses.iter().map(|a| (attachment.network_id, a.address, Holder::Node(node.id)))
-        })
-    });
+fn held(store: &Store) -> Vec<(NetworkId, IpAddr, Holder)> {
+    let mut held = Vec::new();
+    for network in store.networks().iter() {
+        for config in network.ipam.iter().flat_map(|ipam| &ipam.configs) {
+            if let Ok(gateway) = config.gateway.parse() {
+                held.push((network.id, gateway, Holder::Gateway));
+            }
+        }
+    }
+
+    for service in store.services().iter() {
+        for vip in service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips) {
+            held.push((vip.network_id, vip.address.address, Holder::Service(service.id)));
+        }
+    }
+
+    for task in store.tasks().iter().filter(|task| !task.status.state.is_terminal()) {
+        for attachment in &task.networks {
+            held.extend(attachment.addresses.iter().map(|a| (attachment.network_id, a.address, Holder::Task(task.id))));
+        }
+    }
+
+    for node in store.nodes().iter() {
+        for attachment in node.attachments.values() {
+            held.extend(attachment.addresses.iter().map(|a| (attachment.network_id, a.address, Holder::Node(node.id))));
+        }
+    }
+
     // A task keeps serving its original virtual IP until the task exits, so that IP still counts as held by the task's
     // service.
-    let former = store.tasks().iter().filter(|task| is_placed(task)).flat_map(|task| {
-        let vips = task.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
-        let service = task.service_id.into_iter();
-        service.flat_map(move |id| vips.clone().map(move |v| (v.network_id, v.address.address, Holder::Service(id))))
-    });
-    let all = gateways.chain(services).chain(tasks).chain(nodes).chain(former);
-    all.filter(|(network, ..)| store.networks().get(*network).is_some())
+    for task in store.tasks().iter().filter(|task| is_placed(task)) {
+        let Some(service) = task.service_id else { continue };
+        for vip in task.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips) {
+            held.push((vip.network_id, vip.address.address, Holder::Service(service)));
+        }
+    }
+
+    held.retain(|(network, ..)| store.networks().get(*network).is_some());
+    held
 }
 
 fn is_placed(task: &Task) -> bool {
@@ -105,7 +130,7 @@ fn families(network: &Network) -> usize {
 }
 
 /// Checks that each node has the addresses that its tasks and the routing mesh need.
-pub(crate) fn nodes_attached(store: &Store) -> Result<(), String> {
+pub(crate) fn nodes_attached(store: &Store) -> Result<(), AddressError> {
     for node in store.nodes().iter() {
         let tasks = store.node_tasks(node.id).filter(|task| is_placed(task));
         let ingress = store.networks().iter().filter(|network| network.spec.ingress).map(|network| network.id);
@@ -113,9 +138,24 @@ pub(crate) fn nodes_attached(store: &Store) -> Result<(), String> {
         for id in of_tasks.chain(ingress) {
             let overlay = store.networks().get(id).is_some_and(|network| network.driver_name() == "overlay");
             if overlay && !node.attachments.contains_key(&id) {
-                return Err(format!("node {} has no address on network {id}", node.id));
+                return Err(AddressError::NodeNotAttached { node: node.id, network: id });
             }
         }
     }
     Ok(())
+}
+
+/// An address or port that is allocated twice or missing.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum AddressError {
+    #[error("{address} on network {network} is held by {holder:?} and {other:?}")]
+    DuplicateAddress { address: IpAddr, network: NetworkId, holder: Holder, other: Holder },
+    #[error("task {task} has too few addresses on a network: {addresses:?}")]
+    TooFewAddresses { task: TaskId, addresses: Vec<Cidr> },
+    #[error("task {task} is not attached to all of its networks")]
+    TaskNotAttached { task: TaskId },
+    #[error("port {port} is held by services {service} and {other}")]
+    DuplicatePort { port: u16, service: ServiceId, other: ServiceId },
+    #[error("node {node} has no address on network {network}")]
+    NodeNotAttached { node: NodeId, network: NetworkId },
 }

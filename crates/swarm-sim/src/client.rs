@@ -10,7 +10,7 @@ use swarm_manager::manager::{Answer, Manager, RequestId};
 use swarm_manager::store::Store;
 use swarm_types::*;
 
-use crate::history::{History, REMOVED, WriteOutcome};
+use crate::history::{History, HistoryError, REMOVED, WriteOutcome};
 use crate::linear::RegisterOp;
 use crate::runtime::{FINISHING, IMAGES, SLOW, STEADY};
 
@@ -112,6 +112,7 @@ impl Client {
         if let Some(calm) = self.final_phase {
             return self.next_final_request(now >= calm && !busy, store);
         }
+
         self.random = IdSource::from_seed(choice?);
         let services = store.services().len() as u64;
         match self.random.below(18) {
@@ -140,29 +141,31 @@ impl Client {
             self.last_created = true;
             return None;
         }
+
         // Remove services whose tasks always fail, because they would restart forever without testing anything new. All
         // other services must converge.
-        let failing = store.services().iter().find(|s| {
-            let image = s.spec.task.container.image.as_str();
-            // Also remove services whose tasks are stuck in the pending state. That happens if a competing request took
-            // the service's port or network first.
-            let waits =
-                store.service_tasks(s.id).any(|t| t.status.state <= TaskState::Pending && !t.status.err.is_empty());
-            (waits || !is_healthy(image)) && !self.is_being_removed(s.id)
-        });
+        let failing = store
+            .services()
+            .iter()
+            .find(|service| cannot_converge(store, service) && !self.is_being_removed(service.id));
         if let Some(service) = failing {
             return Some(removal(service));
         }
-        let settled = |node: &Arc<Node>| node.status.state == NodeState::Ready && node.role == node.spec.desired_role;
-        let all_ready = store.nodes().iter().all(settled);
-        (calm && all_ready).then(|| {
-            let replicas = store.nodes().len() as u64 + 1 + self.random.below(5);
-            let spec = service(LAST, STEADY, ServiceMode::Replicated { replicas });
-            ClientRequest {
-                what: format!("create {LAST} x{replicas}"),
-                request: ControlRequest::CreateService(Box::new(spec)),
-                subject: Subject::Create,
-            }
+
+        let all_ready = store
+            .nodes()
+            .iter()
+            .all(|node| node.status.state == NodeState::Ready && node.role == node.spec.desired_role);
+        if !calm || !all_ready {
+            return None;
+        }
+
+        let replicas = store.nodes().len() as u64 + 1 + self.random.below(5);
+        let spec = service(LAST, STEADY, ServiceMode::Replicated { replicas });
+        Some(ClientRequest {
+            what: format!("create {LAST} x{replicas}"),
+            request: ControlRequest::CreateService(Box::new(spec)),
+            subject: Subject::Create,
         })
     }
 
@@ -186,11 +189,13 @@ impl Client {
 
     fn create(&mut self, store: &Store) -> ClientRequest {
         self.names += 1;
-        let (name, image) = (format!("s{}", self.names), self.image());
+        let name = format!("s{}", self.names);
+        let image = self.image();
         let mode = match self.random.below(4) {
             0 => ServiceMode::Global,
             _ => ServiceMode::Replicated { replicas: self.random.below(7) },
         };
+
         let mut spec = service(&name, image, mode.clone());
         let task = Arc::make_mut(&mut spec.task);
         self.set_image(task, image);
@@ -201,6 +206,7 @@ impl Client {
         task.networks = self.networks(store);
         self.refer(store, task);
         spec.endpoint = self.endpoint();
+
         let what = format!("create {name} {image} {mode:?}");
         ClientRequest { what, request: ControlRequest::CreateService(Box::new(spec)), subject: Subject::Create }
     }
@@ -209,7 +215,8 @@ impl Client {
     fn create_job(&mut self, store: &Store) -> ClientRequest {
         self.names += 1;
         let name = format!("j{}", self.names);
-        let (max_concurrent, total_completions) = (1 + self.random.below(3), self.random.below(6));
+        let max_concurrent = 1 + self.random.below(3);
+        let total_completions = self.random.below(6);
         let mode = match self.random.below(3) {
             0 => ServiceMode::GlobalJob,
             _ => ServiceMode::ReplicatedJob { max_concurrent, total_completions },
@@ -224,19 +231,22 @@ impl Client {
 
     /// Randomly adds an existing secret and an existing config to the task.
     fn refer(&mut self, store: &Store, task: &mut TaskSpec) {
-        let target =
-            |name: &str| FileTarget { name: name.to_owned(), uid: "0".to_owned(), gid: "0".to_owned(), mode: 0o444 };
-        let (secrets, configs): (Vec<_>, Vec<_>) = (store.secrets().iter().collect(), store.configs().iter().collect());
-        let container = &mut task.container;
-        if let Some(secret) = self.pick(&secrets).filter(|_| self.random.below(2) == 0) {
-            let name = &secret.spec.annotations.name;
-            let (secret_name, target) = (name.clone(), target(name));
-            container.secrets = vec![SecretReference { secret_id: secret.id, secret_name, target }];
+        let secrets: Vec<_> = store.secrets().iter().collect();
+        if let Some(secret) = self.pick(&secrets)
+            && self.random.below(2) == 0
+        {
+            let secret_name = secret.spec.annotations.name.clone();
+            let target = file_target(&secret_name);
+            task.container.secrets = vec![SecretReference { secret_id: secret.id, secret_name, target }];
         }
-        if let Some(config) = self.pick(&configs).filter(|_| self.random.below(2) == 0) {
-            let name = &config.spec.annotations.name;
-            let (config_name, target) = (name.clone(), Some(target(name)));
-            container.configs = vec![ConfigReference { config_id: config.id, config_name, target }];
+
+        let configs: Vec<_> = store.configs().iter().collect();
+        if let Some(config) = self.pick(&configs)
+            && self.random.below(2) == 0
+        {
+            let config_name = config.spec.annotations.name.clone();
+            let target = Some(file_target(&config_name));
+            task.container.configs = vec![ConfigReference { config_id: config.id, config_name, target }];
         }
     }
 
@@ -255,7 +265,8 @@ impl Client {
     }
 
     fn remove_file(&mut self, store: &Store) -> Option<ClientRequest> {
-        let (secrets, configs): (Vec<_>, Vec<_>) = (store.secrets().iter().collect(), store.configs().iter().collect());
+        let secrets: Vec<_> = store.secrets().iter().collect();
+        let configs: Vec<_> = store.configs().iter().collect();
         let request = if self.random.below(2) == 0 {
             ControlRequest::RemoveSecret(self.pick(&secrets)?.id.to_string())
         } else {
@@ -295,7 +306,8 @@ impl Client {
     fn create_network(&mut self) -> ClientRequest {
         self.names += 1;
         let name = format!("n{}", self.names);
-        let (ipv6, attachable) = (self.random.below(3) == 0, self.random.below(2) == 0);
+        let ipv6 = self.random.below(3) == 0;
+        let attachable = self.random.below(2) == 0;
         let spec = NetworkSpec { annotations: Annotations::named(&name), ipv6, attachable, ..NetworkSpec::default() };
         let request = ControlRequest::CreateNetwork(Box::new(spec));
         ClientRequest { what: format!("create network {name} ipv6={ipv6}"), request, subject: Subject::Network }
@@ -312,7 +324,8 @@ impl Client {
     fn attach(&mut self, store: &Store) -> Option<ClientRequest> {
         let network = self.pick(&overlays(store))?.id.to_string();
         let node = self.pick(&store.nodes().iter().collect::<Vec<_>>())?.id;
-        let (container_id, addresses) = (format!("{:0<64}", format!("{:016x}", self.random.next_u64())), Vec::new());
+        let container_id = format!("{:0<64}", format!("{:016x}", self.random.next_u64()));
+        let addresses = Vec::new();
         let what = format!("attach a container of node {node} to network {network}");
         let request = ControlRequest::AttachNetwork { node, network, container_id, addresses };
         Some(ClientRequest { what, request, subject: Subject::Network })
@@ -321,7 +334,8 @@ impl Client {
     fn detach(&mut self, store: &Store) -> Option<ClientRequest> {
         let attached: Vec<&Arc<Task>> = store.tasks().iter().filter(|t| t.spec.attachment.is_some()).collect();
         let task = self.pick(&attached)?;
-        let (node, attachment) = (task.node_id?, task.id);
+        let node = task.node_id?;
+        let attachment = task.id;
         let what = format!("detach {attachment}");
         Some(ClientRequest {
             what,
@@ -340,7 +354,8 @@ impl Client {
             _ => return None,
         };
         let spec = NodeSpec { desired_role, ..node.spec.clone() };
-        let (name, version) = (node.id.to_string(), node.meta.version);
+        let name = node.id.to_string();
+        let version = node.meta.version;
         let what = format!("set the role of node {name} to {desired_role:?}");
         Some(ClientRequest {
             what,
@@ -357,6 +372,8 @@ impl Client {
     fn update(&mut self, store: &Store) -> Option<ClientRequest> {
         let service = self.pick(&store.services().iter().collect::<Vec<_>>())?;
         let mut spec = self.revised(service);
+
+        // Change one part of the spec at random.
         match self.random.below(5) {
             0 if spec.mode.is_job() => self.refer(store, Arc::make_mut(&mut spec.task)),
             0 => {
@@ -427,7 +444,7 @@ impl Client {
 
     /// Records that the cluster was restored to store version `version`. Changes after that version may be lost, even
     /// if they were acknowledged.
-    pub fn lost_after(&mut self, version: Version) -> Result<(), String> {
+    pub fn lost_after(&mut self, version: Version) -> Result<(), HistoryError> {
         self.known.retain(|_, known| match known {
             KnownState::Exists { since, .. } | KnownState::Removed { since } => *since <= version,
             KnownState::Unknown => true,
@@ -455,18 +472,20 @@ impl Client {
             Err(_) => WriteOutcome::Refused,
         };
         self.history.on_response((host, request), outcome, now);
+
         let response = match answer {
             Ok(Answer::Control(response)) => response,
             Ok(_) => return None,
             Err(error) => {
                 // A rejected role change is no longer pending. The exception is an `Unavailable` error, because the
                 // change may have reached the Raft log and could still take effect.
-                if let (Subject::Role, true) = (subject, error.kind != ControlErrorKind::Unavailable) {
+                if matches!(subject, Subject::Role) && outcome == WriteOutcome::Refused {
                     self.roles -= 1;
                 }
                 return Some(format!("request rejected: {error}"));
             }
         };
+
         self.acknowledged += 1;
         match (subject, response) {
             (Subject::Create, ControlResponse::Created { id: ObjectId::Service(id), .. }) => {
@@ -474,7 +493,8 @@ impl Client {
             }
             (Subject::Update(id, _, revision), _) => {
                 if let Some(KnownState::Exists { since, revision: known }) = self.known.get_mut(&id) {
-                    (*since, *known) = (version, revision.max(*known));
+                    *since = version;
+                    *known = revision.max(*known);
                 }
             }
             (Subject::Role, _) => self.roles -= 1,
@@ -486,24 +506,23 @@ impl Client {
 
     /// Checks that no acknowledged change was lost. Each change must be present in every store that has reached the
     /// version at which the change was acknowledged.
-    pub fn check_durability(&self, managers: &[(usize, &Manager)]) -> Result<(), String> {
+    pub fn check_durability(&self, managers: &[(usize, &Manager)]) -> Result<(), DurabilityError> {
         for (host, manager) in managers {
             let store = manager.store();
             for (id, known) in &self.known {
                 let service = store.services().get(*id);
                 match known {
                     KnownState::Exists { since, revision } if store.version() >= *since => {
-                        let service =
-                            service.ok_or_else(|| format!("host {host} lost service {id}, which was acknowledged"))?;
+                        let Some(service) = service else {
+                            return Err(DurabilityError::LostService { host: *host, id: *id });
+                        };
                         let has = revision_of(&service.spec);
                         if has < *revision {
-                            return Err(format!(
-                                "host {host} has revision {has} of service {id}, but revision {revision} was acknowledged"
-                            ));
+                            return Err(DurabilityError::LostUpdate { host: *host, id: *id, has, revision: *revision });
                         }
                     }
                     KnownState::Removed { since } if store.version() >= *since && service.is_some() => {
-                        return Err(format!("host {host} has service {id}, although its removal was acknowledged"));
+                        return Err(DurabilityError::LostRemoval { host: *host, id: *id });
                     }
                     _ => {}
                 }
@@ -513,14 +532,14 @@ impl Client {
     }
 
     /// Checks that the leader has applied every acknowledged change. Called at the end of a run.
-    pub fn check_reached(&self, leader: &Store) -> Result<(), String> {
+    pub fn check_reached(&self, leader: &Store) -> Result<(), DurabilityError> {
         let newest = self.known.values().filter_map(|known| match known {
             KnownState::Exists { since, .. } | KnownState::Removed { since } => Some(*since),
             KnownState::Unknown => None,
         });
         match newest.max() {
             Some(newest) if leader.version() < newest => {
-                Err(format!("the leader is at {:?}, but {newest:?} was acknowledged", leader.version()))
+                Err(DurabilityError::LeaderBehind { leader: leader.version(), newest })
             }
             _ => Ok(()),
         }
@@ -533,11 +552,13 @@ pub(crate) fn revision_of(spec: &ServiceSpec) -> u64 {
 }
 
 fn update(service: &Service, spec: ServiceSpec) -> ClientRequest {
-    let (old, new) = (revision_of(&service.spec), revision_of(&spec));
+    let old = revision_of(&service.spec);
+    let new = revision_of(&spec);
     let name = &spec.annotations.name;
     let what = format!("update {name} r{old} to {:?} {} r{new}", spec.mode, spec.task.container.image);
     let subject = Subject::Update(service.id, old, new);
-    let (service, version) = (service.id.to_string(), service.meta.version);
+    let version = service.meta.version;
+    let service = service.id.to_string();
     let request = ControlRequest::UpdateService { service, version, spec: Box::new(spec), rollback: false };
     ClientRequest { what, request, subject }
 }
@@ -550,9 +571,23 @@ fn removal(service: &Service) -> ClientRequest {
 
 fn availability(node: &Node, wanted: NodeAvailability) -> ClientRequest {
     let spec = NodeSpec { availability: wanted, ..node.spec.clone() };
-    let (name, version) = (node.id.to_string(), node.meta.version);
+    let name = node.id.to_string();
+    let version = node.meta.version;
     let what = format!("set node {name} to {wanted:?}");
     ClientRequest { what, request: ControlRequest::UpdateNode { node: name, version, spec }, subject: Subject::Node }
+}
+
+/// Returns whether a service's tasks always fail or are stuck in the pending state. They get stuck if a competing
+/// request took the service's port or network first.
+fn cannot_converge(store: &Store, service: &Service) -> bool {
+    let is_stuck = store
+        .service_tasks(service.id)
+        .any(|task| task.status.state <= TaskState::Pending && !task.status.err.is_empty());
+    is_stuck || !is_healthy(&service.spec.task.container.image)
+}
+
+fn file_target(name: &str) -> FileTarget {
+    FileTarget { name: name.to_owned(), uid: "0".to_owned(), gid: "0".to_owned(), mode: 0o444 }
 }
 
 /// Returns whether tasks with this image run without failing.
@@ -577,4 +612,17 @@ pub(crate) fn service(name: &str, image: &str, mode: ServiceMode) -> ServiceSpec
 /// Returns the user-defined networks.
 fn overlays(store: &Store) -> Vec<&Arc<Network>> {
     store.networks().iter().filter(|network| !network.spec.ingress && !network.is_predefined()).collect()
+}
+
+/// An acknowledged change that a store lacks.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum DurabilityError {
+    #[error("host {host} lost service {id}, which was acknowledged")]
+    LostService { host: usize, id: ServiceId },
+    #[error("host {host} has revision {has} of service {id}, but revision {revision} was acknowledged")]
+    LostUpdate { host: usize, id: ServiceId, has: u64, revision: u64 },
+    #[error("host {host} has service {id}, although its removal was acknowledged")]
+    LostRemoval { host: usize, id: ServiceId },
+    #[error("the leader is at {leader:?}, but {newest:?} was acknowledged")]
+    LeaderBehind { leader: Version, newest: Version },
 }

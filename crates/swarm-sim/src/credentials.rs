@@ -53,13 +53,14 @@ impl Credentials {
 
     /// Returns whether two nodes accept each other's certificates.
     pub fn accept(&self, other: &Self) -> bool {
+        self.is_trusted_by(other) && other.is_trusted_by(self)
+    }
+
+    fn is_trusted_by(&self, peer: &Self) -> bool {
+        let chain = [Some(&self.root), self.cross_signer.as_ref()];
         // During a root CA rotation, a node with a cross-signed certificate trusts both the old root CA and the new
         // root CA.
-        let trusted = |one: &Self, by: &Self| {
-            let shown = [Some(&one.root), one.cross_signer.as_ref()];
-            shown.contains(&Some(&by.trusts)) || by.cross_signer.is_some() && shown.contains(&Some(&by.root))
-        };
-        trusted(self, other) && trusted(other, self)
+        chain.contains(&Some(&peer.trusts)) || (peer.cross_signer.is_some() && chain.contains(&Some(&peer.root)))
     }
 }
 

@@ -32,6 +32,7 @@ impl Digest {
             Event::Removed(_) => 3,
         });
         self.add(object.meta().version.0);
+
         match object {
             Object::Task(task) => {
                 self.add(task.id.bits() as u64);

@@ -26,11 +26,17 @@ impl Disputes {
             .iter()
             .flat_map(|member| member.published.values().map(|published| (member.node, &published.record)));
         let known = gossip_sim.members.iter().flat_map(|member| &member.gossip).flat_map(|gossip| gossip.records());
-        let (mut owners, mut disputed) = (BTreeMap::new(), BTreeSet::new());
+
+        let mut owners = BTreeMap::new();
+        let mut disputed = BTreeSet::new();
         for (node, record) in published.chain(known.map(|(node, record)| (Some(node), record))) {
+            // An owner is an endpoint on a node. All services count as the same owner, `None`.
+            let endpoint = Some((record.id.as_str(), node));
+            let own_addresses = record.addresses.iter().map(|ip| (ip, endpoint));
             let vips = record.service.iter().flat_map(|service| &service.virtual_ips).map(|ip| (ip, None));
-            for (ip, owner) in record.addresses.iter().map(|ip| (ip, Some((record.id.as_str(), node)))).chain(vips) {
-                if *owners.entry((record.network, *ip)).or_insert(owner) != owner {
+            for (ip, owner) in own_addresses.chain(vips) {
+                let first_owner = *owners.entry((record.network, *ip)).or_insert(owner);
+                if first_owner != owner {
                     disputed.insert((record.network, *ip));
                 }
             }

@@ -30,28 +30,33 @@ pub(crate) fn of(host: &Host) -> BTreeMap<Key, EndpointRecord> {
         service: None,
         serving: false,
     });
-    let containers = host.runtime.running_containers().flat_map(|container| {
-        let overlays = container.networks.iter().filter(|network| network.driver_name() == "overlay");
-        let attachments = overlays.filter_map(|network| {
-            let attachment = container.task.networks.iter().find(|one| one.network_id == network.id)?;
-            Some(endpoint(&container, network, attachment))
-        });
-        attachments.collect::<Vec<_>>()
-    });
-    balancers.chain(containers).map(|record| ((record.network, record.id.clone()), record)).collect()
+    let mut records: Vec<EndpointRecord> = balancers.collect();
+
+    for container in host.runtime.running_containers() {
+        for network in container.networks.iter().filter(|network| network.driver_name() == "overlay") {
+            if let Some(attachment) = container.task.networks.iter().find(|one| one.network_id == network.id) {
+                records.push(endpoint(&container, network, attachment));
+            }
+        }
+    }
+
+    records.into_iter().map(|record| ((record.network, record.id.clone()), record)).collect()
 }
 
 /// Returns the running containers with their overlay network attachments.
 pub(crate) fn local(host: &Host) -> Vec<Local> {
-    let addressed = |container: &RunningContainer<'_>, attachment: &NetworkAttachment| {
-        let network = container.networks.iter().find(|network| network.id == attachment.network_id)?;
-        (network.driver_name() == "overlay").then(|| (network.id, attachment.addresses.clone()))
-    };
-    let local = |container: RunningContainer<'_>| Local {
-        container: container_of(container.task),
-        attachments: container.task.networks.iter().filter_map(|one| addressed(&container, one)).collect(),
-    };
-    host.runtime.running_containers().map(local).collect()
+    let mut locals = Vec::new();
+    for container in host.runtime.running_containers() {
+        let mut attachments = Vec::new();
+        for attachment in &container.task.networks {
+            let network = container.networks.iter().find(|network| network.id == attachment.network_id);
+            if network.is_some_and(|network| network.driver_name() == "overlay") {
+                attachments.push((attachment.network_id, attachment.addresses.clone()));
+            }
+        }
+        locals.push(Local { container: container_of(container.task), attachments });
+    }
+    locals
 }
 
 /// Returns the ID of a task's container, or of the standalone container for an attachment task.

@@ -80,7 +80,7 @@ pub(crate) struct GossipSim {
     serial: u64,
     random: IdSource,
     digest: Digest,
-    violation: Option<String>,
+    violation: Option<GossipError>,
     /// Whether hosts probe their peers less often than usual. This is set in scenarios that span a simulated day.
     pub is_slow: bool,
 }
@@ -90,27 +90,16 @@ pub(crate) fn address(host: usize) -> SocketAddr {
     SocketAddr::from(([10, 77, 0, u8::try_from(11 + host).unwrap_or(u8::MAX)], PORT))
 }
 
+fn manager_ip(peer: &ManagerPeer) -> Option<IpAddr> {
+    let (ip, _port) = peer.addr.rsplit_once(':')?;
+    ip.parse().ok()
+}
+
 impl GossipSim {
     pub fn new(seed: u64, hosts: usize, now: Timestamp) -> Self {
-        let member = || HostGossip {
-            node: None,
-            gossip: None,
-            timeout: None,
-            since: now,
-            published: BTreeMap::new(),
-            past: VecDeque::new(),
-            withdrawn: BTreeSet::new(),
-            seen_withdrawn: BTreeSet::new(),
-            restarted: false,
-            events_received: 0,
-            seen: (0, 0),
-            managers: Vec::new(),
-            introduced: None,
-            last_disrupted: BTreeMap::new(),
-        };
         Self {
             now,
-            members: (0..hosts).map(|_| member()).collect(),
+            members: (0..hosts).map(|_| HostGossip::new(now)).collect(),
             in_flight: BTreeMap::new(),
             serial: 0,
             // Keep this random stream independent of the stream that `World` derives from the same seed.
@@ -138,8 +127,10 @@ impl GossipSim {
     /// Starts gossip on a host whose processes have started.
     pub fn start(&mut self, host: usize, state: &Host, now: Timestamp, network: &Network) {
         let now = self.now.max(now);
-        let (addr, id) = (address(host), state.node);
+        let addr = address(host);
+        let id = state.node;
         let me = NetworkPeer { id, name: format!("host-{host}"), addr, data_path: addr.ip() };
+
         // Probe peers less often than a real node does, because simulating gossip packets takes most of a run's CPU
         // time.
         let period = self.probe_period();
@@ -150,15 +141,20 @@ impl GossipSim {
             ..Timings::default()
         };
         let config = Config { me, seed: self.random.next_u64(), timings };
+
         if let Some(member) = self.members.get_mut(host) {
-            if member.node.replace(id) != Some(id) {
+            if member.node != Some(id) {
+                member.node = Some(id);
                 member.withdrawn.clear();
             }
-            (member.restarted, member.managers, member.introduced) = (true, Vec::new(), None);
+            member.restarted = true;
+            member.managers.clear();
+            member.introduced = None;
             member.gossip = Some(Gossip::new(now, config));
             member.since = now;
             member.seen_withdrawn.clear();
         }
+
         self.sync_host(host, state, now, network);
     }
 
@@ -166,7 +162,9 @@ impl GossipSim {
     pub fn stop(&mut self, host: usize, now: Timestamp) {
         let now = self.now.max(now);
         if let Some(member) = self.members.get_mut(host).filter(|member| member.gossip.is_some()) {
-            (member.gossip, member.timeout, member.since) = (None, None, now);
+            member.gossip = None;
+            member.timeout = None;
+            member.since = now;
         }
     }
 
@@ -190,18 +188,24 @@ impl GossipSim {
         // The gossip simulation's clock may be ahead of the main simulation's clock, so use the later of the two times.
         let now = self.now.max(now);
         let Some(member) = self.members.get_mut(number).filter(|member| member.gossip.is_some()) else { return };
+
         let mut inputs = Vec::new();
         if member.managers != host.managers {
             member.managers.clone_from(&host.managers);
-            let ip = |peer: &ManagerPeer| peer.addr.rsplit_once(':').and_then(|(ip, _)| ip.parse().ok());
-            let seeds = host.managers.iter().filter_map(ip).map(|ip| SocketAddr::new(ip, PORT));
+            let seeds = host.managers.iter().filter_map(manager_ip).map(|ip| SocketAddr::new(ip, PORT));
             inputs.push(Input::Seeds(seeds.collect()));
         }
+
         // This runs after every event and usually nothing has changed, so compare the counters first.
-        let (seen, restarted) = ((host.runtime.changes(), host.facts.changes), std::mem::take(&mut member.restarted));
-        if restarted || std::mem::replace(&mut member.seen, seen) != seen {
+        let seen = (host.runtime.changes(), host.facts.changes);
+        let restarted = std::mem::take(&mut member.restarted);
+        if restarted || member.seen != seen {
+            if !restarted {
+                member.seen = seen;
+            }
             member.publish_changes(endpoints::of(host), restarted, now, &mut inputs);
         }
+
         for input in inputs {
             self.input(number, now, input, network);
         }
@@ -221,19 +225,20 @@ impl GossipSim {
     /// Records which hosts have contacted a manager.
     pub fn introduce(&mut self, network: &Network, now: Timestamp) {
         for host in 0..self.members.len() {
-            let met =
-                |other: usize| self.linked_since(host, other, network).is_some_and(|at| now.since(at) >= CONTACT_TIME);
-            let Some(member) = self.members.get(host).filter(|member| member.introduced.is_none()) else { continue };
-            let ip = |peer: &ManagerPeer| peer.addr.rsplit_once(':').and_then(|(ip, _)| ip.parse().ok());
-            let seeds: BTreeSet<IpAddr> = member.managers.iter().filter_map(ip).collect();
-            let others = || (0..self.members.len()).filter(|other| *other != host);
-            let mut known = others().filter(|other| seeds.contains(&address(*other).ip())).peekable();
-            // A swarm's only manager has no other manager to contact, so it waits for the other hosts to contact it.
-            let met_one = known.peek().is_none() || known.any(met);
-            if let Some(member) = self.members.get_mut(host).filter(|_| met_one) {
-                member.introduced = Some(now);
+            if self.members[host].introduced.is_none() && self.has_contacted_manager(host, network, now) {
+                self.members[host].introduced = Some(now);
             }
         }
+    }
+
+    fn has_contacted_manager(&self, host: usize, network: &Network, now: Timestamp) -> bool {
+        let seeds: BTreeSet<IpAddr> = self.members[host].managers.iter().filter_map(manager_ip).collect();
+        let managers: Vec<usize> =
+            (0..self.members.len()).filter(|other| *other != host && seeds.contains(&address(*other).ip())).collect();
+
+        // A swarm's only manager has no other manager to contact, so it waits for the other hosts to contact it.
+        let mut links = managers.iter().filter_map(|manager| self.linked_since(host, *manager, network));
+        managers.is_empty() || links.any(|since| now.since(since) >= CONTACT_TIME)
     }
 
     /// Returns the time since which two hosts have been able to learn about each other through gossip, or `None` if
@@ -250,7 +255,8 @@ impl GossipSim {
         if !network.is_calm() || !network.reaches(one, other) {
             return None;
         }
-        let (member, peer) = (self.members.get(one)?, self.members.get(other)?);
+        let member = self.members.get(one)?;
+        let peer = self.members.get(other)?;
         if member.gossip.is_none() || peer.gossip.is_none() {
             return None;
         }
@@ -268,31 +274,44 @@ impl GossipSim {
     }
 
     /// Processes all packets and timeouts up to `end`.
-    pub fn run_until(&mut self, end: Timestamp, network: &Network) -> Result<(), String> {
+    pub fn run_until(&mut self, end: Timestamp, network: &Network) -> Result<(), GossipError> {
         loop {
             let packet = self.in_flight.first_key_value().map(|((at, _), _)| *at);
             let timeouts = self.members.iter().enumerate().filter_map(|(host, member)| Some((member.timeout?, host)));
             let timeout = timeouts.min();
-            if let Some(at) = packet.filter(|at| *at <= end && timeout.is_none_or(|(first, _)| *at <= first)) {
-                self.now = self.now.max(at);
-                if let Some((_, Packet { from, to, stream, bytes })) = self.in_flight.pop_first()
-                    && network.reaches(from, to)
-                {
-                    let from = address(from);
-                    let input = if stream { Input::Stream { from, bytes } } else { Input::Datagram { from, bytes } };
-                    self.input(to, at, input, network);
-                }
-            } else if let Some((at, host)) = timeout.filter(|(at, _)| *at <= end) {
-                self.now = self.now.max(at);
-                let now = self.now;
-                if let Some(gossip) = self.members.get_mut(host).and_then(|member| member.gossip.as_mut()) {
-                    gossip.tick(now);
-                }
-                self.drain(host, network);
+
+            // A packet goes before a timeout that is due at the same time.
+            if let Some(at) = packet
+                && at <= end
+                && timeout.is_none_or(|(timeout_at, _)| at <= timeout_at)
+            {
+                self.deliver_next_packet(network);
+            } else if let Some((at, host)) = timeout
+                && at <= end
+            {
+                self.tick(host, at, network);
             } else {
                 return self.violation.take().map_or(Ok(()), Err);
             }
         }
+    }
+
+    fn deliver_next_packet(&mut self, network: &Network) {
+        let Some(((at, _), Packet { from, to, stream, bytes })) = self.in_flight.pop_first() else { return };
+        self.now = self.now.max(at);
+        if network.reaches(from, to) {
+            let from = address(from);
+            let input = if stream { Input::Stream { from, bytes } } else { Input::Datagram { from, bytes } };
+            self.input(to, at, input, network);
+        }
+    }
+
+    fn tick(&mut self, host: usize, at: Timestamp, network: &Network) {
+        self.now = self.now.max(at);
+        if let Some(gossip) = &mut self.members[host].gossip {
+            gossip.tick(self.now);
+        }
+        self.drain(host, network);
     }
 
     fn drain(&mut self, host: usize, network: &Network) {
@@ -314,6 +333,7 @@ impl GossipSim {
                 }
             }
         }
+
         if let Some(member) = self.members.get_mut(host) {
             member.timeout = member.gossip.as_ref().and_then(Gossip::poll_timeout);
         }
@@ -332,45 +352,43 @@ impl GossipSim {
             Event::Down(node) => *node,
             Event::Changed { owner, .. } | Event::Removed { owner, .. } => *owner,
         };
+
         if let Some(member) = self.members.get_mut(host) {
             member.events_received += 1;
         }
         self.digest.add(host as u64);
         self.digest.add(self.now.as_nanos() as u64);
         self.digest.add(owner.bits() as u64);
-        let Some(number) = self.members.iter().position(|member| member.node == Some(owner)) else { return };
-        let now = self.now;
-        let over = |key: &Key| self.members.get(number).is_some_and(|member| member.withdrawn.contains(key));
-        let old = self.members.get(number).is_some_and(|member| now.since(member.since) > REPUBLISH_TIME);
+
+        self.track_withdrawals(host, owner, event);
+    }
+
+    /// Records which of the withdrawals of `owner` a host has seen, and checks that none of them is undone.
+    fn track_withdrawals(&mut self, host: usize, owner: NodeId, event: &Event) {
+        let Some(publisher) = self.members.iter().find(|member| member.node == Some(owner)) else { return };
         match event {
             Event::Changed { record, .. } => {
                 let key = (record.network, record.id.clone());
-                let seen_withdrawn =
-                    self.members.get(host).is_some_and(|m| m.seen_withdrawn.contains(&(owner, key.clone())));
+                let seen_withdrawn = self.members[host].seen_withdrawn.contains(&(owner, key.clone()));
                 // A withdrawn endpoint must never reappear. Load balancer endpoints are exempt, because a node that
                 // rejoins a network republishes that endpoint under the same ID.
-                if seen_withdrawn && over(&key) && record.kind != EndpointKind::LoadBalancer {
-                    self.violation = Some(format!("withdrawn endpoint {} reappeared on host {host}", record.name));
+                if seen_withdrawn && publisher.withdrawn.contains(&key) && record.kind != EndpointKind::LoadBalancer {
+                    self.violation = Some(GossipError::EndpointReappeared { name: record.name.clone(), host });
                 }
             }
+
             // When a host restarts, its peers remove the host's old records until the host republishes them. So only
             // treat a removal as final if the host that owns the record has been up for a while.
             Event::Removed { network, id, .. } => {
                 let key = (*network, id.clone());
-                if old
-                    && over(&key)
-                    && let Some(member) = self.members.get_mut(host)
-                {
-                    member.seen_withdrawn.insert((owner, key));
+                if self.now.since(publisher.since) > REPUBLISH_TIME && publisher.withdrawn.contains(&key) {
+                    self.members[host].seen_withdrawn.insert((owner, key));
                 }
             }
+
             // After a host declares a peer dead, other hosts may send it stale copies of that peer's records. Withdrawn
             // records may then reappear, so stop checking for that.
-            Event::Down(_) => {
-                if let Some(member) = self.members.get_mut(host) {
-                    member.seen_withdrawn.retain(|(of, _)| *of != owner);
-                }
-            }
+            Event::Down(_) => self.members[host].seen_withdrawn.retain(|(node, _)| *node != owner),
             Event::Up(_) => {}
         }
     }
@@ -382,17 +400,19 @@ impl GossipSim {
 
     /// Checks that every pair of hosts can learn about each other through gossip. On failure, the error names two hosts
     /// that can't.
-    pub fn check_all_connected(&self, network: &Network) -> Result<(), String> {
-        let hosts = 0..self.members.len();
-        let strangers = |one: usize| hosts.clone().find(|other| self.connected_since(one, *other, network).is_none());
-        if let Some((one, other)) = hosts.clone().find_map(|one| Some((one, strangers(one)?))) {
-            return Err(format!("hosts {one} and {other} never made contact"));
+    pub fn check_all_connected(&self, network: &Network) -> Result<(), GossipError> {
+        for one in 0..self.members.len() {
+            for other in 0..self.members.len() {
+                if self.connected_since(one, other, network).is_none() {
+                    return Err(GossipError::NoContact { one, other });
+                }
+            }
         }
         Ok(())
     }
 
     /// Runs gossip with no new input for long enough to converge.
-    pub fn run_until_converged(&mut self, network: &Network) -> Result<(), String> {
+    pub fn run_until_converged(&mut self, network: &Network) -> Result<(), GossipError> {
         self.run_until(self.now.plus(CONVERGENCE_TIME), network)
     }
 
@@ -403,6 +423,25 @@ impl GossipSim {
 }
 
 impl HostGossip {
+    fn new(now: Timestamp) -> Self {
+        Self {
+            node: None,
+            gossip: None,
+            timeout: None,
+            since: now,
+            published: BTreeMap::new(),
+            past: VecDeque::new(),
+            withdrawn: BTreeSet::new(),
+            seen_withdrawn: BTreeSet::new(),
+            restarted: false,
+            events_received: 0,
+            seen: (0, 0),
+            managers: Vec::new(),
+            introduced: None,
+            last_disrupted: BTreeMap::new(),
+        }
+    }
+
     /// Publishes the changes since the last call, or all records after a restart.
     fn publish_changes(
         &mut self,
@@ -413,10 +452,13 @@ impl HostGossip {
     ) {
         let gone: Vec<Key> = self.published.keys().filter(|key| !wanted.contains_key(*key)).cloned().collect();
         for key in gone {
-            self.past.extend(self.published.remove(&key).map(|published| (now, published.record)));
+            if let Some(withdrawn) = self.published.remove(&key) {
+                self.past.push_back((now, withdrawn.record));
+            }
             inputs.push(Input::Withdraw { network: key.0, id: key.1.clone() });
             self.withdrawn.insert(key);
         }
+
         for (key, record) in wanted {
             let same = self.published.get(&key).is_some_and(|published| published.record == record);
             if same && !restarted {
@@ -425,12 +467,23 @@ impl HostGossip {
             inputs.push(Input::Publish(record.clone()));
             if !same {
                 self.withdrawn.remove(&key);
-                let before = self.published.insert(key, Published { record, since: now });
-                self.past.extend(before.map(|published| (now, published.record)));
+                if let Some(replaced) = self.published.insert(key, Published { record, since: now }) {
+                    self.past.push_back((now, replaced.record));
+                }
             }
         }
+
         while self.past.front().is_some_and(|(until, _)| now.since(*until) > HISTORY_RETENTION) {
             self.past.pop_front();
         }
     }
+}
+
+/// A violated invariant of the gossip protocol.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum GossipError {
+    #[error("withdrawn endpoint {name} reappeared on host {host}")]
+    EndpointReappeared { name: String, host: usize },
+    #[error("hosts {one} and {other} never made contact")]
+    NoContact { one: usize, other: usize },
 }

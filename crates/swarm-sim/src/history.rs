@@ -69,20 +69,20 @@ impl History {
     }
 
     /// Checks the history so far and then resets it. Called when the cluster is restored to an earlier state.
-    pub fn reset(&mut self) -> Result<(), String> {
+    pub fn reset(&mut self) -> Result<(), HistoryError> {
         self.check()?;
         *self = Self { was_reset: true, ..Self::default() };
         Ok(())
     }
 
-    pub fn check(&self) -> Result<(), String> {
+    pub fn check(&self) -> Result<(), HistoryError> {
         for (service, calls) in &self.services {
             let open = self.open.values().filter(|(of, _)| of == service).map(|(_, call)| *call);
             let mut calls: Vec<Call> = calls.iter().copied().chain(open).collect();
             calls.sort_by_key(|call| call.invoked);
             if !is_linearizable((!self.was_reset).then_some(0), &calls) {
                 let described: Vec<String> = calls.iter().map(describe).collect();
-                return Err(format!("the history of service {service} is not linearizable: {}", described.join(", ")));
+                return Err(HistoryError::NotLinearizable { service: *service, calls: described.join(", ") });
             }
         }
         Ok(())
@@ -93,4 +93,11 @@ fn describe(call: &Call) -> String {
     let seconds = |at: i64| Timestamp::from_nanos(at).since(crate::scenario::START).as_secs_f64();
     let end = call.completed.map_or_else(|| "never answered".to_owned(), |at| format!("{:.3}", seconds(at)));
     format!("{:?} ({:.3} to {end})", call.op, seconds(call.invoked))
+}
+
+/// A history that no correct store could have produced.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HistoryError {
+    #[error("the history of service {service} is not linearizable: {calls}")]
+    NotLinearizable { service: ServiceId, calls: String },
 }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use swarm_agent::{Agent, Config, Input};
+use swarm_manager::consensus::ConsensusError;
 use swarm_manager::manager::{Manager, ManagerConfig};
 use swarm_types::*;
 
@@ -18,6 +19,13 @@ pub(crate) struct NetworkAssignments {
     pub attachments: BTreeMap<NetworkId, NetworkAttachment>,
     /// Incremented on every change.
     pub changes: u64,
+}
+
+/// One of a host's processes. If both time out at the same instant, the agent goes first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Process {
+    Agent,
+    Manager,
 }
 
 pub(crate) struct Host {
@@ -123,6 +131,34 @@ impl Host {
         self.manager_disk.is_some()
     }
 
+    /// Returns the store of the host's manager, if that is running.
+    pub fn store(&self) -> Option<&swarm_manager::store::Store> {
+        self.manager.as_ref().map(Manager::store)
+    }
+
+    /// Returns the Raft ID on the host's disk.
+    pub fn raft_id(&self) -> Option<u64> {
+        self.manager_disk.as_ref().map(|(config, _)| config.raft_id)
+    }
+
+    /// Returns whether the node's certificate lacks the role or issuer from the latest session message.
+    pub fn needs_new_certificate(&self) -> bool {
+        self.role != self.assigned_role
+            || self.expected_issuer.as_ref().is_some_and(|issuer| *issuer != self.credentials.issuer)
+    }
+
+    /// Returns whether the node has a manager's certificate but no valid Raft ID.
+    pub fn needs_raft_id(&self) -> bool {
+        self.role == NodeRole::Manager && (!self.is_manager() || self.has_stale_raft_id())
+    }
+
+    /// Sets the role with which the node joins the swarm.
+    pub fn join_as(&mut self, role: NodeRole) {
+        self.role = role;
+        self.assigned_role = role;
+        self.out = false;
+    }
+
     /// Returns whether the Raft ID on this manager's disk is outdated: the cluster has a different Raft ID for the
     /// manager, or none at all. This happens if the manager was demoted and promoted again while it was down.
     pub fn has_stale_raft_id(&self) -> bool {
@@ -170,13 +206,12 @@ impl Host {
         Timestamp::from_nanos(now.as_nanos() + self.clock)
     }
 
-    /// Returns the earliest timeout of the host's processes, in simulation time. The flag is `true` if it is the
-    /// manager's timeout and `false` if it is the agent's.
-    pub fn timeout(&self) -> Option<(Timestamp, bool)> {
-        let manager = self.manager.as_ref().map(|manager| (manager.poll_timeout(), true));
-        let agent = self.agent.as_ref().and_then(|agent| agent.poll_timeout()).map(|at| (at, false));
-        let (at, of_manager) = manager.min(agent).or(manager).or(agent)?;
-        Some((Timestamp::from_nanos(at.as_nanos() - self.clock), of_manager))
+    /// Returns the earliest timeout of the host's processes, in simulation time.
+    pub fn timeout(&self) -> Option<(Timestamp, Process)> {
+        let manager = self.manager.as_ref().map(|manager| (manager.poll_timeout(), Process::Manager));
+        let agent = self.agent.as_ref().and_then(|agent| agent.poll_timeout()).map(|at| (at, Process::Agent));
+        let (at, process) = manager.into_iter().chain(agent).min()?;
+        Some((Timestamp::from_nanos(at.as_nanos() - self.clock), process))
     }
 
     pub fn peer(&self) -> ManagerPeer {
@@ -192,7 +227,7 @@ impl Host {
     }
 
     /// Starts the agent and, if there is one, the manager from their state on disk.
-    pub fn start(&mut self, now: Timestamp, seed: u64) -> Result<(), String> {
+    pub fn start(&mut self, now: Timestamp, seed: u64) -> Result<(), HostError> {
         self.incarnation += 1;
         self.connection = None;
         let mut agent = Agent::new(Config { description: self.description(), managers: self.managers.clone(), seed });
@@ -205,12 +240,11 @@ impl Host {
     }
 
     /// Starts the manager if the host has manager state on disk.
-    pub fn start_manager(&mut self, now: Timestamp) -> Result<(), String> {
+    pub fn start_manager(&mut self, now: Timestamp) -> Result<(), HostError> {
         if let Some((config, disk)) = &mut self.manager_disk {
             self.manager_generation += 1;
             let manager = Manager::new(now, config.clone(), disk.read());
-            self.manager =
-                Some(manager.map_err(|error| format!("the manager on {} failed to start: {error}", self.addr))?);
+            self.manager = Some(manager.map_err(|source| HostError::Manager { addr: self.addr.clone(), source })?);
         }
         Ok(())
     }
@@ -253,4 +287,11 @@ impl Host {
 pub(crate) fn node_id(number: usize) -> NodeId {
     // Like real node IDs, the simulated IDs look random and aren't ordered by host number.
     Id::from_bits(u128::from(IdSource::from_seed(number as u64 + 1).next_u64()) << 40 | number as u128)
+}
+
+/// The reason that a host can't start.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum HostError {
+    #[error("the manager on {addr} failed to start: {source}")]
+    Manager { addr: String, source: ConsensusError },
 }

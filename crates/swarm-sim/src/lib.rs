@@ -26,6 +26,7 @@
 
 mod addresses;
 mod client;
+mod compat;
 mod credentials;
 mod data_plane;
 mod digest;
@@ -42,17 +43,8 @@ mod scenario;
 mod shrink;
 mod world;
 
+#[allow(deprecated)]
+pub use compat::{Act, Story, Told};
 pub use scenario::{Op, Reproducer, Scenario, Violation};
 pub use shrink::shrink;
 pub use world::{Report, run};
-
-/// The former name of [`Scenario`].
-#[deprecated(since = "0.2.0", note = "renamed to `Scenario`")]
-pub type Story = Scenario;
-
-/// The former name of [`Op`].
-pub use Op as Act;
-
-// This is a re-export because a type alias can't be used as a tuple constructor.
-/// The former name of [`Reproducer`].
-pub use scenario::Reproducer as Told;

@@ -38,12 +38,16 @@ fn after(value: Option<u64>, op: RegisterOp) -> Option<u64> {
 
 /// Returns whether `calls` are linearizable. `first` is the register's initial value, or `None` if that is unknown.
 pub(crate) fn is_linearizable(first: Option<u64>, calls: &[Call]) -> bool {
+    // Search depth first. A state is the set of calls that are already ordered, and the resulting value.
     let mut seen = BTreeSet::new();
     let mut open = vec![(vec![false; calls.len()], first)];
     while let Some((done, value)) = open.pop() {
-        let left = || calls.iter().enumerate().filter(|(index, _)| !done[*index]);
-        let Some(first_end) = left().filter_map(|(_, call)| call.completed).min() else { return true };
-        for (index, call) in left().filter(|(_, call)| call.invoked <= first_end) {
+        // Unanswered calls may never take effect, so the search succeeds once only those remain.
+        let remaining = calls.iter().enumerate().filter(|(index, _)| !done[*index]);
+        let Some(first_end) = remaining.clone().filter_map(|(_, call)| call.completed).min() else { return true };
+
+        // The next call must have begun before any remaining call completed.
+        for (index, call) in remaining.filter(|(_, call)| call.invoked <= first_end) {
             let Some(next) = after(value, call.op) else { continue };
             let mut done = done.clone();
             done[index] = true;
@@ -80,7 +84,8 @@ mod tests {
 
     #[test]
     fn concurrent_calls_may_take_effect_in_either_order() {
-        let (write, read) = (call(RegisterOp::Swap(0, 1), 0, 10), call(RegisterOp::Read(0), 5, 6));
+        let write = call(RegisterOp::Swap(0, 1), 0, 10);
+        let read = call(RegisterOp::Read(0), 5, 6);
         assert!(is_linearizable(Some(0), &[write, read]));
         assert!(is_linearizable(Some(0), &[write, call(RegisterOp::Read(1), 5, 6)]));
         let back = [write, call(RegisterOp::Read(1), 5, 6), call(RegisterOp::Read(0), 7, 8)];

@@ -30,6 +30,7 @@ fn main() -> ExitCode {
     if let Some(hours) = arguments.hours {
         return parallel::run_for(hours, arguments.seed, arguments.time);
     }
+
     // Write errors are ignored because a closed pipe (`| head`) is not a failure.
     let mut out = std::io::stdout().lock();
     for seed in arguments.seed..arguments.seed.saturating_add(arguments.count) {
@@ -40,6 +41,7 @@ fn main() -> ExitCode {
                 let _ = writeln!(out, "{line}");
             }
         };
+
         match run(&scenario, &mut trace) {
             Ok(report) => {
                 let _ = writeln!(
@@ -75,33 +77,49 @@ struct Arguments {
 }
 
 impl Arguments {
-    fn parse(mut words: impl Iterator<Item = String>) -> Result<Self, String> {
+    fn parse(mut words: impl Iterator<Item = String>) -> Result<Self, UsageError> {
         let mut arguments =
             Self { seed: 0, hours: None, count: 1, time: Duration::from_secs(90), day: false, trace: false };
         let mut seed = None;
+
         while let Some(word) = words.next() {
-            let mut number = || {
-                let text = words.next().ok_or_else(|| format!("{word} requires a number"))?;
-                text.parse::<u64>().map_err(|_| format!("{word} requires a number, not '{text}'"))
-            };
             match word.as_str() {
-                "--hours" => arguments.hours = Some(number()?),
-                "--seed" => seed = Some(number()?),
-                "--count" => arguments.count = number()?,
-                "--time" => arguments.time = Duration::from_secs(number()?),
+                "--hours" => arguments.hours = Some(number(word, words.next())?),
+                "--seed" => seed = Some(number(word, words.next())?),
+                "--count" => arguments.count = number(word, words.next())?,
+                "--time" => arguments.time = Duration::from_secs(number(word, words.next())?),
                 "--day" => arguments.day = true,
                 "--trace" => arguments.trace = true,
                 // The `cargo sim` alias already ends in `--`, so `cargo sim -- --seed N` passes a second `--`. Ignore
                 // it.
                 "--" => {}
-                _ => return Err(format!("unknown argument '{word}'")),
+                _ => return Err(UsageError::UnknownArgument { word }),
             }
         }
+
         arguments.seed = match seed {
             Some(seed) => seed,
             None if arguments.hours.is_some() => parallel::new_seed(),
-            None => return Err("either --seed or --hours is required".to_owned()),
+            None => return Err(UsageError::NoSeed),
         };
         Ok(arguments)
     }
+}
+
+fn number(option: String, value: Option<String>) -> Result<u64, UsageError> {
+    let Some(text) = value else { return Err(UsageError::MissingNumber { option }) };
+    text.parse().map_err(|source| UsageError::NotANumber { option, text, source })
+}
+
+/// An invalid command line.
+#[derive(Debug, thiserror::Error)]
+enum UsageError {
+    #[error("{option} requires a number")]
+    MissingNumber { option: String },
+    #[error("{option} requires a number, not '{text}'")]
+    NotANumber { option: String, text: String, source: std::num::ParseIntError },
+    #[error("unknown argument '{word}'")]
+    UnknownArgument { word: String },
+    #[error("either --seed or --hours is required")]
+    NoSeed,
 }

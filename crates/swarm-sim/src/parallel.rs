@@ -58,25 +58,41 @@ pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
         Mutex::new(Progress { next: first, seeds: 0, simulated: Duration::ZERO, last_report: began, failed: None });
     thread::scope(|scope| {
         for _ in 0..thread::available_parallelism().map_or(1, usize::from) {
-            scope.spawn(|| {
-                while let Some(seed) = next(&work, goal) {
-                    let outcome = run_catching_panics(&scenario_for(seed, time));
-                    let mut all = lock(&work);
-                    match outcome {
-                        Ok(report) => (all.seeds, all.simulated) = (all.seeds + 1, all.simulated + report.time),
-                        Err(_) => all.failed = Some(all.failed.map_or(seed, |other| other.min(seed))),
-                    }
-                    if all.last_report.elapsed() >= PROGRESS_INTERVAL {
-                        all.last_report = Instant::now();
-                        println!("{}", progress(&all, began));
-                    }
-                }
-            });
+            scope.spawn(|| run_seeds(&work, goal, time, began));
         }
     });
+
     let all = lock(&work);
     println!("{}, from seed {first}", progress(&all, began));
     let Some(seed) = all.failed else { return ExitCode::SUCCESS };
+    report_failure(seed, time);
+    ExitCode::FAILURE
+}
+
+/// Runs seeds on the current thread until the goal is reached or a seed fails.
+fn run_seeds(work: &Mutex<Progress>, goal: Duration, time: Duration, began: Instant) {
+    while let Some(seed) = next(work, goal) {
+        let outcome = run_catching_panics(&scenario_for(seed, time));
+
+        let mut all = lock(work);
+        match outcome {
+            Ok(report) => {
+                all.seeds += 1;
+                all.simulated += report.time;
+            }
+            // If several threads fail, keep the lowest seed.
+            Err(_) => all.failed = Some(all.failed.map_or(seed, |other| other.min(seed))),
+        }
+
+        if all.last_report.elapsed() >= PROGRESS_INTERVAL {
+            all.last_report = Instant::now();
+            println!("{}", progress(&all, began));
+        }
+    }
+}
+
+/// Prints how to replay a failed seed, then shrinks its scenario and prints that as a test.
+fn report_failure(seed: u64, time: Duration) {
     let scenario = scenario_for(seed, time);
     if let Err(violation) = run_catching_panics(&scenario) {
         println!(
@@ -85,6 +101,7 @@ pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
             if runs_for_a_day(seed) { " --day" } else { "" }
         );
     }
+
     println!("shrinking the failing scenario");
     let end = Instant::now() + SHRINK_TIMEOUT;
     let short = shrink(&scenario, MAX_SHRINK_RUNS, &mut |scenario| {
@@ -93,7 +110,6 @@ pub fn run_for(hours: u64, first: u64, time: Duration) -> ExitCode {
     if let Err(violation) = run_catching_panics(&short) {
         println!("{}", Reproducer(&short, &violation));
     }
-    ExitCode::FAILURE
 }
 
 fn lock(work: &Mutex<Progress>) -> MutexGuard<'_, Progress> {
@@ -113,6 +129,7 @@ fn run_catching_panics(scenario: &Scenario) -> Result<Report, Violation> {
 }
 
 fn progress(all: &Progress, began: Instant) -> String {
-    let (simulated, real) = (all.simulated.as_secs_f64() / 3600.0, began.elapsed().as_secs_f64() / 3600.0);
+    let simulated = all.simulated.as_secs_f64() / 3600.0;
+    let real = began.elapsed().as_secs_f64() / 3600.0;
     format!("{simulated:.1} cluster-hours in {} seeds, {:.0} per hour", all.seeds, simulated / real.max(1e-9))
 }

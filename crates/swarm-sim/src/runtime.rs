@@ -147,12 +147,17 @@ impl Runtime {
     pub fn command(&mut self, command: &RuntimeCommand) -> Outcome {
         self.changes += 1;
         let mut outcome = Outcome::default();
+
         match command {
             RuntimeCommand::Prepare { task, networks, .. } => {
                 let max_ms = if task.spec.container.image == SLOW { 8_000 } else { 200 };
-                let (task_of, networks) = (Arc::clone(task), networks.clone());
-                let state = State::Preparing;
-                let container = Container { task: task_of, networks, state, serving: false, nonce: 0 };
+                let container = Container {
+                    task: Arc::clone(task),
+                    networks: networks.clone(),
+                    state: State::Preparing,
+                    serving: false,
+                    nonce: 0,
+                };
                 self.containers.insert(task.id, container);
                 self.later(task.id, TimerKind::PrepareDone, 10, max_ms, &mut outcome);
             }
@@ -207,18 +212,16 @@ impl Runtime {
 
     /// Schedules the next event of a running container and returns its `Started` event.
     fn started(&mut self, task: TaskId, outcome: &mut Outcome) -> RuntimeEvent {
-        let (mut crashes, mut finishes, mut health_check) = (false, false, false);
+        let mut health_check = false;
         if let Some(container) = self.containers.get_mut(&task) {
-            (crashes, finishes) = (container.image() == CRASHING, container.image() == FINISHING);
             health_check = container.has_health_check();
             container.serving |= !health_check && container.state == State::Running;
-        }
-        if crashes {
-            self.later(task, TimerKind::Crash, 100, 4_000, outcome);
-        } else if finishes {
-            self.later(task, TimerKind::Finish, 100, 6_000, outcome);
-        } else if health_check {
-            self.later(task, TimerKind::Health, 500, 3_000, outcome);
+            match container.image() {
+                CRASHING => self.later(task, TimerKind::Crash, 100, 4_000, outcome),
+                FINISHING => self.later(task, TimerKind::Finish, 100, 6_000, outcome),
+                _ if health_check => self.later(task, TimerKind::Health, 500, 3_000, outcome),
+                _ => {}
+            }
         }
         RuntimeEvent::Started { container_id: container_id(task), pid: 7, host_ports: Vec::new(), health_check }
     }
@@ -230,6 +233,7 @@ impl Runtime {
             return outcome;
         };
         self.changes += 1;
+
         let event = match due.what {
             TimerKind::PrepareDone if container.image() == MISSING => {
                 self.containers.remove(&due.task);
@@ -260,6 +264,7 @@ impl Runtime {
                 exited(code)
             }
         };
+
         outcome.events.push((due.task, event));
         outcome
     }

@@ -13,35 +13,50 @@ const SEEDS: u64 = 6;
 /// Returns the shortest failing scenario found. Calls `fails` at most `tries` times.
 pub fn shrink(scenario: &Scenario, mut tries: usize, fails: &mut dyn FnMut(&Scenario) -> bool) -> Scenario {
     let mut best = scenario.clone();
-    let mut fails_with_some_seed = |shorter: Scenario| {
-        (0..SEEDS).map(|more| Scenario { seed: shorter.seed.wrapping_add(more), ..shorter.clone() }).find(|scenario| {
-            tries = tries.saturating_sub(1);
-            tries > 0 && fails(scenario)
-        })
-    };
+
+    // Remove chunks of `size` operations, halving the size until no single operation can be removed.
     let mut size = best.acts.len().div_ceil(2).max(1);
     loop {
-        let (mut index, before) = (0, best.acts.len());
+        let mut index = 0;
+        let before = best.acts.len();
         while index < best.acts.len() {
             let mut shorter = best.clone();
             shorter.acts.drain(index..(index + size).min(best.acts.len()));
-            match fails_with_some_seed(shorter) {
+            match find_failing_seed(&shorter, &mut tries, fails) {
                 Some(failing) => best = failing,
                 None => index += size,
             }
         }
+
         if size == 1 && best.acts.len() == before {
             break;
         }
         size = size.div_ceil(2).min(best.acts.len().max(1));
     }
+
     // Drop workers that the failure doesn't need, to make the result easier to read.
-    while best.workers > 0
-        && let Some(smaller) = fails_with_some_seed(Scenario { workers: best.workers - 1, ..best.clone() })
-    {
+    while best.workers > 0 {
+        let candidate = Scenario { workers: best.workers - 1, ..best.clone() };
+        let Some(smaller) = find_failing_seed(&candidate, &mut tries, fails) else { break };
         best = smaller;
     }
     best
+}
+
+/// Returns the scenario with the first of a few seeds that makes it fail. Each attempt uses up one of `tries`.
+fn find_failing_seed(
+    scenario: &Scenario,
+    tries: &mut usize,
+    fails: &mut dyn FnMut(&Scenario) -> bool,
+) -> Option<Scenario> {
+    for offset in 0..SEEDS {
+        let candidate = Scenario { seed: scenario.seed.wrapping_add(offset), ..scenario.clone() };
+        *tries = tries.saturating_sub(1);
+        if *tries > 0 && fails(&candidate) {
+            return Some(candidate);
+        }
+    }
+    None
 }
 
 #[cfg(test)]

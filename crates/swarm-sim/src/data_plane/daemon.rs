@@ -28,6 +28,17 @@ pub(crate) enum Stop {
     Invalid(String),
 }
 
+/// How much a reconciliation pass covers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Scope {
+    /// Only attaches and detaches containers, because the daemon has just started.
+    Containers,
+    /// Also reconciles every network.
+    Networks,
+    /// Also removes leftover namespaces.
+    Audit,
+}
+
 /// The inputs to one reconciliation pass.
 pub(crate) struct Inputs<'a> {
     pub underlay: Underlay,
@@ -58,7 +69,7 @@ pub(crate) struct Reconciler<'a> {
 
 impl Reconciler<'_> {
     /// Attaches and detaches containers, then reconciles every network. Returns the networks that need a retry.
-    pub fn reconcile(&mut self, on_hold: bool, audit: bool) -> Result<BTreeSet<NetworkId>, Stop> {
+    pub fn reconcile(&mut self, scope: Scope) -> Result<BTreeSet<NetworkId>, Stop> {
         let mut retry = BTreeSet::new();
         self.leave()?;
         for local in self.inputs.local {
@@ -67,21 +78,21 @@ impl Reconciler<'_> {
                 other => other?,
             }
         }
-        if on_hold {
+        if scope == Scope::Containers {
             return Ok(retry);
         }
+
         let known: BTreeSet<NetworkId> =
             self.inputs.networks.keys().chain(self.daemon.desired.keys()).copied().collect();
         for network in known {
             match self.reconcile_network(network) {
+                Ok(()) => drop(retry.remove(&network)),
                 Err(Stop::Retry) => drop(retry.insert(network)),
-                other => {
-                    other?;
-                    retry.remove(&network);
-                }
+                Err(stop) => return Err(stop),
             }
         }
-        if audit {
+
+        if scope == Scope::Audit {
             self.retain()?;
         }
         Ok(retry)
@@ -118,17 +129,21 @@ impl Reconciler<'_> {
     }
 
     fn join(&mut self, local: &Local) -> Result<(), Stop> {
-        if self.daemon.joined.get(&local.container).map_or(0, Vec::len) == local.attachments.len() {
+        let joined_networks = self.daemon.joined.get(&local.container).map_or(0, Vec::len);
+        if joined_networks == local.attachments.len() {
             return Ok(());
         }
         let Some(pid) = self.kernel.pid_of(&local.container) else { return Err(Stop::Retry) };
+
         for (number, (network, addresses)) in local.attachments.iter().enumerate() {
             self.ensure(*network)?;
             let hosts: Vec<_> = addresses.iter().map(|cidr| cidr.address).collect();
             let mac =
                 desired::mac(&hosts).ok_or_else(|| Stop::Invalid(format!("{} has no address", local.container)))?;
-            let (endpoint, interface) = (local.container.clone(), format!("eth{number}"));
+            let endpoint = local.container.clone();
+            let interface = format!("eth{number}");
             self.attach(*network, &OverlayPort { endpoint, pid, interface, addresses: addresses.clone(), mac })?;
+
             // Record this attachment now, so that the container is detached from this network later even if attaching
             // it to the next network fails.
             let joined = self.daemon.joined.entry(local.container.clone()).or_default();
@@ -140,6 +155,7 @@ impl Reconciler<'_> {
     }
 
     fn reconcile_network(&mut self, id: NetworkId) -> Result<(), Stop> {
+        // A network that is no longer assigned is removed once its last container has left.
         if !self.inputs.networks.get(&id).is_some_and(|network| desired::is_overlay(network)) {
             let used = self.daemon.joined.values().any(|networks| networks.contains(&id));
             if !used && self.daemon.desired.remove(&id).is_some() {
@@ -147,17 +163,23 @@ impl Reconciler<'_> {
             }
             return Ok(());
         }
+
         self.ensure(id)?;
         let view = (self.inputs.view)(id);
-        let (peers, services) = (desired::peers(&view), desired::services(&view));
-        let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
+        let peers = desired::peers(&view);
+        let services = desired::services(&view);
+
         // `ensure` has just applied the previous peers and services, so the new peers and services only need applying
         // if they have changed.
-        if desired.peers.replace(peers) != desired.peers {
+        let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
+        let old_peers = desired.peers.replace(peers);
+        if old_peers != desired.peers {
             self.apply_tables(id)?;
         }
+
         let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
-        if desired.services.replace(services) != desired.services {
+        let old_services = desired.services.replace(services);
+        if old_services != desired.services {
             self.apply_rules(id)?;
             self.apply_tables(id)?;
         }
@@ -209,6 +231,7 @@ impl Reconciler<'_> {
                 self.remove(by)?;
                 done = self.kernel.execute(id, step);
             }
+
             match done {
                 Ok(()) => {}
                 Err(StepError::VniTaken(_)) => return Err(Stop::Retry),
@@ -240,6 +263,7 @@ impl Reconciler<'_> {
     }
 
     fn attach(&mut self, id: NetworkId, port: &OverlayPort) -> Result<(), Stop> {
+        // Delete a leftover veth that leads somewhere else.
         let name = veth_name(&port.endpoint);
         if !self.kernel.is_pair(id, &name, port.pid, &port.interface) {
             let inside = self.kernel.containers.get(&port.pid);
@@ -252,8 +276,11 @@ impl Reconciler<'_> {
             self.step()?;
             self.kernel.delete_link(id, &name);
         }
+
+        // Set up the veth pair from the network's side, and then the interface inside the container.
         let Some(desired) = self.daemon.desired.get(&id) else { return Ok(()) };
-        let (veth, interface) = (overlay::veth(&desired.network, port), overlay::interface(&desired.network, port));
+        let veth = overlay::veth(&desired.network, port);
+        let interface = overlay::interface(&desired.network, port);
         let Some(overlay) = self.kernel.overlays.get(&id) else { return Ok(()) };
         self.execute(id, &diff(&overlay.namespace.observe(&veth), &veth))?;
         let Some(inside) = self.kernel.containers.get(&port.pid) else { return Ok(()) };
@@ -261,6 +288,8 @@ impl Reconciler<'_> {
             self.step()?;
             self.kernel.execute_inside(port.pid, &step).map_err(|error| Stop::Invalid(format!("{error:?}")))?;
         }
+
+        // If a remote endpoint also claims the new port's addresses, the network's entries must be updated.
         let Some(desired) = self.daemon.desired.get_mut(&id) else { return Ok(()) };
         let before = desired.ports.insert(port.endpoint.clone(), port.clone());
         let was_there = before.is_some_and(|before| before.mac == port.mac && before.addresses == port.addresses);
@@ -284,13 +313,14 @@ impl Reconciler<'_> {
     /// Removes the namespaces of networks that this node no longer uses. Such namespaces are left behind when a daemon
     /// crashes before cleaning up.
     fn retain(&mut self) -> Result<(), Stop> {
-        let kept = |id: &NetworkId| {
-            self.daemon.desired.contains_key(id)
-                || self.inputs.networks.contains_key(id)
-                || self.inputs.local.iter().any(|one| one.attachments.iter().any(|(network, _)| network == id))
-        };
-        let left: Vec<NetworkId> = self.kernel.overlays.keys().copied().filter(|id| !kept(id)).collect();
+        let left: Vec<NetworkId> = self.kernel.overlays.keys().copied().filter(|id| !self.uses(*id)).collect();
         left.into_iter().try_for_each(|id| self.remove(id))
+    }
+
+    fn uses(&self, id: NetworkId) -> bool {
+        self.daemon.desired.contains_key(&id)
+            || self.inputs.networks.contains_key(&id)
+            || self.inputs.local.iter().any(|local| local.attachments.iter().any(|(network, _)| *network == id))
     }
 
     /// Returns the steps still needed to bring a network to its desired state. The list is empty after a successful

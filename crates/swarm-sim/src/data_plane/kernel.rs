@@ -55,6 +55,7 @@ impl Kernel {
                 overlay.unplug_all(|(of, _)| *of == pid);
             }
         }
+
         let there: BTreeSet<&String> = self.containers.values().map(|one| &one.container).collect();
         let new: Vec<String> = running.iter().filter(|one| !there.contains(one)).cloned().collect();
         for container in new {
@@ -87,15 +88,17 @@ impl Kernel {
         if let Step::Create(link) = step
             && let LinkKind::Vxlan(wanted) = &link.kind
         {
-            let same =
-                |overlay: &Overlay| overlay.namespace.vxlan_of(VXLAN).is_some_and(|vxlan| vxlan.vni == wanted.vni);
-            let holder = self.overlays.iter().find(|(id, overlay)| **id != network && same(overlay));
+            let holder =
+                self.overlays.iter().find(|(id, overlay)| **id != network && overlay.vni() == Some(wanted.vni));
             if let Some((holder, _)) = holder {
                 return Err(StepError::VniTaken(*holder));
             }
         }
+
         let wrong = |why: String| StepError::Invalid(format!("network {network}: {why}: {step:?}"));
         let overlay = self.overlays.get_mut(&network).ok_or_else(|| wrong("the namespace does not exist".into()))?;
+
+        // The far end of a new veth pair appears in the container's namespace.
         if let Step::Create(link) = step
             && let LinkKind::Veth { peer, peer_mac, peer_namespace: Namespace::Pid(pid) } = &link.kind
         {
@@ -135,6 +138,10 @@ impl Kernel {
 }
 
 impl Overlay {
+    pub fn vni(&self) -> Option<u32> {
+        self.namespace.vxlan_of(VXLAN).map(|vxlan| vxlan.vni)
+    }
+
     fn unplug_all(&mut self, of: impl Fn(&(u32, String)) -> bool) {
         let gone: Vec<String> = self.veths.iter().filter(|(_, far)| of(far)).map(|(near, _)| near.clone()).collect();
         for near in gone {

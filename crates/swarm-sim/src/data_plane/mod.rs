@@ -24,8 +24,9 @@ use crate::digest::Digest;
 use crate::endpoints::{self, Local};
 use crate::gossip::{GossipSim, HostGossip, address};
 use crate::host::Host;
-use daemon::{Daemon, Inputs, Reconciler, Stop};
+use daemon::{Daemon, Inputs, Reconciler, Scope, Stop};
 use kernel::Kernel;
+pub(crate) use walk::PathError;
 
 const PORT: u16 = 4789;
 /// How long a newly started daemon leaves the kernel's existing network configuration untouched, as on a real node.
@@ -88,7 +89,7 @@ impl Planes {
         now: Timestamp,
         faults: bool,
         at_rest: bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), PlaneError> {
         for (number, host) in hosts.iter().enumerate() {
             let (Some(plane), Some(member)) = (self.hosts.get_mut(number), gossip_sim.members.get(number)) else {
                 continue;
@@ -96,7 +97,7 @@ impl Planes {
             let mut injector = FaultInjector { random: &mut self.random, faults, executed: 0 };
             plane
                 .run_pass(&Pass { number, host, member, now, at_rest }, &mut injector)
-                .map_err(|reason| format!("host {number}'s data plane: {reason}"))?;
+                .map_err(|cause| PlaneError::OnHost { host: number, source: Box::new(cause) })?;
             self.digest.add(injector.executed);
         }
         Ok(())
@@ -133,7 +134,7 @@ impl FaultInjector<'_> {
 }
 
 impl Plane {
-    fn run_pass(&mut self, pass: &Pass<'_>, injector: &mut FaultInjector<'_>) -> Result<(), String> {
+    fn run_pass(&mut self, pass: &Pass<'_>, injector: &mut FaultInjector<'_>) -> Result<(), PlaneError> {
         let Pass { number, host, member, now, at_rest } = *pass;
         let local = self.sync_with_host(host, member);
         let Some(gossip) = &member.gossip else {
@@ -143,13 +144,23 @@ impl Plane {
         if injector.one_in(DRIFT_ONE_IN) {
             self.drift(injector.random);
         }
-        let on_hold = now.since(member.since) < STARTUP_HOLD;
-        let audit = !on_hold && (at_rest || now.since(self.audited) >= AUDIT_INTERVAL);
+
+        let scope = if now.since(member.since) < STARTUP_HOLD {
+            Scope::Containers
+        } else if at_rest || now.since(self.audited) >= AUDIT_INTERVAL {
+            Scope::Audit
+        } else {
+            Scope::Networks
+        };
+
+        // Skip the pass if no input has changed and nothing else is due.
         let seen = (host.runtime.changes(), host.facts.changes, member.events_received);
-        if self.seen == Some(seen) && self.retry.is_empty() && !audit {
+        if self.seen == Some(seen) && self.retry.is_empty() && scope != Scope::Audit {
             return Ok(());
         }
-        let (addr, id) = (address(number), host.node);
+
+        let addr = address(number);
+        let id = host.node;
         let me = NetworkPeer { id, name: String::new(), addr, data_path: addr.ip() };
         let peers = gossip.peers().cloned().chain([me]).map(|peer| (peer.id, peer)).collect();
         let view = |network| network_view(id, network, gossip.records(), &peers);
@@ -160,39 +171,66 @@ impl Plane {
             local: &local,
             view: &view,
         };
+
         if injector.one_in(CRASH_ONE_IN) {
-            let steps_left = Some(injector.random.below(MAX_STEPS_BEFORE_CRASH));
-            match self.work(&inputs, steps_left, injector, |work| work.reconcile(on_hold, audit)) {
-                Ok(_) | Err(Stop::Crashed | Stop::Retry) => {}
-                Err(Stop::Invalid(why)) => return Err(why),
-            }
-            self.daemon = Daemon::default();
+            self.crash_during_pass(&inputs, scope, injector)?;
         }
-        let retry = self.work(&inputs, None, injector, |work| match work.reconcile(on_hold, audit) {
-            // Retry the networks that couldn't be set up. The reconciliation pass may have released a resource that
-            // they were waiting for.
-            Ok(retry) if !retry.is_empty() => work.reconcile(on_hold, audit),
-            other => other,
-        });
-        self.retry = retry.map_err(|stop| format!("{stop:?}"))?;
-        if !on_hold {
-            for network in host.facts.networks.keys() {
-                if self.retry.contains(network) {
-                    continue;
-                }
-                if let Some(step) = self.work(&inputs, None, injector, |work| work.due(*network)).first() {
-                    return Err(format!("network {network}: a step is still pending after a complete pass: {step:?}"));
-                }
-            }
-        }
-        (self.seen, self.reconciled) = (Some(seen), !on_hold);
-        if audit {
+        self.complete_pass(&inputs, scope, injector)?;
+
+        self.seen = Some(seen);
+        self.reconciled = scope != Scope::Containers;
+        if scope == Scope::Audit {
             self.audited = now;
         }
+
         // The networks that are assigned to this host have been reconciled, which undid any manual changes to them. An
         // unassigned network lingers until its last container stops, and keeps its manual changes. Real nodes behave
         // the same way (see "Differences" in docs/compatibility.md).
         self.drifted.retain(|network| !host.facts.networks.contains_key(network));
+        Ok(())
+    }
+
+    /// Runs part of a pass and then restarts the daemon, which leaves the kernel half configured.
+    fn crash_during_pass(
+        &mut self,
+        inputs: &Inputs<'_>,
+        scope: Scope,
+        injector: &mut FaultInjector<'_>,
+    ) -> Result<(), PlaneError> {
+        let steps_left = Some(injector.random.below(MAX_STEPS_BEFORE_CRASH));
+        if let Err(Stop::Invalid(reason)) = self.work(inputs, steps_left, injector, |work| work.reconcile(scope)) {
+            return Err(PlaneError::InvalidStep { reason });
+        }
+        self.daemon = Daemon::default();
+        Ok(())
+    }
+
+    /// Runs a whole pass, and checks that another one would change nothing.
+    fn complete_pass(
+        &mut self,
+        inputs: &Inputs<'_>,
+        scope: Scope,
+        injector: &mut FaultInjector<'_>,
+    ) -> Result<(), PlaneError> {
+        let retry = self.work(inputs, None, injector, |work| match work.reconcile(scope) {
+            // Retry the networks that couldn't be set up. The reconciliation pass may have released a resource that
+            // they were waiting for.
+            Ok(retry) if !retry.is_empty() => work.reconcile(scope),
+            other => other,
+        });
+        self.retry = retry.map_err(PlaneError::Stopped)?;
+        if scope == Scope::Containers {
+            return Ok(());
+        }
+
+        for network in inputs.networks.keys() {
+            if self.retry.contains(network) {
+                continue;
+            }
+            if let Some(step) = self.work(inputs, None, injector, |work| work.due(*network)).first() {
+                return Err(PlaneError::StepPending { network: *network, step: Box::new(step.clone()) });
+            }
+        }
         Ok(())
     }
 
@@ -217,14 +255,20 @@ impl Plane {
             self.kernel = Kernel::default();
         }
         if self.incarnation != host.incarnation || self.boots != host.boots || self.since != member.since {
-            (self.daemon, self.seen, self.drifted) = (Daemon::default(), None, BTreeSet::new());
+            self.daemon = Daemon::default();
+            self.seen = None;
+            self.drifted.clear();
         }
         if self.node != Some(host.node) {
             // A node tears down its networks when it leaves the swarm.
             self.kernel = Kernel::default();
         }
-        (self.node, self.incarnation, self.boots, self.since) =
-            (Some(host.node), host.incarnation, host.boots, member.since);
+
+        self.node = Some(host.node);
+        self.incarnation = host.incarnation;
+        self.boots = host.boots;
+        self.since = member.since;
+
         let local: Vec<Local> = endpoints::local(host);
         self.kernel.run(&local.iter().map(|one| one.container.clone()).collect());
         local
@@ -232,26 +276,30 @@ impl Plane {
 
     /// Injects a random manual change into one network's namespace.
     fn drift(&mut self, random: &mut IdSource) {
-        let count = self.kernel.overlays.len() as u64;
-        let Some(index) = usize::try_from(random.below(count.max(1))).ok() else { return };
+        let index = random_index(self.kernel.overlays.len(), random);
         let Some((id, overlay)) = self.kernel.overlays.iter_mut().nth(index) else { return };
         let id = *id;
         self.drifted.insert(id);
-        let veths: Vec<String> = overlay.veths.keys().cloned().collect();
-        let veth = usize::try_from(random.below(veths.len().max(1) as u64)).ok().and_then(|n| veths.get(n)).cloned();
+
+        let veth = overlay.veths.keys().nth(random_index(overlay.veths.len(), random)).cloned();
         let namespace = &mut overlay.namespace;
+
+        // The results are ignored, because an earlier change may have removed the same thing.
         match random.below(9) {
             0 => overlay.table = None,
             1 => drop(self.kernel.delete_link(id, VXLAN)),
             2 => drop(self.kernel.delete_link(id, BRIDGE)),
             3 => drop(namespace.set_down(if random.below(2) == 0 { VXLAN } else { BRIDGE })),
-            4 => drop(veth.map(|veth| self.kernel.delete_link(id, &veth))),
+            4 => {
+                if let Some(veth) = veth {
+                    self.kernel.delete_link(id, &veth);
+                }
+            }
             5 => drop(namespace.unplug(veth.as_deref().unwrap_or(VXLAN))),
-            6 => drop(namespace.execute(&Step::Neighbors(
-                VXLAN.into(),
-                one_of(namespace.neighbors(VXLAN), random),
-                vec![],
-            ))),
+            6 => {
+                let entry = one_of(namespace.neighbors(VXLAN), random);
+                drop(namespace.execute(&Step::Neighbors(VXLAN.into(), entry, vec![])));
+            }
             7 => {
                 let entry = one_of(namespace.forwarding(VXLAN), random);
                 drop(namespace.execute(&Step::Forwarding(VXLAN.into(), entry, vec![])));
@@ -267,6 +315,23 @@ impl Plane {
 }
 
 fn one_of<T>(all: BTreeSet<T>, random: &mut IdSource) -> Vec<T> {
-    let index = usize::try_from(random.below(all.len().max(1) as u64)).unwrap_or(0);
+    let index = random_index(all.len(), random);
     all.into_iter().nth(index).into_iter().collect()
+}
+
+fn random_index(len: usize, random: &mut IdSource) -> usize {
+    usize::try_from(random.below(len.max(1) as u64)).unwrap_or(0)
+}
+
+/// The reason that a reconciliation pass failed.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PlaneError {
+    #[error("host {host}'s data plane: {source}")]
+    OnHost { host: usize, source: Box<Self> },
+    #[error("{reason}")]
+    InvalidStep { reason: String },
+    #[error("{0:?}")]
+    Stopped(Stop),
+    #[error("network {network}: a step is still pending after a complete pass: {step:?}")]
+    StepPending { network: NetworkId, step: Box<Step> },
 }

@@ -7,6 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
+use network_plan::model::ModelNamespace;
 use network_plan::overlay::{BRIDGE, VXLAN};
 use network_plan::rules::table::{Action, Datum, Mapped, Table, Target};
 use network_plan::{ForwardTo, Mac};
@@ -16,7 +17,7 @@ use swarm_types::*;
 use super::kernel::Overlay;
 use super::{Plane, Planes};
 use crate::disputes::Disputes;
-use crate::gossip::{GossipSim, address};
+use crate::gossip::{GossipSim, Published, address};
 use crate::host::Host;
 
 /// Where a traced packet ends up.
@@ -37,57 +38,95 @@ impl Plane {
 
     /// Converts the kernel's state for a network to a `NetworkView`. `view` supplies the data that the kernel doesn't
     /// store, such as service IDs and names.
-    pub fn read_back(&self, network: NetworkId, view: &NetworkView) -> Result<NetworkView, String> {
-        let overlay = self.kernel.overlays.get(&network).ok_or("there is no namespace")?;
-        let namespace = &overlay.namespace;
-        let mut remote: BTreeMap<Mac, (Vec<IpAddr>, IpAddr)> = BTreeMap::new();
-        for entry in namespace.forwarding(VXLAN) {
-            if let ForwardTo::Remote(at) = entry.to {
-                remote.insert(entry.mac, (Vec::new(), at));
-            }
-        }
-        for known in namespace.neighbors(VXLAN) {
-            let way = remote.get_mut(&known.mac).filter(|_| namespace.port_of(BRIDGE, known.mac) == Some(VXLAN));
-            way.ok_or_else(|| format!("{} has a neighbour entry but no forwarding entry", known.ip))?.0.push(known.ip);
-        }
-        let remote =
-            remote.into_values().map(|(addresses, data_path)| RemoteEndpoint { addresses, data_path }).collect();
+    pub fn read_back(&self, network: NetworkId, view: &NetworkView) -> Result<NetworkView, PathError> {
+        let overlay = self.kernel.overlays.get(&network).ok_or(PathError::NoNamespace)?;
+        let remote = remote_endpoints(&overlay.namespace)?;
+
         let balanced = overlay.table.as_ref().map(balanced).unwrap_or_default();
-        let mut claims: BTreeMap<IpAddr, Vec<&ServiceView>> = BTreeMap::new();
-        for service in &view.services {
-            service.virtual_ips.iter().for_each(|vip| claims.entry(*vip).or_default().push(service));
+        if let Some(vip) = balanced.keys().find(|vip| claimants(view, **vip).is_empty()) {
+            return Err(PathError::UnknownVirtualIp { vip: *vip });
         }
-        if let Some(vip) = balanced.keys().find(|vip| !claims.contains_key(vip)) {
-            return Err(format!("{vip} is load-balanced, but no service has that virtual IP"));
-        }
+
         let mut services = Vec::new();
         for service in &view.services {
-            let mut backends = BTreeSet::new();
-            for vip in &service.virtual_ips {
-                if !namespace.addresses_of(BRIDGE).iter().any(|cidr| cidr.address == *vip) {
-                    return Err(format!("the bridge lacks virtual IP {vip} of service {}", service.name));
-                }
-                let missing =
-                    || format!("there is no load-balancing rule for virtual IP {vip} of service {}", service.name);
-                let found = balanced.get(vip).ok_or_else(missing)?;
-                let of_family = |one: &&IpAddr| one.is_ipv4() == vip.is_ipv4();
-                let of = |one: &ServiceView| one.backends.iter().filter(of_family).copied().collect::<Vec<_>>();
-                let claimants = claims.get(vip).map(Vec::as_slice).unwrap_or_default();
-                match claimants.iter().find(|one| of(one) == *found) {
-                    // Several services claim this virtual IP, because the IP was reassigned while tasks of the old
-                    // service still advertise it. The kernel may use the backends of any of these services.
-                    Some(_) if claimants.len() > 1 => backends.extend(of(service)),
-                    _ => backends.extend(found),
-                }
-            }
-            // The kernel only knows a service's IPv6 backends if the service has an IPv6 virtual IP, and likewise for
-            // IPv4. Take the backends that the kernel can't know from `view`.
-            let of_another = |one: &&IpAddr| !service.virtual_ips.iter().any(|vip| vip.is_ipv4() == one.is_ipv4());
-            backends.extend(service.backends.iter().filter(of_another).copied());
-            services.push(ServiceView { backends: backends.into_iter().collect(), ..service.clone() });
+            let backends = read_backends(&overlay.namespace, &balanced, view, service)?;
+            services.push(ServiceView { backends, ..service.clone() });
         }
         Ok(NetworkView { remote, services, names: view.names.clone() })
     }
+}
+
+/// Returns the remote endpoints according to the VXLAN link's forwarding and neighbour entries.
+fn remote_endpoints(namespace: &ModelNamespace) -> Result<BTreeSet<RemoteEndpoint>, PathError> {
+    let mut by_mac = BTreeMap::new();
+    for entry in namespace.forwarding(VXLAN) {
+        if let ForwardTo::Remote(data_path) = entry.to {
+            by_mac.insert(entry.mac, RemoteEndpoint { addresses: Vec::new(), data_path });
+        }
+    }
+
+    for neighbor in namespace.neighbors(VXLAN) {
+        let bridge_forwards = namespace.port_of(BRIDGE, neighbor.mac) == Some(VXLAN);
+        match by_mac.get_mut(&neighbor.mac) {
+            Some(endpoint) if bridge_forwards => endpoint.addresses.push(neighbor.ip),
+            _ => return Err(PathError::NoForwardingEntry { ip: neighbor.ip }),
+        }
+    }
+    Ok(by_mac.into_values().collect())
+}
+
+/// Returns a service's backends according to the kernel. `balanced` lists the kernel's backends for each virtual IP.
+fn read_backends(
+    namespace: &ModelNamespace,
+    balanced: &BTreeMap<IpAddr, Vec<IpAddr>>,
+    view: &NetworkView,
+    service: &ServiceView,
+) -> Result<Vec<IpAddr>, PathError> {
+    let mut backends: BTreeSet<IpAddr> = BTreeSet::new();
+    for vip in &service.virtual_ips {
+        if !has_address(namespace, BRIDGE, *vip) {
+            return Err(PathError::MissingVirtualIp { vip: *vip, service: service.name.clone() });
+        }
+        let Some(found) = balanced.get(vip) else {
+            return Err(PathError::MissingRule { vip: *vip, service: service.name.clone() });
+        };
+
+        // Several services claim a virtual IP if it was reassigned while tasks of the old service still advertise it.
+        // The kernel may then use the backends of any of these services.
+        let claimants = claimants(view, *vip);
+        if claimants.len() > 1 && claimants.iter().any(|claimant| backends_for(claimant, *vip) == *found) {
+            backends.extend(backends_for(service, *vip));
+        } else {
+            backends.extend(found);
+        }
+    }
+
+    // The kernel only knows a service's IPv6 backends if the service has an IPv6 virtual IP, and likewise for IPv4.
+    // Take the backends that the kernel can't know from `view`.
+    for backend in &service.backends {
+        if !service.virtual_ips.iter().any(|vip| vip.is_ipv4() == backend.is_ipv4()) {
+            backends.insert(*backend);
+        }
+    }
+    Ok(backends.into_iter().collect())
+}
+
+fn claimants(view: &NetworkView, vip: IpAddr) -> Vec<&ServiceView> {
+    view.services.iter().filter(|service| service.virtual_ips.contains(&vip)).collect()
+}
+
+/// Returns the service's backends in the IP family of `vip`.
+fn backends_for(service: &ServiceView, vip: IpAddr) -> Vec<IpAddr> {
+    service.backends.iter().copied().filter(|backend| backend.is_ipv4() == vip.is_ipv4()).collect()
+}
+
+fn has_address(namespace: &ModelNamespace, link: &str, address: IpAddr) -> bool {
+    namespace.addresses_of(link).iter().any(|cidr| cidr.address == address)
+}
+
+/// Returns whether the VXLAN link is up and attached to the bridge.
+fn has_tunnel(namespace: &ModelNamespace) -> bool {
+    namespace.is_up(VXLAN) && namespace.master_of(VXLAN) == Some(BRIDGE)
 }
 
 /// Returns the backends of each virtual IP according to the nftables table.
@@ -96,81 +135,100 @@ fn balanced(table: &Table) -> BTreeMap<IpAddr, Vec<IpAddr>> {
     for set in &table.sets {
         for (key, target) in &set.elements {
             let [Datum::Address(vip)] = key.as_slice() else { continue };
-            let backends = match target {
-                Target::Chain(name) => table.chains.iter().filter(|chain| chain.name == *name).flat_map(|chain| {
-                    chain.rules.iter().filter_map(|rule| match &rule.action {
-                        Action::Balance(backends, None) => Some(backends.clone()),
-                        _ => None,
-                    })
-                }),
-                _ if set.mapped == Mapped::Nothing => {
-                    found.insert(*vip, Vec::new());
-                    continue;
-                }
-                _ => continue,
-            };
-            found.insert(*vip, backends.flatten().collect());
+            if let Target::Chain(name) = target {
+                found.insert(*vip, chain_backends(table, name));
+            } else if set.mapped == Mapped::Nothing {
+                found.insert(*vip, Vec::new());
+            }
         }
     }
     found
 }
 
+fn chain_backends(table: &Table, name: &str) -> Vec<IpAddr> {
+    let mut found = Vec::new();
+    for rule in table.chains.iter().filter(|chain| chain.name == name).flat_map(|chain| &chain.rules) {
+        if let Action::Balance(backends, None) = &rule.action {
+            found.extend(backends);
+        }
+    }
+    found
+}
+
+/// Returns the answers to an ARP request from local containers and from the VXLAN link's neighbour table.
+fn arp_answers(plane: &Plane, network: NetworkId, overlay: &Overlay, to: IpAddr) -> BTreeSet<Mac> {
+    let mut answers = BTreeSet::new();
+    for (veth, (pid, interface)) in &overlay.veths {
+        let Some(inside) = plane.kernel.containers.get(pid) else { continue };
+        if has_address(&inside.namespace, interface, to)
+            && plane.kernel.carries(network, veth)
+            && overlay.namespace.master_of(veth) == Some(BRIDGE)
+        {
+            answers.extend(inside.namespace.mac_of(interface));
+        }
+    }
+
+    if has_tunnel(&overlay.namespace) {
+        answers.extend(overlay.namespace.neighbor_of(VXLAN, to));
+    }
+    answers
+}
+
+fn dropped(reason: &str) -> Arrival {
+    Arrival::Dropped(reason.to_owned())
+}
+
 impl Planes {
     /// Traces a packet that a container on host `from` sends to `to` on the network.
     fn walk(&self, from: usize, network: NetworkId, to: IpAddr) -> Arrival {
-        let dropped = |why: &str| Arrival::Dropped(why.to_owned());
         let Some((host, overlay)) = self.overlay(from, network) else { return dropped("there is no namespace") };
         let namespace = &overlay.namespace;
         if !namespace.is_up(BRIDGE) {
             return dropped("the bridge is down");
         }
-        // Find out who answers the ARP request for the destination: the bridge, a local container, or the VXLAN link
-        // (which answers from its neighbour table).
-        if namespace.addresses_of(BRIDGE).iter().any(|cidr| cidr.address == to) {
+        if has_address(namespace, BRIDGE, to) {
             return Arrival::At { host: from, network, container: None };
         }
-        let mut answers: BTreeSet<Mac> = BTreeSet::new();
-        for (near, (pid, interface)) in &overlay.veths {
-            let Some(inside) = host.kernel.containers.get(pid) else { continue };
-            let has_it = inside.namespace.addresses_of(interface).iter().any(|cidr| cidr.address == to);
-            if has_it && host.kernel.carries(network, near) && namespace.master_of(near) == Some(BRIDGE) {
-                answers.extend(inside.namespace.mac_of(interface));
-            }
-        }
-        let is_plugged = namespace.is_up(VXLAN) && namespace.master_of(VXLAN) == Some(BRIDGE);
-        answers.extend(namespace.neighbor_of(VXLAN, to).filter(|_| is_plugged));
+
+        let mut answers = arp_answers(host, network, overlay, to);
         let mac = match answers.pop_first() {
             Some(mac) if answers.is_empty() => mac,
             Some(_) => return dropped("the address resolves to several MAC addresses"),
             None => return dropped("the address does not resolve to a MAC address"),
         };
+
         match namespace.port_of(BRIDGE, mac) {
-            Some(VXLAN) if is_plugged => {}
-            Some(port) => return self.arrive(from, network, overlay, port, mac),
-            None => return dropped("the bridge has no port for the MAC address"),
+            Some(VXLAN) if has_tunnel(namespace) => self.walk_tunnel(overlay, mac, to),
+            Some(port) => self.arrive(from, network, overlay, port, mac),
+            None => dropped("the bridge has no port for the MAC address"),
         }
-        let vni = namespace.vxlan_of(VXLAN).map(|vxlan| vxlan.vni);
-        let Some(remote) = namespace.remote_of(VXLAN, mac) else {
+    }
+
+    /// Traces a frame for `mac` from the sender's VXLAN link to the other host.
+    fn walk_tunnel(&self, sender: &Overlay, mac: Mac, to: IpAddr) -> Arrival {
+        let Some(remote) = sender.namespace.remote_of(VXLAN, mac) else {
             return dropped("the VXLAN device has no remote for the MAC address");
         };
         let Some(there) = (0..self.hosts.len()).find(|host| address(*host).ip() == remote) else {
             return dropped("no host has the remote's address");
         };
+
         // The receiving kernel selects the network by its VXLAN ID (VNI) alone.
         let mut overlays = self.hosts.get(there).into_iter().flat_map(|plane| &plane.kernel.overlays);
-        let same = |overlay: &Overlay| overlay.namespace.vxlan_of(VXLAN).map(|vxlan| vxlan.vni) == vni;
-        let Some((network, overlay)) = overlays.find(|(_, overlay)| same(overlay)) else {
+        let Some((network, overlay)) = overlays.find(|(_, overlay)| overlay.vni() == sender.vni()) else {
             return dropped("the remote host has no network with this VNI");
         };
+
         let namespace = &overlay.namespace;
-        let is_open = [BRIDGE, VXLAN].iter().all(|link| namespace.is_up(link));
-        if !is_open || namespace.master_of(VXLAN) != Some(BRIDGE) {
+        if !namespace.is_up(BRIDGE) || !has_tunnel(namespace) {
             return dropped("the remote bridge or VXLAN device is down or detached");
         }
+
         if namespace.mac_of(BRIDGE) == Some(mac) {
-            let is_its = namespace.addresses_of(BRIDGE).iter().any(|cidr| cidr.address == to);
-            let balancer = Arrival::At { host: there, network: *network, container: None };
-            return if is_its { balancer } else { dropped("the remote bridge does not have the address") };
+            if !has_address(namespace, BRIDGE, to) {
+                return dropped("the remote bridge does not have the address");
+            }
+            return Arrival::At { host: there, network: *network, container: None };
         }
         match namespace.port_of(BRIDGE, mac) {
             // A bridge never forwards a frame out of the port that it arrived on.
@@ -205,20 +263,23 @@ impl Planes {
         grace: std::time::Duration,
         disputes: &Disputes,
         in_sync: &dyn Fn(usize, usize) -> bool,
-    ) -> Result<(), String> {
+    ) -> Result<(), PathError> {
         for (from, host) in hosts.iter().enumerate() {
             let Some(plane) = self.hosts.get(from).filter(|plane| plane.reconciled) else { continue };
             for id in host.facts.networks.keys().filter(|id| plane.is_steady(**id)) {
                 self.check_no_leaks(from, *id)?;
-                let others = (0..hosts.len()).filter(|to| in_sync(from, *to));
-                let others = others.filter(|to| self.hosts.get(*to).is_some_and(|plane| plane.is_steady(*id)));
-                for to in others {
-                    let published = gossip_sim.members.get(to).into_iter().flat_map(|member| member.published.values());
-                    for published in published
-                        .filter(|published| published.record.network == *id && now.since(published.since) >= grace)
-                        .filter(|published| !disputes.affect(*id, &published.record.addresses))
-                    {
-                        self.reaches(from, to, &published.record)?;
+
+                for (to, member) in gossip_sim.members.iter().enumerate() {
+                    let is_steady = self.hosts.get(to).is_some_and(|plane| plane.is_steady(*id));
+                    if !is_steady || !in_sync(from, to) {
+                        continue;
+                    }
+
+                    for Published { record, since } in member.published.values() {
+                        let has_spread = now.since(*since) >= grace;
+                        if record.network == *id && has_spread && !disputes.affect(*id, &record.addresses) {
+                            self.reaches(from, to, record)?;
+                        }
                     }
                 }
             }
@@ -226,16 +287,20 @@ impl Planes {
         Ok(())
     }
 
-    fn reaches(&self, from: usize, to: usize, record: &EndpointRecord) -> Result<(), String> {
+    fn reaches(&self, from: usize, to: usize, record: &EndpointRecord) -> Result<(), PathError> {
         let container = (record.kind != EndpointKind::LoadBalancer).then(|| record.id.clone());
         let wanted = Arrival::At { host: to, network: record.network, container };
         for ip in &record.addresses {
             let arrival = self.walk(from, record.network, *ip);
             if arrival != wanted {
                 let network = record.network;
-                return Err(format!(
-                    "packet from host {from} to {ip} on network {network}: expected {wanted:?}, got {arrival:?}"
-                ));
+                return Err(PathError::Misdelivered {
+                    from,
+                    ip: *ip,
+                    network,
+                    wanted: Box::new(wanted),
+                    arrival: Box::new(arrival),
+                });
             }
         }
         Ok(())
@@ -243,15 +308,13 @@ impl Planes {
 
     /// Checks that a packet sent to any of the host's known neighbours either stays within the same overlay network or
     /// is dropped.
-    fn check_no_leaks(&self, from: usize, network: NetworkId) -> Result<(), String> {
+    fn check_no_leaks(&self, from: usize, network: NetworkId) -> Result<(), PathError> {
         let Some((_, overlay)) = self.overlay(from, network) else { return Ok(()) };
         for known in overlay.namespace.neighbors(VXLAN) {
             match self.walk(from, network, known.ip) {
                 Arrival::At { host, network: other, container } if other != network => {
                     let ip = known.ip;
-                    return Err(format!(
-                        "packet from host {from} to {ip} on network {network} leaked into network {other} on host {host}, {container:?}"
-                    ));
+                    return Err(PathError::Leaked { from, ip, network, other, host, container });
                 }
                 _ => {}
             }
@@ -261,27 +324,57 @@ impl Planes {
 
     /// Checks the state after convergence. Each host must have namespaces only for the networks that it uses, and no
     /// network may reach another network's endpoints.
-    pub fn at_rest(&self, gossip_sim: &GossipSim, hosts: &[Host]) -> Result<(), String> {
+    pub fn at_rest(&self, gossip_sim: &GossipSim, hosts: &[Host]) -> Result<(), PathError> {
         for (number, host) in hosts.iter().enumerate() {
             let Some(plane) = self.hosts.get(number) else { continue };
             let left = plane.kernel.overlays.keys().find(|id| !host.facts.networks.contains_key(id));
             if let Some(left) = left {
-                return Err(format!("host {number} has a namespace for network {left}, which it does not use"));
+                return Err(PathError::LeftoverNamespace { host: number, network: *left });
             }
-            let everywhere = gossip_sim.members.iter().flat_map(|member| member.published.values());
-            for (id, published) in
-                plane.kernel.overlays.keys().flat_map(|id| everywhere.clone().map(move |published| (id, published)))
-            {
-                for ip in published.record.addresses.iter().filter(|_| published.record.network != *id) {
-                    if let at @ Arrival::At { .. } = self.walk(number, *id, *ip) {
-                        let network = published.record.network;
-                        return Err(format!(
-                            "packet from host {number} on network {id} reached {ip} on network {network}: {at:?}"
-                        ));
-                    }
+
+            for id in plane.kernel.overlays.keys() {
+                self.check_isolated(gossip_sim, number, *id)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Checks that no packet from host `number` on network `id` reaches an endpoint of another network.
+    fn check_isolated(&self, gossip_sim: &GossipSim, number: usize, id: NetworkId) -> Result<(), PathError> {
+        let published = gossip_sim.members.iter().flat_map(|member| member.published.values());
+        for Published { record, .. } in published.filter(|published| published.record.network != id) {
+            for ip in &record.addresses {
+                if let at @ Arrival::At { .. } = self.walk(number, id, *ip) {
+                    let network = record.network;
+                    return Err(PathError::NotIsolated { host: number, id, ip: *ip, network, at: Box::new(at) });
                 }
             }
         }
         Ok(())
     }
+}
+
+/// Kernel state that sends traffic to the wrong place.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PathError {
+    #[error("there is no namespace")]
+    NoNamespace,
+    #[error("host {host} has a namespace for network {network}, which it does not use")]
+    LeftoverNamespace { host: usize, network: NetworkId },
+    #[error("{ip} has a neighbour entry but no forwarding entry")]
+    NoForwardingEntry { ip: IpAddr },
+    #[error("{vip} is load-balanced, but no service has that virtual IP")]
+    UnknownVirtualIp { vip: IpAddr },
+    #[error("the bridge lacks virtual IP {vip} of service {service}")]
+    MissingVirtualIp { vip: IpAddr, service: String },
+    #[error("there is no load-balancing rule for virtual IP {vip} of service {service}")]
+    MissingRule { vip: IpAddr, service: String },
+    #[error("packet from host {from} to {ip} on network {network}: expected {wanted:?}, got {arrival:?}")]
+    Misdelivered { from: usize, ip: IpAddr, network: NetworkId, wanted: Box<Arrival>, arrival: Box<Arrival> },
+    #[error(
+        "packet from host {from} to {ip} on network {network} leaked into network {other} on host {host}, {container:?}"
+    )]
+    Leaked { from: usize, ip: IpAddr, network: NetworkId, other: NetworkId, host: usize, container: Option<String> },
+    #[error("packet from host {host} on network {id} reached {ip} on network {network}: {at:?}")]
+    NotIsolated { host: usize, id: NetworkId, ip: IpAddr, network: NetworkId, at: Box<Arrival> },
 }

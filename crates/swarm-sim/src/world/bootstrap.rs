@@ -10,6 +10,7 @@ use swarm_types::*;
 use crate::credentials::Credentials;
 use crate::disk::ManagerDisk;
 use crate::host::node_id;
+use crate::world::error::SimError;
 use crate::world::{RECOVERY_TIME, World};
 
 pub(crate) fn new_cluster() -> Cluster {
@@ -50,7 +51,8 @@ pub(crate) fn new_network(name: &str) -> StoreAction {
         driver: Some(Driver { name: "overlay".to_owned(), ..Driver::default() }),
         ..NetworkSpec::default()
     };
-    let (id, meta) = (Id::from_bits(2), Meta::default());
+    let id = Id::from_bits(2);
+    let meta = Meta::default();
     let network = swarm_types::Network { id, meta, spec, driver_state: None, ipam: None, pending_delete: false };
     StoreAction::Create(Object::Network(network.into()))
 }
@@ -71,51 +73,73 @@ pub(crate) fn new_node(id: NodeId, role: NodeRole) -> Node {
 
 impl World<'_> {
     /// Bootstraps the first manager, then joins the other managers and the workers. No faults are injected.
-    pub fn form_swarm(&mut self) -> Result<(), String> {
-        let config = self.manager_config(0, 1);
-        let (cluster, node) = (new_cluster(), new_node(node_id(0), NodeRole::Manager));
-        for host in &mut self.hosts {
-            host.credentials = Credentials::of(&cluster);
-        }
-        let addr = self.hosts[0].manager_addr();
-        let state = Manager::bootstrap_state(self.now, &config, addr, cluster, node).map_err(|e| e.to_string())?;
-        self.hosts[0].manager_disk = Some((config, ManagerDisk::new(state)));
-        self.hosts[0].managers = vec![self.hosts[0].peer()];
-        (self.hosts[0].role, self.hosts[0].assigned_role) = (NodeRole::Manager, NodeRole::Manager);
-        self.start(0)?;
+    pub fn form_swarm(&mut self) -> Result<(), SimError> {
+        self.start_first_manager()?;
         let deadline = self.now.plus(RECOVERY_TIME);
         self.until("the first leader", deadline, |world| world.leader().is_some())?;
         self.on_manager(0, |manager, now| manager.write(now, vec![new_network(OVERLAY)]).map(|_| ()))?;
+
         for number in 1..self.hosts.len() {
-            let manager = number < self.managers;
-            self.hosts[number].managers = vec![self.hosts[0].peer()];
-            let role = if manager { NodeRole::Manager } else { NodeRole::Worker };
-            (self.hosts[number].role, self.hosts[number].assigned_role) = (role, role);
-            let create = StoreAction::Create(Object::Node(new_node(node_id(number), role).into()));
-            self.on_manager(0, |manager, now| manager.write(now, vec![create]).map(|_| ()))?;
-            let node = node_id(number);
-            self.until("the new node to appear in the store", deadline, |world| world.knows_node(0, node))?;
-            if manager {
-                let (peer, mut request) = (self.hosts[number].peer(), RequestId(0));
-                self.on_manager(0, |manager, now| {
-                    request = manager.add_member(now, peer.node_id, peer.addr)?;
-                    Ok(())
-                })?;
-                self.until("the new manager to join the Raft group", deadline, |world| {
-                    world.members.contains_key(&(0, request))
-                })?;
-                let raft_id = self.members.remove(&(0, request)).unwrap_or_default();
-                let config = self.manager_config(number, raft_id);
-                self.hosts[number].manager_disk = Some((config, ManagerDisk::default()));
-            }
-            self.start(number)?;
-            self.until("the new host to catch up", deadline, |world| !manager || world.knows_node(number, node))?;
+            self.join_host(number, deadline)?;
         }
-        self.until("all nodes to be ready", deadline, |world| {
-            let count = world.hosts.len();
-            let ready = |m: &Manager| m.store().nodes().iter().filter(|n| n.status.state == NodeState::Ready).count();
-            world.leader().and_then(|leader| world.hosts[leader].manager.as_ref()).is_some_and(|m| ready(m) == count)
-        })
+        self.until("all nodes to be ready", deadline, Self::all_nodes_are_ready)
+    }
+
+    fn start_first_manager(&mut self) -> Result<(), SimError> {
+        let config = self.manager_config(0, 1);
+        let cluster = new_cluster();
+        let node = new_node(node_id(0), NodeRole::Manager);
+        for host in &mut self.hosts {
+            host.credentials = Credentials::of(&cluster);
+        }
+
+        let addr = self.hosts[0].manager_addr();
+        let state = Manager::bootstrap_state(self.now, &config, addr, cluster, node).map_err(SimError::Bootstrap)?;
+        self.hosts[0].manager_disk = Some((config, ManagerDisk::new(state)));
+        self.hosts[0].managers = vec![self.hosts[0].peer()];
+        self.hosts[0].join_as(NodeRole::Manager);
+        self.start(0)
+    }
+
+    /// Joins a host to the swarm through the first manager, and starts it.
+    fn join_host(&mut self, number: usize, deadline: Timestamp) -> Result<(), SimError> {
+        let is_manager = number < self.managers;
+        let role = if is_manager { NodeRole::Manager } else { NodeRole::Worker };
+        self.hosts[number].managers = vec![self.hosts[0].peer()];
+        self.hosts[number].join_as(role);
+
+        let node = node_id(number);
+        let create = StoreAction::Create(Object::Node(new_node(node, role).into()));
+        self.on_manager(0, |manager, now| manager.write(now, vec![create]).map(|_| ()))?;
+        self.until("the new node to appear in the store", deadline, |world| world.knows_node(0, node))?;
+        if is_manager {
+            self.join_raft_group(number, deadline)?;
+        }
+
+        self.start(number)?;
+        self.until("the new host to catch up", deadline, |world| !is_manager || world.knows_node(number, node))
+    }
+
+    fn join_raft_group(&mut self, number: usize, deadline: Timestamp) -> Result<(), SimError> {
+        let peer = self.hosts[number].peer();
+        let mut request = RequestId(0);
+        self.on_manager(0, |manager, now| {
+            request = manager.add_member(now, peer.node_id, peer.addr)?;
+            Ok(())
+        })?;
+        self.until("the new manager to join the Raft group", deadline, |world| {
+            world.members.contains_key(&(0, request))
+        })?;
+
+        let raft_id = self.members.remove(&(0, request)).unwrap_or_default();
+        let config = self.manager_config(number, raft_id);
+        self.hosts[number].manager_disk = Some((config, ManagerDisk::default()));
+        Ok(())
+    }
+
+    fn all_nodes_are_ready(&self) -> bool {
+        let Some(store) = self.leader_store() else { return false };
+        store.nodes().iter().filter(|node| node.status.state == NodeState::Ready).count() == self.hosts.len()
     }
 
     fn knows_node(&self, host: usize, node: NodeId) -> bool {

@@ -7,12 +7,14 @@ use swarm_types::*;
 
 use crate::credentials::public_key;
 use crate::world::World;
+use crate::world::error::{InvariantError, SimError};
 
 /// Asks the leader to rotate the root CA.
-pub(crate) fn rotate(world: &mut World<'_>) -> Result<(), String> {
+pub(crate) fn rotate(world: &mut World<'_>) -> Result<(), SimError> {
     let Some(leader) = world.leader() else { return Ok(()) };
     let cluster = world.hosts[leader].manager.as_ref().and_then(|manager| manager.store().cluster());
     let Some(cluster) = cluster.map(|cluster| Cluster::clone(cluster)) else { return Ok(()) };
+
     world.roots += 1;
     let number = world.roots;
     let certificate = format!("root {number}");
@@ -23,6 +25,7 @@ pub(crate) fn rotate(world: &mut World<'_>) -> Result<(), String> {
         certificate,
         ..RootRotation::default()
     };
+
     world.trace(&format!(
         "request to host {leader}: rotate the CA to {}, replacing {}",
         root.certificate, cluster.root_ca.certificate
@@ -44,14 +47,20 @@ pub(crate) fn secrets_with(root: RootRotation, number: u64) -> FreshSecrets {
 }
 
 /// Checks that the last rotation has completed on every host.
-pub(crate) fn converged(world: &World<'_>, cluster: &Cluster, away: Option<NodeId>) -> Result<(), String> {
+pub(crate) fn converged(world: &World<'_>, cluster: &Cluster, away: Option<NodeId>) -> Result<(), InvariantError> {
     let root = &cluster.root_ca;
-    if let Some(new) = root.rotation.as_ref().filter(|_| away.is_none()) {
-        return Err(format!("{} has not replaced {}", new.certificate, root.certificate));
+    if away.is_none()
+        && let Some(new) = &root.rotation
+    {
+        return Err(InvariantError::RotationUnfinished { new: new.certificate.clone(), old: root.certificate.clone() });
     }
     let behind = |host: &&crate::host::Host| Some(host.node) != away && host.credentials.trusts != root.certificate;
     match world.hosts.iter().find(behind) {
-        Some(host) => Err(format!("{} trusts {}, not {}", host.addr, host.credentials.trusts, root.certificate)),
+        Some(host) => Err(InvariantError::WrongTrustRoot {
+            addr: host.addr.clone(),
+            trusts: host.credentials.trusts.clone(),
+            root: root.certificate.clone(),
+        }),
         None => Ok(()),
     }
 }

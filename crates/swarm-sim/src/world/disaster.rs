@@ -14,8 +14,9 @@ use swarm_types::*;
 use crate::credentials::Credentials;
 use crate::disk::ManagerDisk;
 use crate::world::bootstrap::new_cluster;
+use crate::world::error::SimError;
 use crate::world::membership;
-use crate::world::outage::kill;
+use crate::world::outage::{Fault, kill};
 use crate::world::{Event, World};
 
 /// How long a manager is stopped for a backup.
@@ -80,10 +81,11 @@ pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, delay: Durat
     if !is_fit || others.is_empty() || world.membership.is_busy() {
         return;
     }
+
     world.trace(&format!("managers {others:?} are lost, only host {survivor} survives"));
     let (back, gone) = others.split_at(usize::from(others.len() > 1));
     for host in back {
-        kill(world, *host, delay + RETURN_DELAY, true);
+        kill(world, *host, delay + RETURN_DELAY, Fault::PowerFailure);
     }
     for host in gone {
         membership::rejoin_as_new_node(world, *host, NodeRole::Manager);
@@ -92,11 +94,12 @@ pub(crate) fn lose_majority(world: &mut World<'_>, survivor: usize, delay: Durat
 }
 
 /// Simulates `docker swarm init --force-new-cluster` on a manager.
-pub(crate) fn force_new_cluster(world: &mut World<'_>, host: usize) -> Result<(), String> {
+pub(crate) fn force_new_cluster(world: &mut World<'_>, host: usize) -> Result<(), SimError> {
     let this = &mut world.hosts[host];
     let version = this.manager.as_ref().map(|manager| manager.store().version());
     let Some((config, disk)) = &mut this.manager_disk else { return Ok(()) };
-    let (config, state) = (config.clone(), disk.read());
+    let config = config.clone();
+    let state = disk.read();
     world.trace(&format!("host {host} forces a new cluster"));
     start_single_manager(world, host, config, &state, version.unwrap_or_default())
 }
@@ -107,26 +110,33 @@ fn start_single_manager(
     config: ManagerConfig,
     state: &PersistedState,
     version: Version,
-) -> Result<(), String> {
-    let (now, addr) = (world.clock(host), world.hosts[host].manager_addr());
+) -> Result<(), SimError> {
+    let now = world.clock(host);
+    let addr = world.hosts[host].manager_addr();
     // Give the new manager process a new random seed. With the old seed, the manager would generate the same Raft IDs
     // again, and new members would get the IDs of former members.
     let config = ManagerConfig { seed: world.random.next_u64(), ..config };
     // This stands in for the cluster spec that `docker swarm init` builds from its flags.
     let spec = new_cluster().spec;
     let state = Manager::state_of_one(now, &config, addr, &spec, state)
-        .map_err(|error| format!("host {host} failed to force a new cluster: {error}"))?;
+        .map_err(|source| SimError::ForceNewCluster { host, source })?;
+
+    // Forget what the clients and checkers know about the old Raft group.
     membership::stop_managing(world, host);
     world.client.lost_after(version)?;
     world.pending_reads = Default::default();
     world.checker.forget();
     world.recovery.begin(world.hosts.len());
     world.group += 1;
+
     let this = &mut world.hosts[host];
     this.group = world.group;
-    (this.manager_disk, this.lock) = (Some((config, ManagerDisk::new(state))), None);
+    this.manager_disk = Some((config, ManagerDisk::new(state)));
+    this.lock = None;
     this.managers = vec![this.peer()];
-    let (is_up, managers) = (this.is_up(), this.managers.clone());
+    let is_up = this.is_up();
+    let managers = this.managers.clone();
+
     world.later(POLL_INTERVAL, Event::ReconcileNodes);
     if !is_up {
         return world.start(host);
@@ -139,48 +149,55 @@ fn start_single_manager(
 pub(crate) fn back_up(world: &mut World<'_>, host: usize) {
     let this = &mut world.hosts[host];
     let Some(version) = this.manager.as_ref().map(|manager| manager.store().version()) else { return };
-    let (node, credentials) = (this.node, this.credentials.clone());
+    let node = this.node;
+    let credentials = this.credentials.clone();
     let Some((config, disk)) = this.manager_disk.as_mut().filter(|(_, disk)| disk.has_state()) else { return };
-    let (config, state) = (config.clone(), disk.read());
+    let config = config.clone();
+    let state = disk.read();
     world.backup = Some(Backup { host, node, config, state, version, credentials });
     world.trace(&format!("host {host}'s disk is backed up"));
-    kill(world, host, BACKUP_DOWNTIME, false);
+    kill(world, host, BACKUP_DOWNTIME, Fault::Crash);
 }
 
 /// Destroys all managers and restores the backup. Does nothing if the root CA has changed since the backup, because the
 /// workers would not trust the old CA.
-pub(crate) fn restore(world: &mut World<'_>) -> Result<(), String> {
+pub(crate) fn restore(world: &mut World<'_>) -> Result<(), SimError> {
     let fits = |backup: &Backup| world.hosts.iter().all(|host| host.credentials == backup.credentials);
     if world.membership.is_busy() || !world.backup.as_ref().is_some_and(fits) {
         return Ok(());
     }
     let Some(Backup { host, node, config, state, version, credentials }) = world.backup.take() else { return Ok(()) };
+
     world.trace(&format!("all managers are lost, and host {host} restores the backup"));
     let is_lost = |one: &usize| *one != host && world.hosts[*one].role == NodeRole::Manager;
     let lost: Vec<usize> = (0..world.hosts.len()).filter(is_lost).collect();
     for lost in lost {
         membership::rejoin_as_new_node(world, lost, NodeRole::Manager);
     }
+
     membership::remove_from_swarm(world, host);
     let this = &mut world.hosts[host];
-    (this.node, this.role, this.assigned_role, this.out, this.credentials) =
-        (node, NodeRole::Manager, NodeRole::Manager, false, credentials);
+    this.node = node;
+    this.credentials = credentials;
+    this.join_as(NodeRole::Manager);
     start_single_manager(world, host, config, &state, version)
 }
 
 /// Compares the managers' node list with the actual hosts. Hosts that aren't in the list rejoin, and nodes that no
 /// longer exist are removed from it.
-pub(crate) fn reconcile_nodes(world: &mut World<'_>) -> Result<(), String> {
+pub(crate) fn reconcile_nodes(world: &mut World<'_>) -> Result<(), SimError> {
     world.later(POLL_INTERVAL, Event::ReconcileNodes);
     let Some(leader) = world.leader().filter(|_| !world.membership.is_busy()) else { return Ok(()) };
     let Some(manager) = &world.hosts[leader].manager else { return Ok(()) };
     let known: Vec<NodeId> = manager.store().nodes().iter().map(|node| node.id).collect();
+
     let stranger = world.hosts.iter().position(|host| !host.out && !known.contains(&host.node));
     if let Some(host) = stranger {
         world.trace(&format!("host {host} is unknown to the managers and rejoins"));
         membership::rejoin_as_new_node(world, host, world.hosts[host].role);
         return Ok(());
     }
+
     let Some(gone) = known.into_iter().find(|node| world.host_of(*node).is_none()) else { return Ok(()) };
     world.trace(&format!("node {gone} no longer exists and is removed"));
     let remove = ControlRequest::RemoveNode { node: gone.to_string(), force: true };

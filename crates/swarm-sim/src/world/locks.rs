@@ -13,6 +13,7 @@ use swarm_manager::store::Store;
 use swarm_types::*;
 
 use crate::world::World;
+use crate::world::error::{InvariantError, SimError};
 
 #[derive(Debug)]
 pub(crate) struct Locks {
@@ -32,30 +33,30 @@ impl Locks {
     }
 
     /// Checks that the store has an unlock key if and only if autolock is enabled, and that the operator knows the key.
-    pub fn check(&self, store: &Store) -> Result<(), String> {
+    pub fn check(&self, store: &Store) -> Result<(), InvariantError> {
         let Some(cluster) = store.cluster() else { return Ok(()) };
         match &cluster.unlock_key {
-            Some(_) if !cluster.spec.auto_lock_managers => {
-                Err("there is an unlock key, but autolock is disabled".into())
-            }
-            None if cluster.spec.auto_lock_managers => Err("autolock is enabled, but there is no unlock key".into()),
-            Some(lock) if !self.keys.contains(&lock.key.0) => Err("the operator does not know the unlock key".into()),
+            Some(_) if !cluster.spec.auto_lock_managers => Err(InvariantError::UnexpectedUnlockKey),
+            None if cluster.spec.auto_lock_managers => Err(InvariantError::MissingUnlockKey),
+            Some(lock) if !self.keys.contains(&lock.key.0) => Err(InvariantError::UnknownUnlockKey),
             _ => Ok(()),
         }
     }
 }
 
 /// Enables or disables autolock. If it is already enabled, enabling it rotates the unlock key.
-pub(crate) fn operate(world: &mut World<'_>, lock: bool) -> Result<(), String> {
+pub(crate) fn operate(world: &mut World<'_>, lock: bool) -> Result<(), SimError> {
     let Some(leader) = world.leader() else { return Ok(()) };
     let cluster = world.hosts[leader].manager.as_ref().and_then(|manager| manager.store().cluster());
     let Some(cluster) = cluster.map(|cluster| Cluster::clone(cluster)) else { return Ok(()) };
+
     let mut spec = Box::new(cluster.spec);
-    let unlock_key = lock && spec.auto_lock_managers;
+    let rotates_key = lock && spec.auto_lock_managers;
     spec.auto_lock_managers = lock;
     let key: Vec<u8> = (0..4).flat_map(|_| world.locks.random.next_u64().to_be_bytes()).collect();
     world.locks.keys.insert(key.clone());
-    let what = if unlock_key {
+
+    let what = if rotates_key {
         "rotate the unlock key"
     } else if spec.auto_lock_managers {
         "enable autolock"
@@ -63,19 +64,20 @@ pub(crate) fn operate(world: &mut World<'_>, lock: bool) -> Result<(), String> {
         "disable autolock"
     };
     world.trace(&format!("request to host {leader}: {what}"));
+
     let request = ControlRequest::UpdateCluster {
         version: cluster.meta.version,
         spec,
-        rotate: Rotate { unlock_key, ..Rotate::default() },
+        rotate: Rotate { unlock_key: rotates_key, ..Rotate::default() },
         fresh: Some(FreshSecrets { unlock_key: SecretBytes(key), ..FreshSecrets::default() }),
     };
     world.on_manager(leader, |manager, now| manager.control(now, &request).map(drop))
 }
 
 /// Checks a manager's store after a change and records the key that now encrypts its disk.
-pub(crate) fn applied(world: &mut World<'_>, host: usize) -> Result<(), String> {
+pub(crate) fn applied(world: &mut World<'_>, host: usize) -> Result<(), SimError> {
     let Some(store) = world.hosts[host].manager.as_ref().map(Manager::store) else { return Ok(()) };
-    world.locks.check(store).map_err(|reason| format!("on host {host}: {reason}"))?;
+    world.locks.check(store).map_err(|cause| InvariantError::OnHost { host, source: Box::new(cause) })?;
     let lock = store.cluster().and_then(|cluster| cluster.unlock_key.clone());
     world.hosts[host].lock = lock.map(|lock| lock.key);
     Ok(())

@@ -18,6 +18,7 @@ use crate::credentials::Credentials;
 use crate::disk::ManagerDisk;
 use crate::host::Host;
 use crate::world::bootstrap::new_node;
+use crate::world::error::SimError;
 use crate::world::{Event, World};
 
 /// The interval between retries of a request.
@@ -34,9 +35,7 @@ const LEAVE_TIMEOUT: Duration = Duration::from_secs(30);
 pub(crate) struct Membership {
     /// Pending requests for a Raft ID. Each has the requesting host and its process number (`Host::incarnation`).
     joins: BTreeMap<RequestKey, (usize, u64)>,
-    /// Pending certificate renewals. Each has the host, its process number (`Host::incarnation`), the role and the new
-    /// credentials.
-    renewals: BTreeMap<RequestKey, (usize, u64, NodeRole, Credentials)>,
+    renewals: BTreeMap<RequestKey, Renewal>,
     /// The node replacements in progress, by host.
     replacements: BTreeMap<usize, Replacement>,
     /// Hosts that know none of the current managers, even though their nodes were never marked as down. That indicates
@@ -44,6 +43,16 @@ pub(crate) struct Membership {
     /// bug.
     abandoned: BTreeSet<usize>,
     replaced: u128,
+}
+
+/// A certificate that a host receives once the leader has recorded it in the store.
+#[derive(Debug)]
+struct Renewal {
+    host: usize,
+    /// The host's [`Host::incarnation`] at the time of the request.
+    incarnation: u64,
+    role: NodeRole,
+    credentials: Credentials,
 }
 
 /// Identifies a request by the manager's host, that host's `manager_generation` and the request ID. The generation is
@@ -81,7 +90,8 @@ impl Membership {
 
 /// Handles the start of a host's processes.
 pub(crate) fn started(world: &mut World<'_>, host: usize) {
-    let (incarnation, role) = (world.hosts[host].incarnation, world.hosts[host].role);
+    let incarnation = world.hosts[host].incarnation;
+    let role = world.hosts[host].role;
     if role == NodeRole::Manager && !world.hosts[host].is_manager() {
         world.later(POLL_INTERVAL, Event::JoinGroup { host, incarnation });
     }
@@ -91,13 +101,13 @@ pub(crate) fn started(world: &mut World<'_>, host: usize) {
 /// Handles a session message that carries the node's role and Raft ID.
 pub(crate) fn role_assigned(world: &mut World<'_>, host: usize, node: &Node) {
     let this = &mut world.hosts[host];
-    (this.assigned_role, this.assigned_raft_id) =
-        (node.role, node.manager_status.as_ref().map(|status| status.raft_id));
+    this.assigned_role = node.role;
+    this.assigned_raft_id = node.manager_status.as_ref().map(|status| status.raft_id);
+
     let incarnation = this.incarnation;
-    if this.role != node.role || this.expected_issuer.as_ref().is_some_and(|issuer| *issuer != this.credentials.issuer)
-    {
+    if this.needs_new_certificate() {
         world.later(Duration::from_millis(50), Event::Renew { host, incarnation });
-    } else if this.role == NodeRole::Manager && (this.has_stale_raft_id() || !this.is_manager()) {
+    } else if this.needs_raft_id() {
         world.later(RECHECK_DELAY, Event::JoinGroup { host, incarnation });
     }
 }
@@ -107,49 +117,56 @@ fn reached_leader(world: &World<'_>, host: usize) -> Option<usize> {
     world.leader().filter(|leader| world.can_connect(host, *leader))
 }
 
-pub(crate) fn renew(world: &mut World<'_>, host: usize, incarnation: u64) -> Result<(), String> {
+/// Asks the leader for a new certificate, and schedules a retry in case that fails.
+pub(crate) fn renew(world: &mut World<'_>, host: usize, incarnation: u64) -> Result<(), SimError> {
     let this = &world.hosts[host];
-    let has_issuer = this.expected_issuer.as_ref().is_none_or(|issuer| *issuer == this.credentials.issuer);
-    if this.incarnation != incarnation || !this.is_up() || (this.role == this.assigned_role && has_issuer) {
+    if this.incarnation != incarnation || !this.is_up() || !this.needs_new_certificate() {
         return Ok(());
     }
     let id = this.node;
     world.later(RETRY_INTERVAL, Event::Renew { host, incarnation });
+
     let Some(leader) = reached_leader(world, host) else { return Ok(()) };
     let now = world.clock(leader);
     let Some(manager) = &mut world.hosts[leader].manager else { return Ok(()) };
     let Some(credentials) = manager.store().cluster().map(|cluster| Credentials::of(cluster)) else { return Ok(()) };
     let Some(node) = manager.store().nodes().get(id) else { return Ok(()) };
+
     let mut renewed = Node::clone(node);
     let role = node.role;
     renewed.certificate = NodeCertificate { role, not_after: now, ..NodeCertificate::default() };
     let update = StoreAction::Update(Object::Node(Arc::new(renewed)));
-    let request = manager.write(now, vec![update]).map_err(|error| format!("certificate renewal failed: {error}"))?;
-    world.membership.renewals.insert(request_key(world, leader, request), (host, incarnation, role, credentials));
+    let request = manager.write(now, vec![update]).map_err(|source| SimError::Renewal { source })?;
+
+    let renewal = Renewal { host, incarnation, role, credentials };
+    world.membership.renewals.insert(request_key(world, leader, request), renewal);
     world.drain(leader)
 }
 
 /// Completes a certificate renewal if `request` is the store write that recorded the new certificate.
-pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) -> Result<(), String> {
-    let Some((host, incarnation, role, credentials)) =
-        world.membership.renewals.remove(&request_key(world, leader, request))
-    else {
+pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) -> Result<(), SimError> {
+    let key = request_key(world, leader, request);
+    let Some(Renewal { host, incarnation, role, credentials }) = world.membership.renewals.remove(&key) else {
         return Ok(());
     };
     if world.hosts[host].incarnation != incarnation {
         return Ok(());
     }
+
     let this = &mut world.hosts[host];
     if this.credentials.issuer != credentials.issuer {
         let in_session = this.connection.is_some();
         this.credentials.renew(credentials, in_session);
-        let (signer, description) = (this.credentials.signer(), Box::new(this.description()));
+        let signer = this.credentials.signer();
+        let description = Box::new(this.description());
         world.trace(&format!("host {host} has a certificate issued by {signer}"));
         world.agent_input(host, Input::Description(description))?;
     }
-    if std::mem::replace(&mut world.hosts[host].role, role) == role {
+
+    if world.hosts[host].role == role {
         return Ok(());
     }
+    world.hosts[host].role = role;
     world.trace(&format!("host {host} is now a {role:?}"));
     match role {
         NodeRole::Manager => world.later(Duration::from_millis(10), Event::JoinGroup { host, incarnation }),
@@ -158,26 +175,24 @@ pub(crate) fn renewed(world: &mut World<'_>, leader: usize, request: RequestId) 
     Ok(())
 }
 
-pub(crate) fn join_group(world: &mut World<'_>, host: usize, incarnation: u64) -> Result<(), String> {
+/// Asks the leader for a Raft ID, and schedules a retry in case that fails.
+pub(crate) fn join_group(world: &mut World<'_>, host: usize, incarnation: u64) -> Result<(), SimError> {
     let this = &world.hosts[host];
-    if this.incarnation != incarnation
-        || this.role != NodeRole::Manager
-        || (this.is_manager() && !this.has_stale_raft_id())
-    {
+    if this.incarnation != incarnation || !this.needs_raft_id() {
         return Ok(());
     }
     let peer = this.peer();
     world.later(RETRY_INTERVAL, Event::JoinGroup { host, incarnation });
+
     let Some(leader) = reached_leader(world, host) else { return Ok(()) };
     let now = world.clock(leader);
     let Some(manager) = &mut world.hosts[leader].manager else { return Ok(()) };
-    let to_be = |node: &&Arc<Node>| node.role == NodeRole::Manager && node.spec.desired_role == NodeRole::Manager;
-    if manager.store().nodes().get(peer.node_id).filter(to_be).is_none() {
+    let Some(node) = manager.store().nodes().get(peer.node_id) else { return Ok(()) };
+    if node.role != NodeRole::Manager || node.spec.desired_role != NodeRole::Manager {
         return Ok(());
     }
-    let request = manager
-        .add_member(now, peer.node_id, peer.addr)
-        .map_err(|error| format!("failed to join the Raft group: {error}"))?;
+
+    let request = manager.add_member(now, peer.node_id, peer.addr).map_err(|source| SimError::JoinGroup { source })?;
     world.membership.joins.insert(request_key(world, leader, request), (host, incarnation));
     world.drain(leader)
 }
@@ -189,24 +204,29 @@ pub(crate) fn joined_group(
     leader: usize,
     request: RequestId,
     raft_id: u64,
-) -> Result<bool, String> {
+) -> Result<bool, SimError> {
     let Some((host, incarnation)) = world.membership.joins.remove(&request_key(world, leader, request)) else {
         return Ok(false);
     };
+
     let this = &world.hosts[host];
-    let has = this.manager_disk.as_ref().map(|(config, _)| config.raft_id);
-    if this.incarnation == incarnation && this.role == NodeRole::Manager && has != Some(raft_id) {
-        if has.is_some() {
-            stop_managing(world, host);
-        }
-        world.trace(&format!("host {host} joins the Raft group"));
-        let config = world.manager_config(host, raft_id);
-        world.hosts[host].manager_disk = Some((config, ManagerDisk::default()));
-        world.hosts[host].group = world.group;
-        let now = world.clock(host);
-        world.hosts[host].start_manager(now)?;
-        world.drain(host)?;
+    let is_outdated = this.incarnation != incarnation || this.role != NodeRole::Manager;
+    if is_outdated || this.raft_id() == Some(raft_id) {
+        return Ok(true);
     }
+
+    // Discard the state that belongs to a previous Raft ID.
+    if this.is_manager() {
+        stop_managing(world, host);
+    }
+
+    world.trace(&format!("host {host} joins the Raft group"));
+    let config = world.manager_config(host, raft_id);
+    world.hosts[host].manager_disk = Some((config, ManagerDisk::default()));
+    world.hosts[host].group = world.group;
+    let now = world.clock(host);
+    world.hosts[host].start_manager(now)?;
+    world.drain(host)?;
     Ok(true)
 }
 
@@ -238,8 +258,7 @@ pub(crate) fn stop_managing(world: &mut World<'_>, host: usize) {
 
 /// Returns whether no role change is pending and all managers agree on the Raft membership.
 fn is_calm(world: &World<'_>) -> bool {
-    let disks: BTreeSet<u64> =
-        world.hosts.iter().filter_map(|host| host.manager_disk.as_ref().map(|(config, _)| config.raft_id)).collect();
+    let disks: BTreeSet<u64> = world.hosts.iter().filter_map(Host::raft_id).collect();
     let agree = |manager: &Manager| manager.members().keys().copied().collect::<BTreeSet<_>>() == disks;
     let settled = |manager: &Manager| manager.store().nodes().iter().all(|node| node.role == node.spec.desired_role);
     let mut managers = world.hosts.iter().filter_map(|host| host.manager.as_ref());
@@ -268,7 +287,7 @@ pub(crate) fn rejoin_as_new_node(world: &mut World<'_>, host: usize, role: NodeR
 }
 
 /// Makes a worker leave the swarm and rejoin as a new node.
-pub(crate) fn leave(world: &mut World<'_>, host: usize) -> Result<(), String> {
+pub(crate) fn leave(world: &mut World<'_>, host: usize) -> Result<(), SimError> {
     let this = &world.hosts[host];
     if !this.is_up() || this.is_manager() || this.role == NodeRole::Manager || !is_calm(world) {
         return Ok(());
@@ -295,7 +314,7 @@ pub(crate) fn remove_from_swarm(world: &mut World<'_>, host: usize) {
 
 /// Gives the current manager addresses to each node that knows none of them. That happens if all the managers that a
 /// node knew were replaced while the node was down. As in Docker, such a node can't find the new managers by itself.
-pub(crate) fn redirect_all_stranded(world: &mut World<'_>) -> Result<(), String> {
+pub(crate) fn redirect_all_stranded(world: &mut World<'_>) -> Result<(), SimError> {
     for host in stranded(world) {
         redirect(world, host)?;
     }
@@ -306,15 +325,14 @@ pub(crate) fn redirect_all_stranded(world: &mut World<'_>) -> Result<(), String>
 /// after the faults have stopped, when demotions may still be in progress.
 ///
 /// Other nodes get no help, because the swarm must ensure that they always know at least one current manager.
-pub(crate) fn redirect_down_nodes(world: &mut World<'_>) -> Result<(), String> {
+pub(crate) fn redirect_down_nodes(world: &mut World<'_>) -> Result<(), SimError> {
     let stranded = stranded(world);
-    let leader = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());
-    let Some(store) = leader.map(Manager::store) else { return Ok(()) };
-    let is_down = |host: &usize| {
+    let Some(store) = world.leader_store() else { return Ok(()) };
+    let (down, expected): (Vec<usize>, Vec<usize>) = stranded.into_iter().partition(|host| {
         let node = store.nodes().get(world.hosts[*host].node);
         node.is_none_or(|node| node.status.state == NodeState::Down)
-    };
-    let (down, expected): (Vec<usize>, Vec<usize>) = stranded.into_iter().partition(is_down);
+    });
+
     world.membership.abandoned.extend(expected);
     for host in down {
         if !world.membership.abandoned.contains(&host) {
@@ -332,7 +350,7 @@ fn stranded(world: &World<'_>) -> Vec<usize> {
     hosts.filter(|(_, host)| host.is_up() && !host.is_manager() && knows_none(host)).map(|(host, _)| host).collect()
 }
 
-fn redirect(world: &mut World<'_>, host: usize) -> Result<(), String> {
+fn redirect(world: &mut World<'_>, host: usize) -> Result<(), SimError> {
     let managers: Vec<ManagerPeer> = world.hosts.iter().filter(|h| h.is_manager()).map(Host::peer).collect();
     world.trace(&format!("host {host} knows no current manager and is given their addresses"));
     world.hosts[host].managers.clone_from(&managers);
@@ -349,63 +367,70 @@ pub(crate) fn left(world: &mut World<'_>, host: usize) {
 }
 
 /// Performs the operator's next step in replacing a host's node.
-pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), String> {
+pub(crate) fn operate(world: &mut World<'_>, host: usize) -> Result<(), SimError> {
     let Some(replacement) = world.membership.replacements.get(&host).copied() else { return Ok(()) };
     world.later(POLL_INTERVAL, Event::Operator { host });
-    let Replacement { old, role, step } = replacement;
-    let next = |world: &mut World<'_>, step| {
-        world.membership.replacements.insert(host, Replacement { step, ..replacement });
-    };
-    if let Step::Leaving { until } = step {
-        if world.now >= until {
-            world.gossip_sim.leave(host, world.now, &world.network);
-            remove_from_swarm(world, host);
-            next(world, Step::Remove);
+
+    match replacement.step {
+        Step::Leaving { until } => {
+            if world.now >= until {
+                left(world, host);
+            }
+            Ok(())
         }
-        return Ok(());
+        Step::Remove => remove_old_node(world, host, replacement),
+        Step::Admit { new } => admit_new_node(world, host, new, replacement.role),
     }
+}
+
+/// Sends the next request that removes the host's old node. Once that node is gone, chooses the new node's ID.
+fn remove_old_node(world: &mut World<'_>, host: usize, replacement: Replacement) -> Result<(), SimError> {
     let Some(leader) = world.leader() else { return Ok(()) };
     let now = world.clock(leader);
     let Some(manager) = &mut world.hosts[leader].manager else { return Ok(()) };
-    let fail = |error| format!("the operator's request failed: {error}");
-    match step {
-        Step::Leaving { .. } => {}
-        Step::Remove => match manager.store().nodes().get(old).cloned() {
-            None => {
-                world.membership.replaced += 1;
-                let new = Id::from_bits(old.bits() ^ (world.membership.replaced << 20));
-                next(world, Step::Admit { new });
-            }
-            // Demote a manager before removing it, but only if it is in the Raft group. A promoted node that never
-            // joined the group can't be demoted, and is removed directly.
-            Some(node)
-                if node.spec.desired_role == NodeRole::Manager
-                    && manager.members().values().any(|member| member.node_id == old) =>
-            {
-                let spec = NodeSpec { desired_role: NodeRole::Worker, ..node.spec.clone() };
-                let (node, version) = (old.to_string(), node.meta.version);
-                manager.control(now, &ControlRequest::UpdateNode { node, version, spec }).map_err(fail)?;
-            }
-            Some(_) => {
-                let remove = ControlRequest::RemoveNode { node: old.to_string(), force: true };
-                manager.control(now, &remove).map_err(fail)?;
-            }
-        },
-        Step::Admit { new } if manager.store().nodes().get(new).is_some() => {
-            let credentials = manager.store().cluster().map(|cluster| Credentials::of(cluster)).unwrap_or_default();
-            world.trace(&format!("host {host} rejoins as node {new}"));
-            let peer = world.hosts[leader].peer();
-            let this = &mut world.hosts[host];
-            this.credentials = credentials;
-            (this.node, this.role, this.assigned_role, this.out) = (new, role, role, false);
-            this.managers = vec![peer];
-            world.membership.replacements.remove(&host);
-            return world.start(host);
-        }
-        Step::Admit { new } => {
-            let create = StoreAction::Create(Object::Node(new_node(new, role).into()));
-            manager.write(now, vec![create]).map_err(fail)?;
-        }
-    }
+
+    let old = replacement.old;
+    let Some(node) = manager.store().nodes().get(old) else {
+        world.membership.replaced += 1;
+        let new = Id::from_bits(old.bits() ^ (world.membership.replaced << 20));
+        world.membership.replacements.insert(host, Replacement { step: Step::Admit { new }, ..replacement });
+        return world.drain(leader);
+    };
+
+    // Demote a manager before removing it, but only if it is in the Raft group. A promoted node that never joined the
+    // group can't be demoted, and is removed directly.
+    let is_member = manager.members().values().any(|member| member.node_id == old);
+    let request = if node.spec.desired_role == NodeRole::Manager && is_member {
+        let spec = NodeSpec { desired_role: NodeRole::Worker, ..node.spec.clone() };
+        ControlRequest::UpdateNode { node: old.to_string(), version: node.meta.version, spec }
+    } else {
+        ControlRequest::RemoveNode { node: old.to_string(), force: true }
+    };
+    manager.control(now, &request).map_err(|source| SimError::OperatorRequest { source })?;
     world.drain(leader)
+}
+
+/// Creates the node `new` in the store. Once it's there, starts the host as that node.
+fn admit_new_node(world: &mut World<'_>, host: usize, new: NodeId, role: NodeRole) -> Result<(), SimError> {
+    let Some(leader) = world.leader() else { return Ok(()) };
+    let now = world.clock(leader);
+    let Some(manager) = &mut world.hosts[leader].manager else { return Ok(()) };
+
+    if manager.store().nodes().get(new).is_none() {
+        let create = StoreAction::Create(Object::Node(new_node(new, role).into()));
+        manager.write(now, vec![create]).map_err(|source| SimError::OperatorRequest { source })?;
+        return world.drain(leader);
+    }
+
+    let credentials = manager.store().cluster().map(|cluster| Credentials::of(cluster)).unwrap_or_default();
+    let peer = world.hosts[leader].peer();
+    let this = &mut world.hosts[host];
+    this.node = new;
+    this.credentials = credentials;
+    this.managers = vec![peer];
+    this.join_as(role);
+
+    world.trace(&format!("host {host} rejoins as node {new}"));
+    world.membership.replacements.remove(&host);
+    world.start(host)
 }

@@ -8,13 +8,14 @@ use swarm_agent::Input;
 use swarm_manager::consensus::ConsensusError;
 use swarm_manager::dispatcher::AgentNode;
 use swarm_manager::manager::{Manager, RequestId};
+use swarm_manager::store::Store;
 use swarm_types::*;
 
 use crate::client::{Client, ClientRequest, RESTART_DELAY};
 use crate::data_plane::Planes;
 use crate::disputes::Disputes;
 use crate::gossip::GossipSim;
-use crate::host::Host;
+use crate::host::{Host, Process};
 use crate::network::Network;
 use crate::runtime::Timer;
 use crate::scenario::{Op, START, Scenario, Violation};
@@ -23,6 +24,7 @@ mod away;
 mod bootstrap;
 mod certificates;
 mod disaster;
+mod error;
 mod invariants;
 mod locks;
 mod membership;
@@ -35,6 +37,7 @@ mod users;
 mod views;
 
 use disaster::{Backup, Recovery};
+use error::SimError;
 use invariants::Checker;
 use locks::Locks;
 use membership::Membership;
@@ -69,7 +72,8 @@ pub fn run(scenario: &Scenario, trace: &mut dyn FnMut(&str)) -> Result<Report, V
 
 /// Like [`run`], but uses a `World` that the caller created for the scenario.
 pub(crate) fn run_in(world: &mut World<'_>, scenario: &Scenario) -> Result<Report, Violation> {
-    if let Err(reason) = world.run_scenario(scenario) {
+    if let Err(error) = world.run_scenario(scenario) {
+        let reason = error.to_string();
         return Err(Violation { at: world.elapsed(), reason, told: std::mem::take(&mut world.op_traces) });
     }
     Ok(Report {
@@ -165,6 +169,14 @@ pub(crate) enum Event {
     Heal,
 }
 
+/// A process's next timeout.
+#[derive(Clone, Copy)]
+struct Timeout {
+    at: Timestamp,
+    host: usize,
+    process: Process,
+}
+
 struct Queued {
     at: Timestamp,
     serial: u64,
@@ -244,6 +256,7 @@ impl<'a> World<'a> {
         let gossip_sim = GossipSim::new(apart, managers + workers, START);
         let planes = Planes::new(apart, managers + workers);
         let hosts = (0..managers + workers).map(|number| Host::new(number, random.next_u64())).collect();
+
         Self {
             now: START,
             gossip_sim,
@@ -312,19 +325,34 @@ impl<'a> World<'a> {
         self.queue.push(Reverse(Queued { at: self.now.plus(wait), serial: self.serial, event }));
     }
 
-    fn run_scenario(&mut self, scenario: &Scenario) -> Result<(), String> {
+    fn run_scenario(&mut self, scenario: &Scenario) -> Result<(), SimError> {
         self.client.failing_restart_delay = RESTART_DELAY * scenario.pace;
         self.gossip_sim.is_slow = scenario.pace > 1;
+
         self.form_swarm()?;
+        self.run_operations(scenario)?;
+        self.stop_faults()?;
+        self.run_final_phase()?;
+        self.check_at_rest()?;
+        away::take_one_host_down(self)
+    }
+
+    fn run_operations(&mut self, scenario: &Scenario) -> Result<(), SimError> {
         self.faults = scenario.has_faults();
         for (position, (at, op)) in scenario.acts.iter().enumerate() {
             self.later(Duration::from_millis(*at), Event::Op(position, op.clone()));
         }
+
         let last = scenario.acts.iter().map(|(at, _)| *at).max().unwrap_or(0);
         let end = self.now.plus(Duration::from_millis(last));
         while self.now <= end {
             self.step()?;
         }
+        Ok(())
+    }
+
+    /// Heals the network and restarts every host that is still in the swarm.
+    fn stop_faults(&mut self) -> Result<(), SimError> {
         self.trace("faults stop");
         self.faults = false;
         self.heal();
@@ -333,44 +361,64 @@ impl<'a> World<'a> {
                 self.start(host)?;
             }
         }
-        membership::redirect_all_stranded(self)?;
+        membership::redirect_all_stranded(self)
+    }
+
+    /// Lets the client send its final requests, and waits for the swarm to converge.
+    fn run_final_phase(&mut self) -> Result<(), SimError> {
         let deadline = self.now.plus(RECOVERY_TIME);
         self.until("a leader after the faults", deadline, |world| world.leader().is_some())?;
         self.client.start_final_phase(self.now.plus(SETTLE_TIME));
         self.client_turn(None)?;
+
         loop {
-            let next = self.now.plus(Duration::from_secs(1));
-            while self.now < next {
-                self.step()?;
-            }
+            self.advance_to(self.now.plus(Duration::from_secs(1)))?;
             membership::redirect_down_nodes(self)?;
+
             if self.client.has_more() {
                 self.client_turn(None)?;
                 if self.now > deadline {
-                    let missing = invariants::converged(self).err().unwrap_or_default();
-                    return Err(format!("the clients' final requests did not complete in time: {missing}"));
+                    return Err(SimError::FinalRequests { source: invariants::converged(self).err().map(Box::new) });
                 }
                 continue;
             }
-            match invariants::converged(self).and_then(|()| self.gossip_sim.check_all_connected(&self.network)) {
-                Ok(()) => break,
+
+            match self.check_converged() {
+                Ok(()) => return Ok(()),
                 Err(reason) if self.now > deadline => {
-                    return Err(format!("the swarm did not converge in time: {reason}"));
+                    return Err(SimError::NotConverged { source: Box::new(reason) });
                 }
                 Err(_) => {}
             }
         }
+    }
+
+    fn check_converged(&self) -> Result<(), SimError> {
+        invariants::converged(self)?;
+        self.gossip_sim.check_all_connected(&self.network)?;
+        Ok(())
+    }
+
+    /// Runs the checks that need a converged swarm.
+    fn check_at_rest(&mut self) -> Result<(), SimError> {
         self.check_stores()?;
         self.client.history.check()?;
         invariants::at_rest(self)?;
+
         self.gossip_sim.run_until_converged(&self.network)?;
         self.check_views(Duration::ZERO)?;
+
         // The gossip simulation's clock moved ahead while gossip converged, so advance the rest of the simulation to
         // the same time.
-        while self.now < self.gossip_sim.now() {
+        self.advance_to(self.gossip_sim.now())
+    }
+
+    /// Processes events and timeouts until the clock has reached `time`.
+    fn advance_to(&mut self, time: Timestamp) -> Result<(), SimError> {
+        while self.now < time {
             self.step()?;
         }
-        away::take_one_host_down(self)
+        Ok(())
     }
 
     /// Returns the leader's host. If two managers claim to be the leader, picks the one with the newer store.
@@ -380,10 +428,14 @@ impl<'a> World<'a> {
         (0..self.hosts.len()).filter(|host| self.hosts[*host].group == self.group).filter(leads).max_by_key(version)
     }
 
-    pub fn until(&mut self, what: &str, deadline: Timestamp, done: impl Fn(&Self) -> bool) -> Result<(), String> {
+    fn leader_store(&self) -> Option<&Store> {
+        self.hosts[self.leader()?].store()
+    }
+
+    pub fn until(&mut self, what: &str, deadline: Timestamp, done: impl Fn(&Self) -> bool) -> Result<(), SimError> {
         while !done(self) {
             if self.now > deadline {
-                return Err(format!("timed out waiting for {what}"));
+                return Err(SimError::Timeout { what: what.to_owned() });
             }
             self.step()?;
         }
@@ -391,33 +443,27 @@ impl<'a> World<'a> {
     }
 
     /// Processes the next event or timeout, whichever comes first.
-    pub fn step(&mut self) -> Result<(), String> {
+    pub fn step(&mut self) -> Result<(), SimError> {
         self.steps += 1;
-        let due = self.queue.peek().map(|Reverse(queued)| queued.at);
+        let event_at = self.queue.peek().map(|Reverse(queued)| queued.at);
         let timeout = self.next_timeout();
+
         // First run gossip up to the time of the next event or timeout. Gossip events don't count as steps, so that
         // gossip doesn't affect when faults happen.
-        if let Some(next) = due.into_iter().chain(timeout.map(|(at, ..)| at)).min() {
+        if let Some(next) = [event_at, timeout.map(|timeout| timeout.at)].into_iter().flatten().min() {
             self.gossip_sim.run_until(next, &self.network)?;
         }
-        let event_first = due.is_some_and(|due| timeout.is_none_or(|(at, ..)| due <= at));
-        if event_first {
-            if let Some(Reverse(queued)) = self.queue.pop() {
-                self.now = self.now.max(queued.at);
-                self.handle(queued.event)?;
-            }
-        } else if let Some((at, host, manager)) = timeout {
-            self.now = self.now.max(at);
-            if manager {
-                self.on_manager(host, |manager, now| manager.tick(now))?;
-            } else {
-                let now = self.clock(host);
-                if let Some(agent) = &mut self.hosts[host].agent {
-                    agent.tick(now);
-                }
-                self.drain(host)?;
-            }
+
+        // An event goes before a timeout that is due at the same time.
+        if let Some(timeout) = timeout
+            && event_at.is_none_or(|event_at| timeout.at < event_at)
+        {
+            self.handle_timeout(timeout)?;
+        } else if let Some(Reverse(queued)) = self.queue.pop() {
+            self.now = self.now.max(queued.at);
+            self.handle(queued.event)?;
         }
+
         if self.now >= self.next_check {
             // The longer the swarm has gone without a scenario operation, the less often the invariants are checked.
             let quiet = self.now.since(self.last_op) / 4;
@@ -428,75 +474,46 @@ impl<'a> World<'a> {
         Ok(())
     }
 
-    fn next_timeout(&self) -> Option<(Timestamp, usize, bool)> {
+    fn next_timeout(&self) -> Option<Timeout> {
         let timeouts = self.hosts.iter().map(Host::timeout).enumerate();
         timeouts
-            .filter_map(|(host, timeout)| timeout.map(|(at, manager)| (at, host, manager)))
-            .min_by_key(|(at, ..)| *at)
+            .filter_map(|(host, timeout)| timeout.map(|(at, process)| Timeout { at, host, process }))
+            .min_by_key(|timeout| timeout.at)
     }
 
-    fn handle(&mut self, event: Event) -> Result<(), String> {
+    fn handle_timeout(&mut self, Timeout { at, host, process }: Timeout) -> Result<(), SimError> {
+        self.now = self.now.max(at);
+        if process == Process::Manager {
+            return self.on_manager(host, |manager, now| manager.tick(now));
+        }
+
+        let now = self.clock(host);
+        if let Some(agent) = &mut self.hosts[host].agent {
+            agent.tick(now);
+        }
+        self.drain(host)
+    }
+
+    fn handle(&mut self, event: Event) -> Result<(), SimError> {
         match event {
-            Event::Raft { from, to, bytes } => {
-                if self.can_connect(from, to) && self.hosts[to].manager.is_some() {
-                    let sender = self.hosts[from].manager_disk.as_ref().map(|(config, _)| config.raft_id);
-                    let left_behind = |manager: &Manager| sender.is_some_and(|id| manager.has_left_behind(id));
-                    if self.hosts[to].manager.as_ref().is_some_and(left_behind) {
-                        membership::left_behind(self, from);
-                        return Ok(());
-                    }
-                    return self.on_manager(to, |manager, now| match manager.handle_raft(now, &bytes) {
-                        Err(error @ ConsensusError::Forgotten { .. }) => Err(error),
-                        // Ignore other errors, which only mean that a message for a former Raft member was rejected.
-                        _ => Ok(()),
-                    });
-                }
-            }
+            Event::Raft { from, to, bytes } => self.deliver_raft(from, to, &bytes)?,
             Event::ConnectDone { host, incarnation, connection, to } => {
-                return self.connect_done(host, incarnation, connection, to);
+                self.connect_done(host, incarnation, connection, to)?
             }
             Event::ToManager { host, connection, to, to_incarnation, message } => {
-                let connected = self.hosts[host].is_connected(connection, to);
-                if connected && !self.network.reaches(host, to) {
-                    self.hosts[host].severed = Some(connection);
-                } else if connected && self.hosts[to].incarnation == to_incarnation {
-                    let from = &self.hosts[host];
-                    let peer = AgentNode { node_id: from.node, role: from.role, addr: from.addr.clone() };
-                    return self.on_manager(to, |manager, now| manager.handle_agent(now, &peer, *message));
-                }
+                self.deliver_to_manager(host, connection, to, to_incarnation, *message)?
             }
             Event::ToAgent { from, host, incarnation, connection, message } => {
-                let current =
-                    self.hosts[host].incarnation == incarnation && self.hosts[host].is_connected(connection, from);
-                if current && !self.network.reaches(from, host) {
-                    self.hosts[host].severed = Some(connection);
-                } else if current {
-                    if self.network.breaks() {
-                        return self.handle(Event::Broken { host, incarnation, connection });
-                    }
-                    return self.agent_input(host, Input::Message(*message));
-                }
+                self.deliver_to_agent(from, host, incarnation, connection, *message)?
             }
-            Event::Broken { host, incarnation, connection } => {
-                let current = self.hosts[host].connection.is_some_and(|(current, _)| current == connection);
-                if current && self.hosts[host].incarnation == incarnation {
-                    self.hosts[host].connection = None;
-                    return self.agent_input(host, Input::Disconnected);
-                }
-            }
-            Event::DiskDone { host, generation, number } => {
-                if self.hosts[host].manager.is_some() && self.hosts[host].manager_generation == generation {
-                    let keeps = self.disks_persist();
-                    if let Some((_, disk)) = self.hosts[host].manager_disk.as_mut().filter(|_| keeps) {
-                        disk.done(number);
-                    }
-                    return self.on_manager(host, |manager, now| manager.persisted(now, number));
-                }
-            }
+            Event::Broken { host, incarnation, connection } => self.connection_broken(host, incarnation, connection)?,
+
+            Event::DiskDone { host, generation, number } => self.disk_done(host, generation, number)?,
             Event::Container { host, due } => {
                 let outcome = self.hosts[host].runtime.due(due);
-                return self.runtime_outcome(host, outcome);
+                self.runtime_outcome(host, outcome)?;
             }
+
             Event::Start { host } if self.hosts[host].is_locked() => {
                 self.trace(&format!("host {host} is locked"));
                 let wait = self.locks.unlock_delay();
@@ -504,22 +521,17 @@ impl<'a> World<'a> {
             }
             Event::Start { host } | Event::Unlock { host } => {
                 if !self.hosts[host].is_up() && !self.hosts[host].out && self.away != Some(host) {
-                    return self.start(host);
+                    self.start(host)?;
                 }
             }
-            Event::Renew { host, incarnation } => return membership::renew(self, host, incarnation),
-            Event::JoinGroup { host, incarnation } => return membership::join_group(self, host, incarnation),
-            Event::ForceNewCluster { host } => return disaster::force_new_cluster(self, host),
-            Event::ReconcileNodes => return disaster::reconcile_nodes(self),
-            Event::Operator { host } => return membership::operate(self, host),
-            Event::Op(position, op) => {
-                self.last_op = self.now;
-                self.next_check = self.next_check.min(self.now.plus(CHECK_INTERVAL));
-                self.current_op = Some(position);
-                let result = ops::apply(self, op);
-                self.current_op = None;
-                return result;
-            }
+
+            Event::Renew { host, incarnation } => membership::renew(self, host, incarnation)?,
+            Event::JoinGroup { host, incarnation } => membership::join_group(self, host, incarnation)?,
+            Event::ForceNewCluster { host } => disaster::force_new_cluster(self, host)?,
+            Event::ReconcileNodes => disaster::reconcile_nodes(self)?,
+            Event::Operator { host } => membership::operate(self, host)?,
+
+            Event::Op(position, op) => self.apply_op(position, op)?,
             Event::Heal => {
                 self.trace("network heals");
                 self.heal();
@@ -528,23 +540,123 @@ impl<'a> World<'a> {
         Ok(())
     }
 
+    fn deliver_raft(&mut self, from: usize, to: usize, bytes: &[u8]) -> Result<(), SimError> {
+        let Some(receiver) = &self.hosts[to].manager else { return Ok(()) };
+        if !self.can_connect(from, to) {
+            return Ok(());
+        }
+        if self.hosts[from].raft_id().is_some_and(|sender| receiver.has_left_behind(sender)) {
+            membership::left_behind(self, from);
+            return Ok(());
+        }
+
+        self.on_manager(to, |manager, now| match manager.handle_raft(now, bytes) {
+            Err(error @ ConsensusError::Forgotten { .. }) => Err(error),
+            // Ignore other errors, which only mean that a message for a former Raft member was rejected.
+            _ => Ok(()),
+        })
+    }
+
+    fn deliver_to_manager(
+        &mut self,
+        host: usize,
+        connection: u64,
+        to: usize,
+        to_incarnation: u64,
+        message: AgentMessage,
+    ) -> Result<(), SimError> {
+        if !self.hosts[host].is_connected(connection, to) {
+            return Ok(());
+        }
+        if !self.network.reaches(host, to) {
+            self.hosts[host].severed = Some(connection);
+            return Ok(());
+        }
+        if self.hosts[to].incarnation != to_incarnation {
+            return Ok(());
+        }
+
+        let from = &self.hosts[host];
+        let peer = AgentNode { node_id: from.node, role: from.role, addr: from.addr.clone() };
+        self.on_manager(to, |manager, now| manager.handle_agent(now, &peer, message))
+    }
+
+    fn deliver_to_agent(
+        &mut self,
+        from: usize,
+        host: usize,
+        incarnation: u64,
+        connection: u64,
+        message: DispatcherMessage,
+    ) -> Result<(), SimError> {
+        if self.hosts[host].incarnation != incarnation || !self.hosts[host].is_connected(connection, from) {
+            return Ok(());
+        }
+        if !self.network.reaches(from, host) {
+            self.hosts[host].severed = Some(connection);
+            return Ok(());
+        }
+
+        if self.network.breaks() {
+            return self.connection_broken(host, incarnation, connection);
+        }
+        self.agent_input(host, Input::Message(message))
+    }
+
+    fn connection_broken(&mut self, host: usize, incarnation: u64, connection: u64) -> Result<(), SimError> {
+        let is_current = self.hosts[host].connection.is_some_and(|(current, _)| current == connection);
+        if !is_current || self.hosts[host].incarnation != incarnation {
+            return Ok(());
+        }
+        self.hosts[host].connection = None;
+        self.agent_input(host, Input::Disconnected)
+    }
+
+    fn disk_done(&mut self, host: usize, generation: u64, number: u64) -> Result<(), SimError> {
+        if self.hosts[host].manager.is_none() || self.hosts[host].manager_generation != generation {
+            return Ok(());
+        }
+        if self.disks_persist()
+            && let Some((_, disk)) = &mut self.hosts[host].manager_disk
+        {
+            disk.done(number);
+        }
+        self.on_manager(host, |manager, now| manager.persisted(now, number))
+    }
+
+    fn apply_op(&mut self, position: usize, op: Op) -> Result<(), SimError> {
+        self.last_op = self.now;
+        self.next_check = self.next_check.min(self.now.plus(CHECK_INTERVAL));
+
+        self.current_op = Some(position);
+        let result = ops::apply(self, op);
+        self.current_op = None;
+        result
+    }
+
     pub fn heal(&mut self) {
         self.gossip_sim.record_disruption(&self.network, self.now);
         self.network.heal();
     }
 
     /// Reconciles the data planes and checks what hosts know about each other's endpoints.
-    pub fn check_views(&mut self, grace: Duration) -> Result<(), String> {
+    pub fn check_views(&mut self, grace: Duration) -> Result<(), SimError> {
         self.gossip_sim.introduce(&self.network, self.now);
-        let (now, at_rest) = (self.now.max(self.gossip_sim.now), grace.is_zero());
+        let now = self.now.max(self.gossip_sim.now);
+        let at_rest = grace.is_zero();
         self.planes.reconcile_all(&self.gossip_sim, &self.hosts, now, self.faults, at_rest)?;
+
         let recovering = !at_rest && self.recovery.is_active(now);
         let disputes = if recovering { Disputes::find(&self.gossip_sim) } else { Disputes::default() };
         if !disputes.is_empty() {
             self.trace(&format!("tolerated until the nodes have caught up: {disputes:?}"));
         }
+
         views::check(&self.gossip_sim, &self.hosts, &self.network, now, grace, &self.planes, &disputes)?;
-        if at_rest { self.planes.at_rest(&self.gossip_sim, &self.hosts) } else { Ok(()) }
+        if at_rest {
+            self.planes.at_rest(&self.gossip_sim, &self.hosts)?;
+        }
+        Ok(())
     }
 
     /// Returns whether two hosts can reach each other and accept each other's certificates.
@@ -552,7 +664,7 @@ impl<'a> World<'a> {
         self.network.reaches(one, other) && self.hosts[one].credentials.accept(&self.hosts[other].credentials)
     }
 
-    fn connect_done(&mut self, host: usize, incarnation: u64, connection: u64, to: usize) -> Result<(), String> {
+    fn connect_done(&mut self, host: usize, incarnation: u64, connection: u64, to: usize) -> Result<(), SimError> {
         if self.hosts[host].incarnation != incarnation || self.hosts[host].connection != Some((connection, to)) {
             return Ok(());
         }
@@ -563,7 +675,7 @@ impl<'a> World<'a> {
         self.agent_input(host, Input::Disconnected)
     }
 
-    pub fn start(&mut self, host: usize) -> Result<(), String> {
+    pub fn start(&mut self, host: usize) -> Result<(), SimError> {
         let seed = self.random.next_u64();
         self.trace(&format!("host {host} starts as node {}", self.hosts[host].node));
         let now = self.clock(host);
@@ -577,13 +689,14 @@ impl<'a> World<'a> {
     pub fn break_connections_to(&mut self, target: usize) {
         for host in 0..self.hosts.len() {
             if let Some((connection, _)) = self.hosts[host].connection.filter(|(_, to)| *to == target) {
-                let (incarnation, wait) = (self.hosts[host].incarnation, self.network.draw_delay());
+                let incarnation = self.hosts[host].incarnation;
+                let wait = self.network.draw_delay();
                 self.later(wait, Event::Broken { host, incarnation, connection });
             }
         }
     }
 
-    pub fn agent_input(&mut self, host: usize, input: Input) -> Result<(), String> {
+    pub fn agent_input(&mut self, host: usize, input: Input) -> Result<(), SimError> {
         let now = self.clock(host);
         if let Some(agent) = &mut self.hosts[host].agent {
             agent.handle(now, input);
@@ -595,10 +708,10 @@ impl<'a> World<'a> {
         &mut self,
         host: usize,
         call: impl FnOnce(&mut Manager, Timestamp) -> Result<(), ConsensusError>,
-    ) -> Result<(), String> {
+    ) -> Result<(), SimError> {
         let now = self.clock(host);
         if let Some(manager) = &mut self.hosts[host].manager {
-            call(manager, now).map_err(|error| format!("the manager on host {host} failed: {error}"))?;
+            call(manager, now).map_err(|source| SimError::Manager { host, source })?;
         }
         self.drain(host)
     }
@@ -607,7 +720,7 @@ impl<'a> World<'a> {
         self.hosts.iter().position(|host| host.node == node)
     }
 
-    pub fn client_turn(&mut self, choice: Option<u64>) -> Result<(), String> {
+    pub fn client_turn(&mut self, choice: Option<u64>) -> Result<(), SimError> {
         let Some(leader) = self.leader() else { return Ok(()) };
         let Some(manager) = &self.hosts[leader].manager else { return Ok(()) };
         let busy = self.membership.is_busy();
@@ -616,18 +729,17 @@ impl<'a> World<'a> {
     }
 
     /// Sends a client request to a host's manager.
-    pub fn submit(&mut self, host: usize, client_request: ClientRequest) -> Result<(), String> {
+    pub fn submit(&mut self, host: usize, client_request: ClientRequest) -> Result<(), SimError> {
         self.trace(&format!("request to host {host}: {}", client_request.what));
         let now = self.clock(host);
         let Some(manager) = &mut self.hosts[host].manager else { return Ok(()) };
-        let request = manager
-            .control(now, &client_request.request)
-            .map_err(|error| format!("control request failed: {error}"))?;
+        let request =
+            manager.control(now, &client_request.request).map_err(|source| SimError::ClientRequest { source })?;
         self.client.on_request(host, request, client_request, self.now);
         self.drain(host)
     }
 
-    fn check_stores(&mut self) -> Result<(), String> {
+    fn check_stores(&mut self) -> Result<(), SimError> {
         let managers: Vec<(usize, &Manager)> = self
             .hosts
             .iter()
@@ -635,6 +747,8 @@ impl<'a> World<'a> {
             .filter(|(_, host)| host.group == self.group)
             .filter_map(|(number, host)| host.manager.as_ref().map(|manager| (number, manager)))
             .collect();
+
+        // Comparing stores is expensive, so do it only if one of them has changed.
         let states = managers
             .iter()
             .map(|(host, manager)| (*host, self.hosts[*host].manager_generation, manager.store().version()));
@@ -642,6 +756,6 @@ impl<'a> World<'a> {
             self.checker.agree(&managers)?;
             self.compared = states.collect();
         }
-        self.client.check_durability(&managers)
+        Ok(self.client.check_durability(&managers)?)
     }
 }

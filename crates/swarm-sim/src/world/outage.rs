@@ -6,13 +6,32 @@ use swarm_types::IdSource;
 
 use crate::world::{Event, World};
 
-/// Kills a host's daemon, or cuts its power if `power` is set, and schedules a restart after `outage`.
-pub(crate) fn kill(world: &mut World<'_>, host: usize, outage: Duration, power: bool) {
+/// How a host goes down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Fault {
+    /// The daemon is killed. Disks and containers are unaffected.
+    Crash,
+    PowerFailure,
+}
+
+/// Takes a host down, and schedules a restart after `outage`.
+pub(crate) fn kill(world: &mut World<'_>, host: usize, outage: Duration, fault: Fault) {
     if !world.hosts[host].is_up() {
         return;
     }
-    world.trace(&format!("host {host} {} for {outage:?}", if power { "loses power" } else { "is killed" }));
-    if power {
+
+    let what = match fault {
+        Fault::Crash => "is killed",
+        Fault::PowerFailure => "loses power",
+    };
+    world.trace(&format!("host {host} {what} for {outage:?}"));
+    stop(world, host, fault);
+    world.later(outage, Event::Start { host });
+}
+
+/// Takes a host down without scheduling a restart.
+pub(crate) fn stop(world: &mut World<'_>, host: usize, fault: Fault) {
+    if fault == Fault::PowerFailure {
         let mut random = IdSource::from_seed(world.random.next_u64());
         world.hosts[host].power_failure(&mut random);
     } else {
@@ -21,5 +40,4 @@ pub(crate) fn kill(world: &mut World<'_>, host: usize, outage: Duration, power: 
     world.gossip_sim.stop(host, world.now);
     world.break_connections_to(host);
     world.client.manager_lost(host);
-    world.later(outage, Event::Start { host });
 }

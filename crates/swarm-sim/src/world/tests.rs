@@ -17,7 +17,8 @@ use crate::world::views::PROPAGATION_TIME;
 /// Runs the simulation for `span` and returns each change of the node's state in the leader's store, with the elapsed
 /// time.
 fn states(world: &mut World<'_>, node: NodeId, span: Duration) -> Vec<(Duration, NodeState)> {
-    let (start, mut seen) = (world.now, Vec::new());
+    let start = world.now;
+    let mut seen = Vec::new();
     let end = start.plus(span);
     while world.now < end {
         world.step().unwrap();
@@ -46,18 +47,22 @@ fn a_dead_leader_is_marked_down_within_a_minute() {
         let mut silent = |_: &str| {};
         let mut world = swarm(seed, &mut silent);
         let leader = world.leader().unwrap();
-        let (dead, alive) = (world.hosts[leader].node, world.hosts[4].node);
+        let dead = world.hosts[leader].node;
+        let alive = world.hosts[4].node;
         world.hosts[leader].kill();
         world.break_connections_to(leader);
+
         let seen = states(&mut world, dead, Duration::from_secs(120));
         let kinds: Vec<NodeState> = seen.iter().map(|(_, state)| *state).collect();
         // Check only the last two states. Before them, the store still holds the node state that the old leader wrote.
         let last_two = &kinds[kinds.len().saturating_sub(2)..];
         assert_eq!(last_two, [NodeState::Unknown, NodeState::Down], "seed {seed}: {seen:?}");
+
         let down = seen.last().unwrap().0;
         assert!(down < Duration::from_secs(60), "seed {seed}: {seen:?}");
         let unknown = down - seen[seen.len() - 2].0;
         assert!(unknown <= Duration::from_secs(31), "seed {seed}: {seen:?}");
+
         let other = states(&mut world, alive, Duration::from_secs(5));
         assert_eq!(other.last().unwrap().1, NodeState::Ready, "seed {seed}");
     }
@@ -69,12 +74,14 @@ fn a_new_leader_marks_a_previously_dead_node_down() {
     for seed in 0..5 {
         let mut silent = |_: &str| {};
         let mut world = swarm(seed, &mut silent);
-        let (leader, worker) = (world.leader().unwrap(), 4);
+        let leader = world.leader().unwrap();
+        let worker = 4;
         let dead = world.hosts[worker].node;
         for host in [worker, leader] {
             world.hosts[host].kill();
             world.break_connections_to(host);
         }
+
         let seen = states(&mut world, dead, Duration::from_secs(120));
         let down = *seen.last().unwrap();
         assert_eq!(down.1, NodeState::Down, "seed {seed}: {seen:?}");
@@ -93,6 +100,7 @@ fn a_second_leader_change_delays_marking_a_dead_node_down() {
         world.form_swarm().unwrap();
         let leader = world.leader().unwrap();
         let node = world.hosts[6].node;
+
         let web = ServiceSpec {
             annotations: Annotations::named("web"),
             task: TaskSpec {
@@ -107,33 +115,21 @@ fn a_second_leader_change_delays_marking_a_dead_node_down() {
         };
         let create = ControlRequest::CreateService(Box::new(web));
         world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
-        let running = |world: &World<'_>| -> Vec<NodeId> {
-            let Some(manager) = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref()) else {
-                return Vec::new();
-            };
-            let wanted = |task: &&std::sync::Arc<Task>| {
-                task.status.state == TaskState::Running && task.desired_state == DesiredState::Running
-            };
-            manager.store().tasks().iter().filter(wanted).filter_map(|task| task.node_id).collect()
-        };
         let deadline = world.now.plus(Duration::from_secs(30));
         world.until("a task on every node", deadline, |world| running(world).len() == 7).unwrap();
         assert!(running(&world).contains(&node));
 
-        let lose = |world: &mut World<'_>, host: usize| {
-            world.hosts[host].power_failure(&mut IdSource::from_seed(seed));
-            world.break_connections_to(host);
-        };
         let died = world.now;
-        lose(&mut world, 6);
-        lose(&mut world, leader);
+        cut_power(&mut world, 6, seed);
+        cut_power(&mut world, leader, seed);
         let deadline = world.now.plus(Duration::from_secs(60));
         world
             .until("a new leader", deadline, |world| world.leader().is_some_and(|successor| successor != leader))
             .unwrap();
+
         states(&mut world, node, Duration::from_secs(20));
         let successor = world.leader().unwrap();
-        lose(&mut world, successor);
+        cut_power(&mut world, successor, seed);
         let seen = states(&mut world, node, Duration::from_secs(90));
         let down = seen.last().unwrap();
         assert_eq!(down.1, NodeState::Down, "seed {seed}: {seen:?}");
@@ -141,6 +137,7 @@ fn a_second_leader_change_delays_marking_a_dead_node_down() {
             down.0 > Duration::from_secs(8 + 30),
             "seed {seed}: expected at least an election and six periods: {seen:?}"
         );
+
         let due = died.plus(Duration::from_secs(40 + 20 + 40 + 30 + 30));
         let gone = [6, leader, successor].map(|host| world.hosts[host].node);
         world
@@ -152,19 +149,34 @@ fn a_second_leader_change_delays_marking_a_dead_node_down() {
     }
 }
 
+/// Returns the node of each running task, according to the leader.
+fn running(world: &World<'_>) -> Vec<NodeId> {
+    let Some(store) = world.leader_store() else { return Vec::new() };
+    store
+        .tasks()
+        .iter()
+        .filter(|task| task.status.state == TaskState::Running && task.desired_state == DesiredState::Running)
+        .filter_map(|task| task.node_id)
+        .collect()
+}
+
+fn cut_power(world: &mut World<'_>, host: usize, seed: u64) {
+    world.hosts[host].power_failure(&mut IdSource::from_seed(seed));
+    world.break_connections_to(host);
+}
+
 /// Runs `docker swarm ca --rotate` while a worker is down, and then kills the leader.
 #[test]
 fn ca_rotation_waits_for_all_nodes_across_a_leader_change() {
-    let cluster = |world: &World<'_>| {
-        let manager = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());
-        manager.and_then(|manager| manager.store().cluster()).cloned()
-    };
+    let cluster = |world: &World<'_>| world.leader_store()?.cluster().cloned();
     for seed in 0..5 {
         let mut silent = |_: &str| {};
         let mut world = swarm(seed, &mut silent);
-        let (leader, away) = (world.leader().unwrap(), 4);
+        let leader = world.leader().unwrap();
+        let away = 4;
         world.hosts[away].kill();
         world.break_connections_to(away);
+
         let before = cluster(&world).unwrap();
         let root = RootRotation {
             certificate: "second root".to_owned(),
@@ -226,40 +238,43 @@ fn a_manager_is_not_removed_until_nodes_know_its_successor() {
         let mut silent = |_: &str| {};
         let mut world = World::of(IdSource::from_seed(seed), 1, 4, &mut silent);
         world.form_swarm().unwrap();
-        let role = |world: &mut World<'_>, host: usize, desired_role| {
-            let leader = world.leader().unwrap();
-            let store = world.hosts[leader].manager.as_ref().unwrap().store();
-            let node = store.nodes().get(world.hosts[host].node).unwrap();
-            let spec = NodeSpec { desired_role, ..node.spec.clone() };
-            let request = ControlRequest::UpdateNode { node: node.id.to_string(), version: node.meta.version, spec };
-            world.on_manager(leader, |manager, now| manager.control(now, &request).map(|_| ())).unwrap();
-        };
-        role(&mut world, 1, NodeRole::Manager);
+
+        request_role(&mut world, 1, NodeRole::Manager);
         let due = world.now.plus(Duration::from_secs(60));
         let members = |world: &World<'_>| world.hosts[0].manager.as_ref().map_or(0, |m| m.members().len());
         world.until("a second manager", due, |world| members(world) == 2).unwrap();
+
         world.hosts[0].kill();
         world.break_connections_to(0);
         world.start(0).unwrap();
         world.until("a leader", due, |world| world.leader().is_some()).unwrap();
+
         // Keep requesting the demotion, because the leader rejects it until the second manager has responded to the
         // leader.
-        let first = world.hosts[0].node;
-        let demoted = |world: &World<'_>| {
-            let manager = world.leader().and_then(|leader| world.hosts[leader].manager.as_ref());
-            let node = manager.and_then(|manager| manager.store().nodes().get(first));
-            node.is_some_and(|node| node.spec.desired_role == NodeRole::Worker)
-        };
-        while !demoted(&world) {
-            role(&mut world, 0, NodeRole::Worker);
+        while desired_role(&world, 0) != Some(NodeRole::Worker) {
+            request_role(&mut world, 0, NodeRole::Worker);
             run(&mut world, Duration::from_millis(20));
         }
+
         run(&mut world, Duration::from_secs(60));
         let manager = world.hosts[1].manager.as_ref().unwrap();
         assert_eq!((world.leader(), manager.members().len()), (Some(1), 1), "seed {seed}");
         let ready = |node: &std::sync::Arc<Node>| node.status.state == NodeState::Ready;
         assert!(manager.store().nodes().iter().all(ready), "seed {seed}");
     }
+}
+
+fn request_role(world: &mut World<'_>, host: usize, desired_role: NodeRole) {
+    let leader = world.leader().unwrap();
+    let node = world.leader_store().unwrap().nodes().get(world.hosts[host].node).unwrap();
+    let spec = NodeSpec { desired_role, ..node.spec.clone() };
+    let request = ControlRequest::UpdateNode { node: node.id.to_string(), version: node.meta.version, spec };
+    world.on_manager(leader, |manager, now| manager.control(now, &request).map(|_| ())).unwrap();
+}
+
+fn desired_role(world: &World<'_>, host: usize) -> Option<NodeRole> {
+    let node = world.leader_store()?.nodes().get(world.hosts[host].node)?;
+    Some(node.spec.desired_role)
 }
 
 /// Network keys are rotated 12 hours after the leader is elected, and the new keys reach all agents.
@@ -269,19 +284,14 @@ fn network_keys_are_rotated_and_distributed() {
     let mut world = World::of(IdSource::from_seed(1), 1, 1, &mut silent);
     world.form_swarm().unwrap();
     let newest = |world: &World<'_>| -> Vec<u64> { world.hosts.iter().map(|host| host.newest_key).collect() };
-    let settled = world.now.plus(Duration::from_secs(5));
-    while world.now < settled {
-        world.step().unwrap();
-    }
+    world.advance_to(world.now.plus(Duration::from_secs(5))).unwrap();
     assert_eq!(newest(&world), [6; 2], "a new swarm has three keys for each of two subsystems");
+
     // Stop gossip, because 12 hours of it would dominate the test's run time.
     for host in 0..2 {
         world.gossip_sim.stop(host, world.now);
     }
-    let end = world.now.plus(Duration::from_secs(12 * 3600 + 60));
-    while world.now < end {
-        world.step().unwrap();
-    }
+    world.advance_to(world.now.plus(Duration::from_secs(12 * 3600 + 60))).unwrap();
     assert_eq!(newest(&world), [8; 2]);
 }
 
@@ -325,6 +335,7 @@ fn without_a_quorum_no_view_loses_a_running_endpoint() {
         world.hosts[host].manager = None;
         world.break_connections_to(host);
     }
+
     let end = world.now.plus(Duration::from_secs(120));
     while world.now < end {
         run(&mut world, Duration::from_secs(1));
@@ -333,6 +344,7 @@ fn without_a_quorum_no_view_loses_a_running_endpoint() {
             assert_eq!(seen(&world, host, network), (others, 5), "host {host}");
         }
     }
+
     assert_eq!(world.leader(), None);
     world.check_views(PROPAGATION_TIME).unwrap();
 }
@@ -344,8 +356,10 @@ fn workers_partitioned_from_the_managers_keep_each_others_endpoints() {
     let mut world = World::of(IdSource::from_seed(4), 1, 3, &mut silent);
     world.form_swarm().unwrap();
     let network = deploy(&mut world);
+
     world.gossip_sim.record_disruption(&world.network, world.now);
     world.network.partition([0].into());
+
     let end = world.now.plus(Duration::from_secs(60));
     while world.now < end {
         run(&mut world, Duration::from_secs(1));
@@ -356,6 +370,7 @@ fn workers_partitioned_from_the_managers_keep_each_others_endpoints() {
         }
     }
     assert_eq!(seen(&world, 1, network), (vec![2, 3], 3), "unreachable tasks must not be backends");
+
     world.heal();
     run(&mut world, Duration::from_secs(45));
     assert_eq!(seen(&world, 1, network), (vec![0, 2, 3], 4));
@@ -369,11 +384,13 @@ fn a_removed_service_disappears_from_all_views() {
     let mut world = swarm(5, &mut silent);
     let network = deploy(&mut world);
     assert_eq!(seen(&world, 4, network), (vec![0, 1, 2, 3], 5));
+
     let leader = world.leader().unwrap();
     let remove = ControlRequest::RemoveService("web".to_owned());
     world.on_manager(leader, |manager, now| manager.control(now, &remove).map(|_| ())).unwrap();
     run(&mut world, Duration::from_millis(300));
     assert_eq!(seen(&world, 4, network).1, 0, "tasks that are stopping must not be backends");
+
     run(&mut world, Duration::from_secs(10));
     world.check_views(PROPAGATION_TIME).unwrap();
     assert!(
@@ -409,8 +426,10 @@ fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
         let mut silent = |_: &str| {};
         let mut world = swarm(seed, &mut silent);
         let leader = world.leader().unwrap();
+
         let mut spec = service("web", STEADY, ServiceMode::Replicated { replicas: 10 });
-        let (delay, monitor) = (Duration::from_secs(1), Some(Duration::from_secs(1)));
+        let delay = Duration::from_secs(1);
+        let monitor = Some(Duration::from_secs(1));
         spec.update = Some(UpdateConfig { parallelism: 2, delay, order, monitor, ..UpdateConfig::default() });
         let create = ControlRequest::CreateService(Box::new(spec.clone()));
         world.on_manager(leader, |manager, now| manager.control(now, &create).map(drop)).unwrap();
@@ -423,7 +442,10 @@ fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
         let update =
             ControlRequest::UpdateService { service: "web".into(), version, spec: Box::new(spec), rollback: false };
         world.on_manager(leader, |manager, now| manager.control(now, &update).map(drop)).unwrap();
-        let (began, mut successor) = (world.now, false);
+
+        // Check the update's limits after every event, and kill the leader partway through.
+        let began = world.now;
+        let mut leader_died = false;
         loop {
             world.step().unwrap();
             if let Some((runs, coming, state)) = progress(&world, "web") {
@@ -436,17 +458,18 @@ fn an_update_keeps_its_parallelism_and_order_when_the_leader_dies() {
                     break;
                 }
             }
+
             assert!(
                 world.now.since(began) < Duration::from_secs(180),
                 "seed {seed}, {order:?}: the update did not complete"
             );
-            if !successor && world.now.since(began) > Duration::from_secs(1 + seed) {
-                successor = true;
+            if !leader_died && world.now.since(began) > Duration::from_secs(1 + seed) {
+                leader_died = true;
                 world.hosts[leader].manager = None;
                 world.break_connections_to(leader);
             }
         }
-        assert!(successor, "seed {seed}, {order:?}: the update completed before the leader died");
+        assert!(leader_died, "seed {seed}, {order:?}: the update completed before the leader died");
     }
 }
 
@@ -456,16 +479,17 @@ fn a_disputed_address_does_not_excuse_other_faults() {
     let mut world = swarm(0, &mut silent);
     let node = world.hosts[0].node;
     states(&mut world, node, Duration::from_secs(30));
-    assert_eq!(world.check_views(PROPAGATION_TIME), Ok(()));
+    world.check_views(PROPAGATION_TIME).unwrap();
+
     // Inject two faults: a second host claims an address that is in use, and that claim never reaches the other hosts.
     let members = &mut world.gossip_sim.members;
     let owner = members.iter().position(|member| !member.published.is_empty()).unwrap();
     let (key, claim) = members[owner].published.iter().next().map(|(key, one)| (key.clone(), one.clone())).unwrap();
     members[(owner + 1) % 5].published.insert(key, claim);
-    let error = world.check_views(PROPAGATION_TIME).unwrap_err();
+    let error = world.check_views(PROPAGATION_TIME).unwrap_err().to_string();
     assert!(error.contains("belongs to both"), "{error}");
 
     world.recovery.begin(world.hosts.len());
-    let error = world.check_views(PROPAGATION_TIME).unwrap_err();
+    let error = world.check_views(PROPAGATION_TIME).unwrap_err().to_string();
     assert!(error.contains("is missing a record"), "{error}");
 }

@@ -9,6 +9,7 @@ use swarm_types::Service;
 
 use crate::scenario::SLOW_USERS;
 use crate::world::World;
+use crate::world::error::SimError;
 
 /// For each simulated user, the service that they have read but not yet updated.
 pub(crate) type PendingReads = [Option<Arc<Service>>; SLOW_USERS];
@@ -36,7 +37,7 @@ pub(crate) fn read(world: &mut World<'_>, user: usize, choice: u64) {
     }
 }
 
-pub(crate) fn write(world: &mut World<'_>, user: usize) -> Result<(), String> {
+pub(crate) fn write(world: &mut World<'_>, user: usize) -> Result<(), SimError> {
     let Some(service) = world.pending_reads.get_mut(user).and_then(Option::take) else { return Ok(()) };
     let Some(host) = some_leader(world, user as u64) else { return Ok(()) };
     let client_request = world.client.revise(&service);

@@ -17,13 +17,14 @@ use swarm_gossip::view::{NetworkView, RemoteEndpoint, network_view};
 use swarm_manager::store::Store;
 use swarm_types::*;
 
-use crate::data_plane::Planes;
+use crate::data_plane::{Plane, Planes};
 use crate::disputes::Disputes;
 use crate::endpoints;
 use crate::gossip::{GossipSim, HostGossip, address};
 use crate::host::Host;
 use crate::network::Network;
 use crate::world::World;
+use crate::world::error::ViewError;
 
 /// The time within which hosts resync after their link recovers.
 const RESYNC_TIME: Duration = Duration::from_secs(15);
@@ -40,44 +41,39 @@ pub(crate) fn check(
     grace: Duration,
     planes: &Planes,
     disputes: &Disputes,
-) -> Result<(), String> {
+) -> Result<(), ViewError> {
     check_unique_addresses(gossip_sim, disputes)?;
+
     // A host that recently started or stopped may still be missing from views, or appear under its previous node ID.
     let settled = RESYNC_TIME.max(gossip_sim.max_detection_time());
     let steady = gossip_sim.members.iter().all(|member| now.since(member.since) >= settled);
-    let up = gossip_sim.members.iter().filter(|member| member.gossip.is_some()).count();
+    let hosts_up = gossip_sim.members.iter().filter(|member| member.gossip.is_some()).count();
+
     for (number, host) in hosts.iter().enumerate() {
         let Some(gossip) = gossip_sim.members.get(number).and_then(|member| member.gossip.as_ref()) else { continue };
         let stats = gossip.stats();
         if stats != swarm_gossip::Stats::default() {
-            return Err(format!("host {number} rejected gossip messages: {stats:?}"));
+            return Err(ViewError::RejectedGossip { host: number, stats });
         }
-        let is_near = |other: usize| near(gossip_sim, network, now, number, other);
-        let near: BTreeMap<usize, &HostGossip> =
-            gossip_sim.members.iter().enumerate().filter(|(other, _)| is_near(*other)).collect();
+
+        let members = gossip_sim.members.iter().enumerate();
+        let near = members.filter(|(other, _)| near(gossip_sim, network, now, number, *other)).collect();
         let me =
             NetworkPeer { id: host.node, name: String::new(), addr: address(number), data_path: address(number).ip() };
         let peers = gossip.peers().cloned().chain([me]).map(|peer| (peer.id, peer)).collect();
         let seen = HostView { number, near, grace, now, disputes, peers, records: gossip.records().collect() };
-        seen.check_peers(steady && seen.near.len() == up)?;
+
+        seen.check_peers()?;
+        if steady && seen.near.len() == hosts_up {
+            seen.check_no_other_peers()?;
+        }
         for id in host.facts.networks.keys() {
-            let view = network_view(host.node, *id, seen.records.iter().copied(), &seen.peers);
-            seen.check_endpoints(*id, &view)
-                .and_then(|()| seen.check_backends(*id, &view))
-                .map_err(|reason| format!("host {number} on network {id}: {reason}"))?;
-            let Some(plane) = planes.hosts.get(number).filter(|plane| plane.is_steady(*id)) else { continue };
-            // A host needs its own load balancer address on the network to forward connections to services. A partition
-            // can delay that address, so check the backends only if the host has it.
-            let balances = host.facts.attachments.contains_key(id);
-            let spread = |made: &NetworkView| if balances { seen.check_backends(*id, made) } else { Ok(()) };
-            plane
-                .read_back(*id, &view)
-                .and_then(|made| seen.check_endpoints(*id, &made).and(spread(&made)))
-                .map_err(|reason| format!("the kernel of host {number} on network {id}: {reason}"))?;
+            seen.check_network(host, planes.hosts.get(number), *id)?;
         }
     }
-    planes
-        .check_paths(gossip_sim, hosts, now, grace, disputes, &|one, other| near(gossip_sim, network, now, one, other))
+
+    let in_sync = |one, other| near(gossip_sim, network, now, one, other);
+    Ok(planes.check_paths(gossip_sim, hosts, now, grace, disputes, &in_sync)?)
 }
 
 /// Returns whether host `one` is expected to know all of the endpoints of host `other`.
@@ -85,7 +81,7 @@ fn near(gossip_sim: &GossipSim, network: &Network, now: Timestamp, one: usize, o
     one == other || gossip_sim.connected_since(one, other, network).is_some_and(|since| now.since(since) >= RESYNC_TIME)
 }
 
-fn check_unique_addresses(gossip_sim: &GossipSim, disputes: &Disputes) -> Result<(), String> {
+fn check_unique_addresses(gossip_sim: &GossipSim, disputes: &Disputes) -> Result<(), ViewError> {
     let mut holders: BTreeMap<(NetworkId, IpAddr), (usize, &str)> = BTreeMap::new();
     for (number, member) in gossip_sim.members.iter().enumerate() {
         for published in member.published.values() {
@@ -94,7 +90,12 @@ fn check_unique_addresses(gossip_sim: &GossipSim, disputes: &Disputes) -> Result
                 let holder = (number, published.record.id.as_str());
                 if let Some(other) = holders.insert((published.record.network, *ip), holder) {
                     let network = published.record.network;
-                    return Err(format!("{ip} on network {network} belongs to both {other:?} and {holder:?}"));
+                    return Err(ViewError::DuplicateAddress {
+                        ip: *ip,
+                        network,
+                        other: Box::new((other.0, other.1.to_owned())),
+                        holder: Box::new((holder.0, holder.1.to_owned())),
+                    });
                 }
             }
         }
@@ -118,105 +119,170 @@ impl<'a> HostView<'a> {
     /// Returns a host's current and recently superseded endpoint records. Each comes with a flag that is `true` if
     /// other hosts must have the record by now.
     fn expected_records(&self, member: &'a HostGossip) -> impl Iterator<Item = (&'a EndpointRecord, bool)> {
-        let (now, grace) = (self.now, self.grace);
+        let now = self.now;
+        let grace = self.grace;
         let published =
             member.published.values().map(move |published| (&published.record, now.since(published.since) >= grace));
         let past = member.past.iter().filter(move |(until, _)| now.since(*until) < grace);
         published.chain(past.map(|(_, record)| (record, false)))
     }
 
-    /// Checks the host's peers and their records. If `all` is set, the host must also have no unexpected peers. Set it
-    /// when the host is in sync with every running host, and no host has recently started or stopped.
-    fn check_peers(&self, all: bool) -> Result<(), String> {
+    /// Checks the host's view of one network, and then the kernel state that was derived from it.
+    fn check_network(&self, host: &Host, plane: Option<&Plane>, network: NetworkId) -> Result<(), ViewError> {
+        let view = network_view(host.node, network, self.records.iter().copied(), &self.peers);
+        self.check_endpoints(network, &view)
+            .and_then(|()| self.check_backends(network, &view))
+            .map_err(|cause| ViewError::InView { host: self.number, network, source: Box::new(cause) })?;
+
+        let Some(plane) = plane.filter(|plane| plane.is_steady(network)) else { return Ok(()) };
+        self.check_kernel(host, plane, network, &view).map_err(|cause| ViewError::InKernel {
+            host: self.number,
+            network,
+            source: Box::new(cause),
+        })
+    }
+
+    fn check_kernel(
+        &self,
+        host: &Host,
+        plane: &Plane,
+        network: NetworkId,
+        view: &NetworkView,
+    ) -> Result<(), ViewError> {
+        let in_kernel = plane.read_back(network, view)?;
+        self.check_endpoints(network, &in_kernel)?;
+
+        // A host needs its own load balancer address on the network to forward connections to services. A partition
+        // can delay that address, so check the backends only if the host has it.
+        if host.facts.attachments.contains_key(&network) {
+            self.check_backends(network, &in_kernel)?;
+        }
+        Ok(())
+    }
+
+    /// Checks that the host knows the expected peers and exactly their records.
+    fn check_peers(&self) -> Result<(), ViewError> {
         let number = self.number;
         for (other, member) in &self.near {
             let Some(owner) = member.node else { continue };
             if !self.peers.contains_key(&owner) {
-                return Err(format!("host {number} does not see host {other}"));
+                return Err(ViewError::MissingPeer { host: number, other: *other });
             }
+
             let held: Vec<&EndpointRecord> =
                 self.records.iter().filter(|(of, _)| *of == owner).map(|(_, record)| *record).collect();
-            if let Some((record, _)) =
-                self.expected_records(member).find(|(record, sure)| *sure && !held.contains(record))
-            {
-                return Err(format!("host {number} is missing a record of host {other}: {record:?}"));
+            for (record, required) in self.expected_records(member) {
+                if required && !held.contains(&record) {
+                    return Err(ViewError::MissingRecord {
+                        host: number,
+                        other: *other,
+                        record: Box::new(record.clone()),
+                    });
+                }
             }
-            if let Some(old) =
-                held.iter().find(|record| !self.expected_records(member).any(|(expected, _)| expected == **record))
-            {
-                return Err(format!("host {number} has a stale record of host {other}: {old:?}"));
+            for record in held {
+                if !self.expected_records(member).any(|(expected, _)| expected == record) {
+                    return Err(ViewError::StaleRecord {
+                        host: number,
+                        other: *other,
+                        record: Box::new(record.clone()),
+                    });
+                }
             }
         }
+
+        Ok(())
+    }
+
+    /// Checks that the host has no unexpected peers. This applies only when the host is in sync with every running
+    /// host, and no host has recently started or stopped.
+    fn check_no_other_peers(&self) -> Result<(), ViewError> {
         let known: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
-        match self.peers.keys().find(|node| all && !known.contains(node)) {
-            Some(ghost) => Err(format!("host {number} sees node {ghost}, which is gone")),
+        match self.peers.keys().find(|node| !known.contains(node)) {
+            Some(ghost) => Err(ViewError::StalePeer { host: self.number, node: *ghost }),
             None => Ok(()),
         }
     }
 
     /// Checks that the view lists exactly the other hosts' endpoints.
-    fn check_endpoints(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
+    fn check_endpoints(&self, id: NetworkId, view: &NetworkView) -> Result<(), ViewError> {
         for (other, member) in self.near.iter().filter(|(other, _)| **other != self.number) {
             let data_path = address(*other).ip();
-            let remote = |record: &EndpointRecord| RemoteEndpoint { addresses: record.addresses.clone(), data_path };
-            let on_it = || self.expected_records(member).filter(|(record, _)| record.network == id);
-            let mut required = on_it().filter(|(record, sure)| *sure && !self.disputes.affect(id, &record.addresses));
-            if let Some((lost, _)) = required.find(|(record, _)| !view.remote.contains(&remote(record))) {
-                return Err(format!("{lost:?} of host {other} is not in the view"));
+            let mut allowed = BTreeSet::new();
+            for (record, required) in self.expected_records(member).filter(|(record, _)| record.network == id) {
+                let endpoint = RemoteEndpoint { addresses: record.addresses.clone(), data_path };
+                if required && !self.disputes.affect(id, &record.addresses) && !view.remote.contains(&endpoint) {
+                    return Err(ViewError::MissingEndpoint { other: *other, record: Box::new(record.clone()) });
+                }
+                allowed.insert(endpoint);
             }
-            let there: BTreeSet<RemoteEndpoint> = on_it().map(|(record, _)| remote(record)).collect();
-            let mut listed = view.remote.iter().filter(|one| !self.disputes.affect(id, &one.addresses));
-            if let Some(ghost) = listed.find(|one| one.data_path == data_path && !there.contains(one)) {
-                return Err(format!("{ghost:?} is in the view but does not exist on host {other}"));
+
+            for endpoint in view.remote.iter().filter(|endpoint| endpoint.data_path == data_path) {
+                if !allowed.contains(endpoint) && !self.disputes.affect(id, &endpoint.addresses) {
+                    return Err(ViewError::StaleEndpoint { other: *other, endpoint: endpoint.clone() });
+                }
             }
         }
         Ok(())
     }
 
-    /// Checks each service's virtual IPs and backends.
-    fn check_backends(&self, id: NetworkId, view: &NetworkView) -> Result<(), String> {
-        let mut wanted: BTreeMap<ServiceId, ExpectedService<'_>> = BTreeMap::new();
+    /// Returns what a view of the network must and may say about each service.
+    fn expected_services(&self, id: NetworkId) -> BTreeMap<ServiceId, ExpectedService<'a>> {
         let synced = self.near.values().flat_map(|member| self.expected_records(member));
         // Records from hosts that may be unreachable are optional: the view may contain them or not.
         let near: BTreeSet<NodeId> = self.near.values().filter_map(|member| member.node).collect();
         let others = self.records.iter().filter(|(owner, _)| !near.contains(owner)).map(|(_, record)| (*record, false));
-        for (record, sure) in synced.chain(others).filter(|(record, _)| record.network == id) {
+
+        let mut services: BTreeMap<ServiceId, ExpectedService<'a>> = BTreeMap::new();
+        for (record, required) in synced.chain(others).filter(|(record, _)| record.network == id) {
             let Some(binding) = &record.service else { continue };
-            let wanted = wanted.entry(binding.id).or_default();
-            wanted.there |= sure && !binding.virtual_ips.is_empty();
-            wanted.virtual_ips.insert(&binding.virtual_ips);
+            let expected = services.entry(binding.id).or_default();
+            expected.required |= required && !binding.virtual_ips.is_empty();
+            expected.virtual_ips.insert(&binding.virtual_ips);
             if record.serving {
-                wanted.may.extend(&record.addresses);
-                wanted.must.extend(record.addresses.iter().filter(|_| sure));
+                expected.may.extend(&record.addresses);
+                if required {
+                    expected.must.extend(&record.addresses);
+                }
             }
         }
+        services
+    }
+
+    /// Checks each service's virtual IPs and backends.
+    fn check_backends(&self, id: NetworkId, view: &NetworkView) -> Result<(), ViewError> {
+        let wanted = self.expected_services(id);
         for service in &view.services {
             let Some(wanted) = wanted.get(&service.id) else {
-                return Err(format!("service {} is in the view but has no tasks", service.name));
+                return Err(ViewError::StaleService { name: service.name.clone() });
             };
             let backends: BTreeSet<IpAddr> = service.backends.iter().copied().collect();
             if !wanted.virtual_ips.contains(&service.virtual_ips) {
-                return Err(format!("service {} has unexpected virtual IPs {:?}", service.name, service.virtual_ips));
+                return Err(ViewError::WrongVirtualIps {
+                    name: service.name.clone(),
+                    vips: service.virtual_ips.clone(),
+                });
             }
             if !wanted.must.is_subset(&backends) || !backends.is_subset(&wanted.may) {
-                let (name, must) = (&service.name, &wanted.must);
-                return Err(format!("service {name} has backends {backends:?}, but its serving tasks are {must:?}"));
+                let name = &service.name;
+                let must = &wanted.must;
+                return Err(ViewError::WrongBackends { name: name.clone(), backends, serving: must.clone() });
             }
         }
-        let lost = |(id, wanted): &(&ServiceId, &ExpectedService<'_>)| {
-            wanted.there && !view.services.iter().any(|service| service.id == **id)
-        };
-        match wanted.iter().find(lost) {
-            Some((service, _)) => Err(format!("service {service} is not in the view")),
-            None => Ok(()),
+
+        for (service, expected) in wanted {
+            if expected.required && !view.services.iter().any(|listed| listed.id == service) {
+                return Err(ViewError::MissingService { service });
+            }
         }
+        Ok(())
     }
 }
 
 /// The expected view of a service on a network.
 #[derive(Default)]
 struct ExpectedService<'a> {
-    there: bool,
+    required: bool,
     virtual_ips: BTreeSet<&'a Vec<IpAddr>>,
     must: BTreeSet<IpAddr>,
     may: BTreeSet<IpAddr>,
@@ -224,44 +290,54 @@ struct ExpectedService<'a> {
 
 /// Checks that, after convergence, the published endpoints match the managers' store exactly. [`check`] verifies that
 /// all hosts know them.
-pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), String> {
+pub(crate) fn at_rest(world: &World<'_>, store: &Store) -> Result<(), ViewError> {
     for task in store.tasks().iter().filter(|task| is_running(task)) {
-        let host = task.node_id.and_then(|node| world.host_of(node)).ok_or("a task has an unknown node")?;
-        let published = &world.gossip_sim.members.get(host).ok_or("a host has no gossip state")?.published;
-        let service = task.service_id.and_then(|id| store.services().get(id));
-        for attachment in &task.networks {
-            let Some(network) = store.networks().get(attachment.network_id).filter(|n| n.driver_name() == "overlay")
-            else {
-                continue;
-            };
-            let mut of_it = published.values().map(|published| &published.record).filter(|record| {
-                record.network == network.id && record.kind != EndpointKind::LoadBalancer && record.name == task.name()
-            });
-            let addresses = endpoints::addresses(&attachment.addresses);
-            let Some(record) = of_it.next().filter(|record| record.addresses == addresses) else {
-                return Err(format!("host {host} does not publish task {} at {addresses:?}", task.name()));
-            };
-            if !record.serving {
-                return Err(format!("task {} is running but not serving", task.name()));
-            }
-            let Some(service) = service.filter(|service| service.spec_version == task.spec_version) else { continue };
-            let vips = service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
-            let vips = vips.filter(|vip| vip.network_id == network.id).map(|vip| vip.address.address);
-            let vips: Vec<IpAddr> = vips.collect();
-            if record.service.as_ref().is_none_or(|binding| binding.virtual_ips != vips) {
-                return Err(format!("task {} is published with virtual IPs other than {vips:?}", task.name()));
-            }
-        }
+        check_task_published(world, store, task)?;
     }
+
     let names: BTreeSet<String> =
         store.tasks().iter().filter(|task| !task.status.state.is_terminal()).map(|task| task.name()).collect();
-    let published = world.gossip_sim.members.iter().flat_map(|member| member.published.values());
-    let mut published =
-        published.map(|published| &published.record).filter(|record| record.kind != EndpointKind::LoadBalancer);
-    match published.find(|record| !names.contains(&record.name)) {
-        Some(record) => Err(format!("endpoint {} is published but has no live task in the store", record.name)),
-        None => Ok(()),
+    for published in world.gossip_sim.members.iter().flat_map(|member| member.published.values()) {
+        let record = &published.record;
+        if record.kind != EndpointKind::LoadBalancer && !names.contains(&record.name) {
+            return Err(ViewError::EndpointWithoutTask { name: record.name.clone() });
+        }
     }
+    Ok(())
+}
+
+/// Checks that a running task's host publishes it, as serving, on each of the task's overlay networks.
+fn check_task_published(world: &World<'_>, store: &Store, task: &Task) -> Result<(), ViewError> {
+    let host = task.node_id.and_then(|node| world.host_of(node)).ok_or(ViewError::TaskOnUnknownNode)?;
+    let published = &world.gossip_sim.members.get(host).ok_or(ViewError::NoGossipState)?.published;
+    let service = task.service_id.and_then(|id| store.services().get(id));
+
+    for attachment in &task.networks {
+        let Some(network) = store.networks().get(attachment.network_id).filter(|n| n.driver_name() == "overlay") else {
+            continue;
+        };
+
+        let record = published.values().map(|published| &published.record).find(|record| {
+            record.network == network.id && record.kind != EndpointKind::LoadBalancer && record.name == task.name()
+        });
+        let addresses = endpoints::addresses(&attachment.addresses);
+        let Some(record) = record.filter(|record| record.addresses == addresses) else {
+            return Err(ViewError::TaskNotPublished { host, task: task.name(), addresses });
+        };
+        if !record.serving {
+            return Err(ViewError::TaskNotServing { task: task.name() });
+        }
+
+        // A task with an older spec keeps the virtual IPs that it was created with.
+        let Some(service) = service.filter(|service| service.spec_version == task.spec_version) else { continue };
+        let vips = service.endpoint.iter().flat_map(|endpoint| &endpoint.virtual_ips);
+        let vips = vips.filter(|vip| vip.network_id == network.id).map(|vip| vip.address.address);
+        let vips: Vec<IpAddr> = vips.collect();
+        if record.service.as_ref().is_none_or(|binding| binding.virtual_ips != vips) {
+            return Err(ViewError::WrongPublishedVirtualIps { task: task.name(), vips });
+        }
+    }
+    Ok(())
 }
 
 fn is_running(task: &Task) -> bool {
