@@ -97,7 +97,7 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
         .flat_map(|step| step.given.iter().chain(&step.checks))
         .filter(|check| check.node == lab::LAB_NODE)
     {
-        if let lab::CheckKind::Http { url, .. } = &check.kind
+        if let lab::Probe::Http { url, .. } = check.probe()
             && let Some(why) = lab_cluster::host_http::port(url).err().map(|error| error.to_string())
         {
             diagnostics.push(Diagnostic::new(

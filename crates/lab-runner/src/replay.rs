@@ -17,7 +17,7 @@ use classroom::assignment::Exercise;
 use classroom::grade::Replay;
 use classroom::sheet::facts::Facts;
 use lab::report::CheckReport;
-use lab::{CheckKind, CheckResult, Command, Status, Step, WaitPolicy};
+use lab::{CheckResult, Command, Probe, Status, Step, WaitPolicy};
 
 use crate::answer::doubt::Doubt;
 use crate::content::Content;
@@ -41,7 +41,7 @@ const SHARED_BY: usize = 3;
 /// for practice. Checks that don't use the Docker API get extra time, because DNS and network connections lag behind the state
 /// that the API reports.
 pub fn wait_policy(step: &Step) -> WaitPolicy {
-    let only_api = step.checks.iter().all(|check| matches!(check.kind, CheckKind::Api { .. }));
+    let only_api = step.checks.iter().all(|check| check.reads_api());
     WaitPolicy::WhileConverging {
         grace: Duration::from_secs(if only_api { 4 } else { 12 }),
         limit: Duration::from_secs(60),
@@ -87,7 +87,7 @@ impl Drop for Replayer<'_> {
 fn is_worth_saving(exercise: &Exercise) -> bool {
     let detaches = |line: &str| line.split_whitespace().any(|word| ["-d", "--detach"].contains(&word));
     let waits = |command: &Command| command.line.starts_with("docker service update") && !detaches(&command.line);
-    let probes = snapshot_step(exercise).given.iter().any(|check| !matches!(check.kind, CheckKind::Api { .. }));
+    let probes = snapshot_step(exercise).given.iter().any(|check| !check.reads_api());
     exercise.of_book && probes && exercise.before().iter().flat_map(|step| step.commands_to_run()).any(waits)
 }
 
@@ -95,7 +95,7 @@ fn is_worth_saving(exercise: &Exercise) -> bool {
 /// checks whose requests succeed even before the answer (`always`).
 fn snapshot_step(exercise: &Exercise) -> Step {
     let mut step = exercise.step().clone();
-    let requests = step.checks.iter().filter(|check| matches!(check.kind, CheckKind::Http { .. }));
+    let requests = step.checks.iter().filter(|check| matches!(check.probe(), Probe::Http { .. }));
     step.given.extend(requests.filter(|check| check.always.is_some()).cloned());
     step
 }

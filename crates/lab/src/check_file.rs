@@ -180,8 +180,7 @@ fn object(table: &Table<'_, '_>, kind: ObjectKind, sink: &mut Sink<'_>) -> Optio
             return None;
         }
     }
-    let path = Object { kind, name: &name }.path();
-    Some(CheckKind::Api { path, status: 200, select: Pointer::default(), filter: Vec::new() })
+    Some(Object { kind, name: &name }.to_check_kind())
 }
 
 /// Reads `{ timeout, interval, stable_for }`.

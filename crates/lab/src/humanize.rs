@@ -6,9 +6,9 @@
 
 use serde_json::Value;
 
-use crate::Pointer;
-use crate::model::{Check, CheckKind, RecordKind};
+use crate::model::{Check, RecordKind};
 use crate::predicate::{Condition, Predicate, counts, show};
+use crate::{Pointer, Probe};
 
 /// The fields whose value reads as an adjective, as in `3 ready nodes`.
 const STATES: [&str; 4] = ["State", "Reachability", "Availability", "Role"];
@@ -33,28 +33,16 @@ enum Shape<'c> {
 
 impl<'c> ListExpectation<'c> {
     fn from_check(check: &'c Check) -> Option<Self> {
-        let root = Pointer::default();
-        let (path, select) = match &check.kind {
-            CheckKind::Api { path, select, .. } => (path.as_str(), select),
-            CheckKind::Dns { record: RecordKind::Ptr, .. } => ("name", &root),
-            CheckKind::Dns { .. } => ("address", &root),
+        let (noun, field) = match check.probe() {
+            Probe::Api { path, select, .. } => (listed_noun(path)?, select.last()),
+            Probe::Dns { record: RecordKind::Ptr, .. } => ("name", None),
+            Probe::Dns { .. } => ("address", None),
             _ => return None,
         };
-        let noun = match path.split('?').next()? {
-            "name" => "name",
-            "address" => "address",
-            "/tasks" => "task",
-            "/nodes" => "node",
-            "/services" => "service",
-            "/containers/json" => "container",
-            "/secrets" => "secret",
-            "/configs" => "config",
-            "/networks" => "network",
-            _ => return None,
-        };
+
         let (mut count, mut shape) = (None, Shape::Number);
         for condition in check.expect.as_ref()?.conditions() {
-            match (condition, select.last()) {
+            match (condition, field) {
                 (Condition::Count(number), _) => count = Some(number),
                 (Condition::All(all), Some(last)) if STATES.contains(&last) => match all.conditions() {
                     [Condition::Eq(Value::String(state))] => shape = Shape::State(state),
@@ -71,6 +59,20 @@ impl<'c> ListExpectation<'c> {
         }
         (count.is_some() || !matches!(shape, Shape::Number)).then_some(Self { noun, count, shape })
     }
+}
+
+/// Returns the noun for the objects that an API path lists.
+fn listed_noun(path: &str) -> Option<&'static str> {
+    Some(match path.split('?').next()? {
+        "/tasks" => "task",
+        "/nodes" => "node",
+        "/services" => "service",
+        "/containers/json" => "container",
+        "/secrets" => "secret",
+        "/configs" => "config",
+        "/networks" => "network",
+        _ => return None,
+    })
 }
 
 fn plural(noun: &str) -> String {

@@ -3,10 +3,10 @@
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::model::{Check, CheckKind, HttpPart, LAB_NODE, Location, Parse, RecordingMode, Stream};
+use crate::model::{Check, HttpPart, LAB_NODE, Location, Parse, RecordingMode, Stream};
 use crate::observation::{Observation, Ran, Reply};
 use crate::predicate::{feedback, show};
-use crate::{Command, Object, Pointer, Predicate, humanize, limits, recording};
+use crate::{Command, Pointer, Predicate, Probe, humanize, limits, recording};
 
 /// The outcome of a check, step or report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -99,7 +99,7 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
         Seen::Value(value) => {
             let good = match conditions(check) {
                 Some(predicate) => predicate.test(value.as_ref()),
-                None => !matches!(check.kind, CheckKind::File { .. }) || value.is_some(),
+                None => !matches!(check.probe(), Probe::File { .. }) || value.is_some(),
             };
             observed = value;
             (if good { Status::Pass } else { Status::Fail }, describe_seen(check, observed.as_ref()))
@@ -122,15 +122,23 @@ fn conditions(check: &Check) -> Option<&Predicate> {
 }
 
 fn describe_seen(check: &Check, value: Option<&Value>) -> String {
-    let feedback = check.expect.as_ref().map(|predicate| &predicate.feedback);
-    match (Object::of(check).and(value), conditions(check), feedback.filter(|feedback| feedback.formats_values())) {
-        (Some(object), Some(predicate), _) => feedback::seen_properties(predicate, object),
-        (Some(_), None, _) => "it exists".to_owned(),
-        (None, _, Some(feedback)) => feedback.value(value),
-        (None, _, None) => {
-            humanize::actual(check, value).unwrap_or_else(|| value.map_or_else(|| "nothing there".to_owned(), show))
-        }
+    if let Probe::Object(_) = check.probe()
+        && let Some(properties) = value
+    {
+        return match conditions(check) {
+            Some(predicate) => feedback::seen_properties(predicate, properties),
+            None => "it exists".to_owned(),
+        };
     }
+
+    if let Some(predicate) = &check.expect
+        && predicate.feedback.formats_values()
+    {
+        return predicate.feedback.value(value);
+    }
+
+    let Some(value) = value else { return "nothing there".to_owned() };
+    humanize::actual(check, Some(value)).unwrap_or_else(|| show(value))
 }
 
 enum Seen {
@@ -142,17 +150,20 @@ enum Seen {
 }
 
 fn seen_value(check: &Check, observation: &Observation) -> Seen {
-    match (&check.kind, observation) {
+    match (check.probe(), observation) {
         (_, Observation::Trouble(why)) => Seen::Trouble(why.clone()),
-        (CheckKind::Api { status: want, select, filter, .. }, Observation::Response { status, body }) => {
-            if status != want {
-                return Seen::Other(humanize::summarize_error(*want, *status, body));
+        (Probe::Object(_), Observation::Response { status, body }) => match status {
+            200 => Seen::Value(Some(json_or_text(body))),
+            _ => Seen::Other(humanize::summarize_error(200, *status, body)),
+        },
+        (Probe::Api { status: want, select, filter, .. }, Observation::Response { status, body }) => {
+            if *status != want {
+                return Seen::Other(humanize::summarize_error(want, *status, body));
             }
-            let value: Value = serde_json::from_str(body).unwrap_or_else(|_| Value::String(body.trim().to_owned()));
-            Seen::Value(select.select(&apply_filter(value, filter)))
+            Seen::Value(select.select(&apply_filter(json_or_text(body), filter)))
         }
         (_, Observation::Missing(what)) => Seen::Other(what.clone()),
-        (CheckKind::Command { exit: want, stream, parse, select, times, .. }, Observation::Output(all)) => {
+        (Probe::Command { exit: want, stream, parse, select, times, .. }, Observation::Output(all)) => {
             let value_of_run = |ran: &Ran| {
                 if ran.timed_out {
                     return Seen::Other("the command timed out".to_owned());
@@ -161,11 +172,11 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
                     let message = if ran.stderr.trim().is_empty() { ran.stdout.trim() } else { ran.stderr.trim() };
                     return Seen::Other(format!("exit code {} instead of {want}: {message}", ran.exit));
                 }
-                read(if *stream == Stream::Stdout { &ran.stdout } else { &ran.stderr }, *parse, select)
+                read(if stream == Stream::Stdout { &ran.stdout } else { &ran.stderr }, parse, select)
             };
-            collect_runs(*times, all.iter().map(value_of_run), *parse == Parse::Lines)
+            collect_runs(times, all.iter().map(value_of_run), parse == Parse::Lines)
         }
-        (CheckKind::Dns { .. }, Observation::Records(answer)) => match answer {
+        (Probe::Dns { .. }, Observation::Records(answer)) => match answer {
             Ok(records) => {
                 let mut records = records.clone();
                 records.sort();
@@ -173,16 +184,20 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
             }
             Err(why) => Seen::Other(why.clone()),
         },
-        (CheckKind::Http { requests, part, select, .. }, Observation::Replies(replies)) => {
-            http(*requests, *part, select, replies)
+        (Probe::Http { requests, part, select, .. }, Observation::Replies(replies)) => {
+            http(requests, part, select, replies)
         }
-        (CheckKind::File { .. }, Observation::File(content)) => {
+        (Probe::File { .. }, Observation::File(content)) => {
             Seen::Value(content.as_ref().map(|c| Value::String(c.trim_end().to_owned())))
         }
         (_, other) => {
             Seen::Trouble(format!("internal error: the collected data doesn't match the kind of check: {other:?}"))
         }
     }
+}
+
+fn json_or_text(body: &str) -> Value {
+    serde_json::from_str(body).unwrap_or_else(|_| Value::String(body.trim().to_owned()))
 }
 
 fn apply_filter(value: Value, filter: &[(Pointer, Predicate)]) -> Value {
@@ -314,45 +329,48 @@ fn describe_expected(check: &Check, observed: Option<&Value>) -> String {
     if let Some(wanted) = check.expect.as_ref().and_then(|predicate| predicate.feedback.wanted.clone()) {
         return wanted;
     }
-    match (Object::of(check), conditions(check)) {
-        (Some(_), Some(predicate)) => return feedback::expected_properties(predicate, observed),
-        (Some(object), None) => return format!("a {} `{}`", object.kind.name(), object.name),
-        (None, Some(predicate)) if predicate.feedback.formats_values() => {
-            return predicate.feedback.expectation(predicate);
-        }
-        (None, _) => {}
+
+    let probe = check.probe();
+    let Some(predicate) = conditions(check) else { return expected_by_default(probe) };
+    match probe {
+        Probe::Object(_) => feedback::expected_properties(predicate, observed),
+        _ if predicate.feedback.formats_values() => predicate.feedback.expectation(predicate),
+        _ => humanize::wanted(check).unwrap_or_else(|| format!("{}: {}", subject(probe), predicate.words())),
     }
-    if let Some(wanted) = humanize::wanted(check) {
-        return wanted;
+}
+
+/// Describes what a check without conditions expects.
+fn expected_by_default(probe: Probe<'_>) -> String {
+    match probe {
+        Probe::Object(object) => format!("a {} `{}`", object.kind.name(), object.name),
+        Probe::Api { status: 200, .. } | Probe::Dns { .. } => "an answer".to_owned(),
+        Probe::Api { status: 404, .. } => "nothing there".to_owned(),
+        Probe::Api { status: 503, .. } => "an error (service unavailable)".to_owned(),
+        Probe::Api { status, .. } => format!("status {status}"),
+        Probe::Command { exit: Some(exit), .. } => format!("exit code {exit}"),
+        Probe::Command { exit: None, .. } => "any exit code".to_owned(),
+        Probe::Http { .. } => "a reply".to_owned(),
+        Probe::File { .. } => "a file".to_owned(),
     }
-    let value = conditions(check).map(Predicate::words);
-    let (subject, default) = match &check.kind {
-        CheckKind::Api { status, select, .. } => {
-            let subject = if select.is_whole() { "the answer".to_owned() } else { humanize::subject(select) };
-            let answer = match status {
-                200 => "an answer".to_owned(),
-                404 => "nothing there".to_owned(),
-                503 => "an error (service unavailable)".to_owned(),
-                other => format!("status {other}"),
-            };
-            (subject, answer)
-        }
-        CheckKind::Command { exit, times, .. } => {
-            let subject = if *times > 1 { format!("the outputs of {times} runs") } else { "the output".to_owned() };
-            (subject, exit.map_or_else(|| "any exit code".to_owned(), |e| format!("exit code {e}")))
-        }
-        CheckKind::Http { part, select, requests, .. } => {
+}
+
+/// Names the value that a check's conditions test.
+fn subject(probe: Probe<'_>) -> String {
+    match probe {
+        Probe::Api { select, .. } if !select.is_whole() => humanize::subject(select),
+        Probe::Object(_) | Probe::Api { .. } | Probe::Dns { .. } => "the answer".to_owned(),
+        Probe::Command { times, .. } if times > 1 => format!("the outputs of {times} runs"),
+        Probe::Command { .. } => "the output".to_owned(),
+        Probe::Http { part, select, requests, .. } => {
             let what = match part {
                 HttpPart::Status => "the status".to_owned(),
                 HttpPart::Body => "the body".to_owned(),
                 HttpPart::Json => select.words(),
             };
-            (if *requests > 1 { format!("{what} of {requests} replies") } else { what }, "a reply".to_owned())
+            if requests > 1 { format!("{what} of {requests} replies") } else { what }
         }
-        CheckKind::File { .. } => ("the file".to_owned(), "a file".to_owned()),
-        CheckKind::Dns { .. } => ("the answer".to_owned(), "an answer".to_owned()),
-    };
-    value.map_or(default, |v| format!("{subject}: {v}"))
+        Probe::File { .. } => "the file".to_owned(),
+    }
 }
 
 fn describe_request(check: &Check) -> String {
@@ -362,17 +380,16 @@ fn describe_request(check: &Check) -> String {
         Location::Container(name) => format!(" in container {name}"),
     };
     let repeated = |times: u32| if times > 1 { format!(", {times} times") } else { String::new() };
-    if let Some(object) = Object::of(check) {
-        return format!("{node}: GET {}", object.sources().join(", "));
-    }
-    match &check.kind {
-        CheckKind::Api { path, .. } => format!("{node}: GET {path}"),
-        CheckKind::Command { run, times, .. } => format!("{node}: {run}{}", repeated(*times)),
-        CheckKind::Http { from, url, requests, .. } => {
-            format!("{node}: GET {url}{}{}", within(from), repeated(*requests))
+
+    match check.probe() {
+        Probe::Object(object) => format!("{node}: GET {}", object.sources().join(", ")),
+        Probe::Api { path, .. } => format!("{node}: GET {path}"),
+        Probe::Command { run, times, .. } => format!("{node}: {run}{}", repeated(times)),
+        Probe::Http { from, url, requests, .. } => {
+            format!("{node}: GET {url}{}{}", within(from), repeated(requests))
         }
-        CheckKind::File { source, path } => format!("{node}: {path}{}", within(source)),
-        CheckKind::Dns { container, name, record } => {
+        Probe::File { source, path } => format!("{node}: {path}{}", within(source)),
+        Probe::Dns { container, name, record } => {
             format!("{node}: DNS {} {name} in container {container}", record.name())
         }
     }

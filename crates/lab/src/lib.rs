@@ -19,6 +19,7 @@ mod api_path;
 mod chapter;
 mod check_file;
 mod command_file;
+mod compat;
 mod credit;
 mod diagnostic;
 mod duration;
@@ -36,6 +37,7 @@ mod object;
 mod object_kind;
 mod observation;
 mod predicate;
+mod probe;
 mod progress;
 mod readonly;
 pub mod recording;
@@ -51,6 +53,7 @@ pub use answer::{Answer, answers};
 pub use api_path::{Pointer, encode_query};
 pub use chapter::{ID_EXPECTED, is_id};
 pub use check_file::list as checks;
+pub use compat::Found;
 pub use credit::{Evidence, Typed};
 pub use diagnostic::{Diagnostic, nearest, suggestion};
 pub use duration::{parse_duration, show_duration};
@@ -65,13 +68,14 @@ pub use model::{
 pub use object::{HealthCheck, Object};
 pub use observation::{Observation, Ran, Reply};
 pub use predicate::Predicate;
+pub use probe::Probe;
 pub use progress::{Progress, ProgressEvent, StepProgress, StepState};
 pub use requirement::{Capabilities, Unmet};
 pub use rewrite::{NewOutput, rewrite};
 pub use source::Source;
 pub use step_judge::{PROPAGATION, Round, Standing, StepJudge, WaitPolicy};
 pub use table::required_image;
-pub use tracker::{Found, Known, Tracker};
+pub use tracker::{Known, Tracker};
 
 /// The valid keys of each table in `lab.toml`, in the order in which they are documented. A test compares the published
 /// JSON schema with these lists.

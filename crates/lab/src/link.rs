@@ -145,9 +145,8 @@ fn build_step(
     let (mut given, mut checks) = (config.given, config.checks);
     for check in given.iter_mut().chain(&mut checks).filter(|c| c.node.is_empty()) {
         // API checks default to a manager, because most of them read swarm state, which workers don't serve.
-        let is_api = matches!(check.kind, crate::CheckKind::Api { .. });
         check.node = match &default_node {
-            Some(node) if !is_api || config.node.is_some() || node.starts_with("manager") => node.clone(),
+            Some(node) if !check.reads_api() || config.node.is_some() || node.starts_with("manager") => node.clone(),
             _ => "manager1".to_owned(),
         };
     }
@@ -245,7 +244,7 @@ fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &
         }
         for check in step.given.iter().chain(&step.checks).filter(|check| check.node != crate::ANY_MANAGER) {
             // The only kind of check that may run on the learner's own machine is an HTTP request to a published port.
-            let is_http = matches!(check.kind, crate::CheckKind::Http { from: crate::Location::Node, .. });
+            let is_http = matches!(check.probe(), crate::Probe::Http { from: crate::Location::Node, .. });
             check_node(lab_path, check.line, &check.node, is_http);
         }
     }

@@ -182,12 +182,6 @@ impl Step {
             StepKind::Exercise => &self.solution,
         }
     }
-
-    /// The former name of [`Step::commands_to_run`].
-    #[deprecated(since = "0.2.0", note = "renamed to `commands_to_run`")]
-    pub fn way(&self) -> &[Command] {
-        self.commands_to_run()
-    }
 }
 
 /// One command line on one node.
@@ -246,7 +240,7 @@ pub struct Check {
     pub id: String,
     /// A description for the reader.
     pub words: String,
-    /// How the value is observed.
+    /// How the value is observed. Read it with [`Check::probe`], which also recognises checks of swarm objects.
     pub kind: CheckKind,
     /// The node on which the check runs, [`LAB_NODE`] or [`ANY_MANAGER`].
     pub node: String,

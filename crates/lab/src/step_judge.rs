@@ -10,7 +10,7 @@
 
 use core::time::Duration;
 
-use crate::{Check, CheckKind, CheckResult, Status, Step, StepKind};
+use crate::{Check, CheckResult, Status, Step, StepKind};
 
 /// A gap between two observations counts as at most this long towards the time that a check must keep passing
 /// (`stable_for`). A longer gap proves little, because a crash-looping task may happen to be running both times.
@@ -238,7 +238,7 @@ impl StepJudge {
         let Some(last_activity) = self.last_activity.filter(|_| self.is_exercise) else { return true };
         // Wait a little longer after the swarm converges if the step has a check such as "no request has failed". Such
         // a check passes from the start, and a failed request may only show up after a delay.
-        let lags = |check: &Check| check.always.is_some() && !matches!(check.kind, CheckKind::Api { .. });
+        let lags = |check: &Check| check.always.is_some() && !check.reads_api();
         let quiet = if self.checks.iter().any(lags) { now >= last_activity + PROPAGATION } else { now > last_activity };
         quiet || self.all_since.is_some_and(|since| now >= since + MAX_CONVERGENCE)
     }

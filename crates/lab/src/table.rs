@@ -51,12 +51,6 @@ impl<'a> Sink<'a> {
     }
 
     /// Reports an error.
-    #[deprecated(since = "0.2.0", note = "renamed to `report`")]
-    pub fn say(&mut self, line: usize, found: impl Into<String>, expected: impl Into<String>) {
-        self.report(line, found, expected);
-    }
-
-    /// Reports an error.
     pub fn report(&mut self, line: usize, found: impl Into<String>, expected: impl Into<String>) {
         self.found.push(Diagnostic::new(self.file, line, found, expected));
     }

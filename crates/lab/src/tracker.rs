@@ -6,25 +6,16 @@
 
 use std::collections::BTreeSet;
 
-use crate::{Check, CheckKind, LAB_NODE, Lab, Step, StepKind};
+use crate::{Check, LAB_NODE, Lab, Step, StepKind};
 
 /// The number of upcoming demos to watch. Watching further ahead is unreliable: a check such as "five tasks are
 /// running" may pass long before the learner reaches its step.
 const LOOKAHEAD: usize = 3;
 
-/// The progress that an observation revealed.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found {
-    /// This demo is done, and so are the ones before it.
-    Done(String),
-    /// This exercise's starting state was observed.
-    Begun(String),
-}
-
 /// Remembers the steps whose checks were observed to fail.
 #[derive(Debug, Default)]
 pub struct Tracker {
-    failed: BTreeSet<String>,
+    pub(crate) failed: BTreeSet<String>,
 }
 
 /// The caller's recorded state for a step.
@@ -43,19 +34,6 @@ impl Step {
     /// read-only step, or for a step that can only be recognised by the faults that it injects.
     pub fn is_observable(&self) -> bool {
         !observable_checks(self).is_empty()
-    }
-
-    /// The former name of [`Step::is_observable`].
-    #[deprecated(since = "0.2.0", note = "renamed to `is_observable`")]
-    pub fn tells(&self) -> bool {
-        self.is_observable()
-    }
-
-    /// Returns whether the exercise has a check that requires something to stay unchanged. Such a check already passes
-    /// before the exercise, so its result only means something after the learner's commands have taken effect.
-    #[deprecated(note = "use `StepJudge` instead, which waits for an exercise's commands to take effect")]
-    pub fn denies(&self) -> bool {
-        self.kind == StepKind::Exercise && self.checks.iter().any(|check| check.always.is_some())
     }
 
     /// Returns the arguments of the step's `swarmlab fault` and `swarmlab backup` commands, such as `kill worker1`.
@@ -91,34 +69,20 @@ impl Tracker {
             .chain(given.map(|step| (step, step.given.iter().collect())))
             .collect()
     }
-
-    /// Records whether all the polled checks of a step currently pass.
-    #[deprecated(note = "report a `ProgressEvent` to `Progress`")]
-    pub fn observe(&mut self, step: &Step, holds: bool) -> Option<Found> {
-        match (step.kind, holds) {
-            (StepKind::Exercise, true) => Some(Found::Begun(step.id.clone())),
-            (StepKind::Exercise, false) => None,
-            (StepKind::Demo, true) => self.failed.remove(&step.id).then(|| Found::Done(step.id.clone())),
-            (StepKind::Demo, false) => {
-                self.failed.insert(step.id.clone());
-                None
-            }
-        }
-    }
 }
 
 /// Returns the checks to poll in order to detect that the step is done: those that are expected to fail until then.
 /// Returns an empty list if there are none, or if any of them is too expensive to poll continuously.
 fn observable_checks(step: &Step) -> Vec<&Check> {
-    let cheap = |check: &&Check| matches!(check.kind, CheckKind::Api { .. });
     let checks: Vec<&Check> = step.checks.iter().filter(|check| check.always.is_none()).collect();
-    if checks.iter().all(cheap) { checks } else { Vec::new() }
+    if checks.iter().all(|check| check.reads_api()) { checks } else { Vec::new() }
 }
 
 #[cfg(test)]
 mod tests {
     #![allow(clippy::unwrap_used)]
     use super::*;
+    use crate::Found;
 
     const CHAPTER: &str = "# T
 ## One

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use lab::{Check, CheckKind, Location, Step};
+use lab::{Check, Location, Probe, Step};
 use serde_json::Value;
 
 pub use crate::json::{list, text};
@@ -224,14 +224,16 @@ fn task_activity(service: &str, task: &Value) -> Option<String> {
 /// Returns whether a check mentions this service.
 fn mentions(check: &Check, service: &str) -> bool {
     let quoted = format!("`{service}`");
-    let target = match &check.kind {
-        CheckKind::Api { path, .. } => path.as_str(),
-        CheckKind::Command { run, .. } => run.as_str(),
-        CheckKind::Http { url, from: Location::Node, .. } => url.as_str(),
-        CheckKind::Http { from: Location::Container(container), .. }
-        | CheckKind::File { source: Location::Container(container), .. }
-        | CheckKind::Dns { container, .. } => container.as_str(),
-        CheckKind::File { path, .. } => path.as_str(),
+    let target = match check.probe() {
+        Probe::Object(object) => object.name(),
+        Probe::Api { path, .. } => path,
+        Probe::Command { run, .. } => run,
+        Probe::Http { url, from: Location::Node, .. } => url,
+        Probe::Http { from: Location::Container(container), .. }
+        | Probe::File { source: Location::Container(container), .. } => container.as_str(),
+        Probe::Dns { container, .. } => container,
+        Probe::File { path, .. } => path,
+        _ => "",
     };
     let whole_word = |text: &str| {
         text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_').any(|word| word == service)

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
-use lab::{ANY_MANAGER, Check, CheckKind, HealthCheck, Location, Object, Observation, Ran, RecordKind};
+use lab::{ANY_MANAGER, Check, HealthCheck, Location, Object, Observation, Probe, Ran, RecordKind};
 use serde_json::Value;
 
 use lab_cluster::engine::api::{self, ApiError};
@@ -45,24 +45,22 @@ impl<'c> Observer<'c> {
 
     /// Collects the data that `check` needs. If the infrastructure fails, the returned observation describes the error.
     pub fn observe(&self, check: &Check) -> Observation {
-        if let Some(object) = Object::of(check) {
-            return self.object(check, object).unwrap_or_else(|refusal| refusal);
-        }
-
         let cluster = self.cluster;
         let node = match check.node.as_str() {
             ANY_MANAGER => self.manager(ANY_MANAGER),
             node => node,
         };
-        let observation = match &check.kind {
-            CheckKind::Api { path, .. } => Ok(match self.get(node, path) {
+        let observation = match check.probe() {
+            Probe::Object(object) => return self.object(check, object).unwrap_or_else(|refusal| refusal),
+            Probe::Api { path, .. } => Ok(match self.get(node, path) {
                 Ok(body) => Observation::Response { status: 200, body: body.to_string() },
                 Err(other) => other,
             }),
-            CheckKind::Command { run, timeout, times, exit, .. } => runs(cluster, node, run, *timeout, *times, *exit),
-            CheckKind::Http { from, url, requests, .. } => replies(cluster, node, from, url, *requests),
-            CheckKind::File { source, path } => file(cluster, node, source, path),
-            CheckKind::Dns { container, name, record } => records(cluster, node, container, name, *record),
+            Probe::Command { run, timeout, times, exit, .. } => runs(cluster, node, run, timeout, times, exit),
+            Probe::Http { from, url, requests, .. } => replies(cluster, node, from, url, requests),
+            Probe::File { source, path } => file(cluster, node, source, path),
+            Probe::Dns { container, name, record } => records(cluster, node, container, name, record),
+            probe => Ok(Observation::Trouble(format!("internal error: unsupported kind of check: {probe:?}"))),
         };
         observation.unwrap_or_else(|error| Observation::Trouble(error.to_string()))
     }

@@ -3,7 +3,7 @@
 //! Steps that can't run there are skipped with a reason. This module predicts them from their text, which doesn't show what
 //! a script or stack file does. The executor skips such a step once the proxy has forbidden one of its requests.
 
-use lab::{Check, CheckKind, LAB_NODE, Location, Object, Step};
+use lab::{Check, LAB_NODE, Location, Probe, Step};
 
 use lab_cluster::engine::ExternalSwarm;
 
@@ -72,10 +72,6 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
         return Some(reason);
     }
 
-    let inspects_containers = |check: &Check| match &check.kind {
-        CheckKind::Api { .. } | CheckKind::Command { .. } | CheckKind::File { source: Location::Node, .. } => false,
-        CheckKind::Http { .. } | CheckKind::Dns { .. } | CheckKind::File { .. } => true,
-    };
     if step.checks.iter().any(inspects_containers) {
         return Some(
             "the step inspects containers, but in a remote swarm they may run on machines that swarmlab can't reach"
@@ -88,17 +84,23 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
     })
 }
 
+fn inspects_containers(check: &Check) -> bool {
+    matches!(check.probe(), Probe::Http { .. } | Probe::Dns { .. } | Probe::File { source: Location::Container(_), .. })
+}
+
 /// Returns why the proxy would refuse the requests of an API check.
 fn forbidden_observation(check: &Check) -> Option<String> {
-    let paths = match (Object::of(check), &check.kind) {
-        (Some(object), _) if object.tries_health_check(check) => {
+    let paths = match check.probe() {
+        Probe::Object(object) if object.tries_health_check(check) => {
             return Some(
                 "the step tries a health check in a container, which a lab can't do on a remote swarm".to_owned(),
             );
         }
-        (Some(object), _) => object.sources().iter().copied().filter(|path| object.depends_on(check, path)).collect(),
-        (None, CheckKind::Api { path, .. }) => vec![path.as_str()],
-        (None, _) => Vec::new(),
+        Probe::Object(object) => {
+            object.sources().iter().copied().filter(|path| object.depends_on(check, path)).collect()
+        }
+        Probe::Api { path, .. } => vec![path],
+        _ => Vec::new(),
     };
 
     let path = paths.into_iter().find(|path| !ExternalSwarm::may_read(path))?;
@@ -120,8 +122,8 @@ fn network_tool(line: &str) -> Option<&'static str> {
 }
 
 fn line_of(check: &Check) -> &str {
-    match &check.kind {
-        CheckKind::Command { run, .. } => run,
+    match check.probe() {
+        Probe::Command { run, .. } => run,
         _ => "",
     }
 }
@@ -144,9 +146,13 @@ fn counts_machines(step: &Step) -> bool {
         [Some(command.line.as_str()), command.recording.as_ref().map(|recording| recording.text.as_str())]
     });
     let mut texts: Vec<String> = commands.flatten().map(str::to_owned).collect();
-    // Search the checks' `Debug` output, because it includes the paths, filters and commands of every kind of check.
-    let checks = step.checks.iter().filter(|check| !check.skip.contains_key("remote"));
-    texts.extend(checks.map(|check| format!("{:?} {:?}", check.kind, check.expect)));
+    for check in step.checks.iter().filter(|check| !check.skip.contains_key("remote")) {
+        match check.probe() {
+            Probe::Object(object) if object.is_node() => return true,
+            // The `Debug` output includes the names, paths, filters and commands of every kind of check.
+            probe => texts.push(format!("{probe:?} {:?}", check.expect)),
+        }
+    }
     let digit = |c: char| c.is_ascii_digit();
     let names =
         |text: &str| NODE_PREFIXES.iter().any(|stem| text.split(stem).skip(1).any(|rest| rest.starts_with(digit)));

@@ -113,7 +113,7 @@ impl EarlyPassDetector {
 
 /// Returns whether the step passes. API checks run first, because they are cheap and usually decisive.
 fn passes(executor: &Executor<'_>, step: &Step) -> bool {
-    let cheap = step.checks.iter().filter(|check| matches!(check.kind, lab::CheckKind::Api { .. }));
+    let cheap = step.checks.iter().filter(|check| check.reads_api());
     executor.first_failing(cheap).is_none() && executor.passes_now(step)
 }
 

@@ -1,9 +1,8 @@
 //! Checks of swarm objects: a service, node, network, secret, config or stack, or the swarm itself. These checks refer
 //! to an object's properties by everyday names instead of API field paths.
 //!
-//! Such a check is stored as a [`CheckKind::Api`] check with a made-up path that no daemon serves. The runner
-//! recognises the path with [`Object::of`], fetches [`Object::sources`] from a manager and passes the responses to
-//! [`Object::observe`]. Only the standard Engine API is used, so these checks work on every engine.
+//! The runner fetches [`Object::sources`] from a manager and passes the responses to [`Object::observe`]. Only the
+//! standard Engine API is used, so these checks work on every engine.
 
 mod health;
 mod placement;
@@ -15,12 +14,9 @@ use serde_json::Value;
 pub use health::HealthCheck;
 use snapshot::Snapshot;
 
-use crate::model::{Check, CheckKind};
+use crate::model::Check;
 use crate::object_kind::{ObjectKind, Property};
 use crate::observation::Observation;
-
-/// The prefix of the made-up API paths that identify checks of swarm objects.
-const PREFIX: &str = "/swarmlab/";
 
 /// The object that a check is about.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -31,16 +27,14 @@ pub struct Object<'c> {
 }
 
 impl<'c> Object<'c> {
-    /// Returns the check's object, or `None` if it isn't an object check.
-    pub fn of(check: &'c Check) -> Option<Self> {
-        let CheckKind::Api { path, .. } = &check.kind else { return None };
-        let (kind, name) = path.strip_prefix(PREFIX)?.split_once('/')?;
-        let (_, kind) = ObjectKind::ALL.into_iter().find(|(known, _)| *known == kind)?;
-        Some(Self { kind, name })
+    /// Returns the object's name, which is empty for the swarm itself.
+    pub fn name(&self) -> &'c str {
+        self.name
     }
 
-    pub(crate) fn path(&self) -> String {
-        format!("{PREFIX}{}/{}", self.kind.name(), self.name)
+    /// Returns whether the object is a node.
+    pub fn is_node(&self) -> bool {
+        self.kind == ObjectKind::Node
     }
 
     /// Returns the Engine API paths whose responses [`observe`](Self::observe) needs.
