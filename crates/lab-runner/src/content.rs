@@ -1,8 +1,8 @@
 //! Locates chapters, labs and fixtures. They can be in a directory that the user names, in the Git checkout that
 //! contains the current directory, or embedded in the binary.
 //!
-//! A [`Content`] is a tree with `book/` and `labs/`. Each directory in `labs/` is a lab; the chapter for
-//! `labs/chapter-3` is `book/src/chapter-3.md`.
+//! A [`Content`] is a tree with `book/` and `labs/`. Each directory in `labs/` that has a `lab.toml` is a lab; the
+//! chapter for `labs/chapter-3` is `book/src/chapter-3.md`.
 
 use std::borrow::Cow;
 use std::collections::BTreeMap;
@@ -108,6 +108,10 @@ pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
             ));
         }
     }
+
+    for diagnostic in &mut diagnostics {
+        source.locate(diagnostic);
+    }
     if diagnostics.is_empty() { Ok(lab) } else { Err(diagnostics) }
 }
 
@@ -192,7 +196,7 @@ impl Content {
         Ok(ids)
     }
 
-    /// Reads the chapter and the `lab.toml` of the lab `id`.
+    /// Reads the chapter and the `lab.toml` of the lab `id`, with its example answers and scripts inlined.
     pub fn source(&self, id: &str) -> Result<Source, ContentError> {
         if let Self::Assignment(folder) = self {
             if !self.is_exercise(id) {
@@ -213,12 +217,37 @@ impl Content {
         }
         let (chapter_name, lab_name) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
         let path = |name: &str| self.folder().map_or_else(|| name.to_owned(), |f| display_path(&f.join(name)));
-        Ok(Source {
+        self.assemble(Source {
             id: id.to_owned(),
             chapter: self.text(&chapter_name)?,
             chapter_path: path(&chapter_name),
             lab: self.text(&lab_name)?,
             lab_path: path(&lab_name),
+        })
+    }
+
+    /// Inlines the other files of a lab in this tree.
+    pub(crate) fn assemble(&self, source: Source) -> Result<Source, ContentError> {
+        let id = source.id.clone();
+        source.assemble(&|path| self.lab_part(&id, path)).map_err(ContentError::Malformed)
+    }
+
+    /// Reads a file for the lab `id`, by its path in `labs/`. The text ends up in reports and handouts, so a symbolic
+    /// link mustn't bring in one of the user's other files.
+    fn lab_part(&self, id: &str, path: &str) -> io::Result<String> {
+        if let Self::Folder(folder) = self {
+            let labs = folder.join("labs").canonicalize()?;
+            // The lab's whole directory may be a link.
+            let own = labs.join(id).canonicalize()?;
+            let file = labs.join(path).canonicalize()?;
+            if !file.starts_with(&labs) && !file.starts_with(own) {
+                return Err(io::Error::other("a symbolic link leads outside the `labs` directory"));
+            }
+        }
+
+        self.text(&format!("labs/{path}")).map_err(|error| match error {
+            ContentError::Io { why, .. } => why,
+            other => io::Error::other(other),
         })
     }
 
@@ -370,4 +399,25 @@ fn extract(prefix: &str, dest: &Path) -> Result<bool, ContentError> {
 fn display_path(path: &Path) -> String {
     let cwd = std::env::current_dir().unwrap_or_default();
     path.strip_prefix(&cwd).unwrap_or(path).display().to_string()
+}
+
+#[cfg(test)]
+mod tests {
+    #![allow(clippy::unwrap_used)]
+    use super::*;
+
+    #[test]
+    fn a_link_out_of_the_labs_is_not_read() {
+        let root = tempfile::tempdir().unwrap();
+        let checks = root.path().join("labs/tea/checks");
+        fs::create_dir_all(&checks).unwrap();
+        fs::write(checks.join("own.sh"), "true").unwrap();
+        fs::write(root.path().join("notes"), "private").unwrap();
+        std::os::unix::fs::symlink("../../../notes", checks.join("link.sh")).unwrap();
+
+        let content = Content::Folder(root.path().to_owned());
+        assert_eq!(content.lab_part("tea", "tea/checks/own.sh").unwrap(), "true");
+        assert_eq!(content.lab_part("tea", "tea/answers.toml").unwrap_err().kind(), io::ErrorKind::NotFound);
+        assert!(content.lab_part("tea", "tea/checks/link.sh").unwrap_err().to_string().contains("leads outside"));
+    }
 }

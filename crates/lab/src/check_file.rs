@@ -29,7 +29,7 @@ pub const CHECK_KEYS: &[&str] = &[
 /// The additional keys of `kind = "api"`.
 pub const API_KEYS: &[&str] = &["path", "status", "select", "where"];
 /// The additional keys of `kind = "command"`.
-pub const COMMAND_KEYS: &[&str] = &["run", "exit", "stream", "parse", "select", "timeout", "times"];
+pub const COMMAND_KEYS: &[&str] = &["run", "script", "exit", "stream", "parse", "select", "timeout", "times"];
 /// The additional keys of `kind = "http"`.
 pub const HTTP_KEYS: &[&str] = &["url", "requests", "part", "select", "container"];
 /// The additional keys of `kind = "file"`.
@@ -243,6 +243,13 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
 }
 
 fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
+    // Assembling a lab replaces every `script` with a `run`.
+    if table.has("script") {
+        let found = format!("{} has a `script`, which only a lab in a book's `labs` directory can use", table.name);
+        sink.report(table.line_of("script", sink), found, "the script's text in `run`");
+        return None;
+    }
+
     if !table.has("run") {
         table.missing("run", "a read-only command, such as `run = \"docker node ls -q\"`", sink);
         return None;

@@ -3,7 +3,8 @@
 use core::time::Duration;
 use std::collections::BTreeMap;
 
-use toml::de::DeValue;
+use toml::Spanned;
+use toml::de::{DeTable, DeValue};
 
 use crate::chapter::{ID_EXPECTED, is_id};
 use crate::command_file::commands;
@@ -83,27 +84,10 @@ pub(crate) struct StepFile {
 /// If `handed_out` is set, exercises may omit the keys that would give away the answer.
 pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Diagnostic>) -> Option<LabFile> {
     let mut sink = Sink { file, lines: Lines::new(text), found };
-    if text.len() > limits::LAB_BYTES {
-        sink.report(
-            1,
-            format!("the file is too large ({} bytes)", text.len()),
-            format!("at most {} bytes", limits::LAB_BYTES),
-        );
-        return None;
-    }
-    let document = sink.parse(text)?;
+    let document = document(text, &mut sink)?;
     let top = Table::new("lab.toml", 1, document.get_ref());
     top.only(TOP_KEYS, &mut sink);
-    if !top.has("format_version") {
-        top.missing("format_version", "`format_version = 1` on the first line", &mut sink);
-    } else if top.integer("format_version", 0..=i64::MAX, &mut sink).is_some_and(|v| v != FORMAT_VERSION) {
-        let line = top.line_of("format_version", &sink);
-        sink.report(
-            line,
-            "unsupported `format_version`",
-            "`format_version = 1` (upgrade swarmlab to read newer formats)",
-        );
-    }
+    validate_version(&top, &mut sink);
     if !top.has("title") {
         top.missing("title", "the chapter's title, such as `title = \"Services\"`", &mut sink);
     }
@@ -146,6 +130,32 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         }
     }
     Some(LabFile { title: top.text("title", &mut sink).unwrap_or_default(), slug, cluster, steps })
+}
+
+/// Parses one of a lab's TOML files, unless it's too large.
+pub(crate) fn document<'t>(text: &'t str, sink: &mut Sink<'_>) -> Option<Spanned<DeTable<'t>>> {
+    if text.len() > limits::LAB_BYTES {
+        sink.report(
+            1,
+            format!("the file is too large ({} bytes)", text.len()),
+            format!("at most {} bytes", limits::LAB_BYTES),
+        );
+        return None;
+    }
+    sink.parse(text)
+}
+
+pub(crate) fn validate_version(top: &Table<'_, '_>, sink: &mut Sink<'_>) {
+    if !top.has("format_version") {
+        top.missing("format_version", "`format_version = 1` on the first line", sink);
+    } else if top.integer("format_version", 0..=i64::MAX, sink).is_some_and(|v| v != FORMAT_VERSION) {
+        let line = top.line_of("format_version", sink);
+        sink.report(
+            line,
+            "unsupported `format_version`",
+            "`format_version = 1` (upgrade swarmlab to read newer formats)",
+        );
+    }
 }
 
 fn cluster(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> ClusterNeeds {

@@ -3,6 +3,7 @@
 //! A chapter's fenced blocks are the lab's steps, and `labs/<chapter>/lab.toml` defines how each is checked. [`parse`]
 //! combines the two. Both the runner and the mdBook preprocessor use its result, so the book shows exactly the commands
 //! that run.
+//! A lab that keeps its example answers or scripts in other files goes through [`Source::assemble`] first.
 //!
 //! Data flows through the crate as follows:
 //!
@@ -16,6 +17,7 @@
 
 mod answer;
 mod api_path;
+mod assemble;
 mod chapter;
 mod check_file;
 mod command_file;
@@ -125,6 +127,10 @@ fn join(
         (Some(blocks), Some(file)) => link::join(chapter_path, lab_path, blocks, file, &mut found),
         _ => None,
     };
+
+    for diagnostic in &mut found {
+        assemble::locate(lab_path, lab_toml, diagnostic);
+    }
     found.sort_by(|a, b| (&a.file, a.line).cmp(&(&b.file, b.line)));
     match lab {
         Some(lab) if found.is_empty() => Ok(lab),

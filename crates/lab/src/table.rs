@@ -152,6 +152,14 @@ impl<'t, 'i> Table<'t, 'i> {
         }
     }
 
+    /// Like [`text`](Self::text), but also reports a missing key.
+    pub(crate) fn required_text(&self, key: &str, expected: &str, sink: &mut Sink<'_>) -> Option<String> {
+        if !self.has(key) {
+            self.missing(key, expected, sink);
+        }
+        self.text(key, sink)
+    }
+
     /// Reads a string that must be one of the names in `choices`, and returns the corresponding value.
     pub fn choice<T: Copy>(&self, key: &str, choices: &[(&str, T)], sink: &mut Sink<'_>) -> Option<T> {
         let value = self.map.get(key)?;

@@ -60,7 +60,7 @@ enum LabError {
     #[error("{chapter} has steps, but its lab file {lab} cannot be read: {source}")]
     Unreadable { chapter: String, lab: String, source: io::Error },
     #[error(transparent)]
-    Content(ContentError),
+    Content(#[from] ContentError),
 }
 
 /// Parses a chapter's lab, which is `labs/<chapter file stem>/lab.toml` under the book's root directory.
@@ -75,10 +75,11 @@ fn lab_of(root: &Path, src: &Path, chapter: &Chapter) -> std::result::Result<Lab
         source,
     })?;
 
-    let samples = Samples::read(&Content::Folder(root.to_owned()), &stem).map_err(LabError::Content)?;
-    crate::content::parse(&Source { id: stem, chapter_path, chapter: chapter.content.clone(), lab_path, lab })
-        .map(|lab| samples.shown(&lab))
-        .map_err(|found| LabError::Content(ContentError::Malformed(found)))
+    let content = Content::Folder(root.to_owned());
+    let samples = Samples::read(&content, &stem)?;
+    let source = Source { id: stem, chapter_path, chapter: chapter.content.clone(), lab_path, lab };
+    let lab = crate::content::parse(&content.assemble(source)?).map_err(ContentError::Malformed)?;
+    Ok(samples.shown(&lab))
 }
 
 /// Implements mdBook's preprocessor protocol. mdBook either passes the arguments `supports RENDERER`, or sends the book

@@ -1,0 +1,8 @@
+# Says whether `shop` uses the image that the `stable` tag points to.
+# shellcheck shell=sh
+
+types=application/vnd.docker.distribution.manifest.v2+json,application/vnd.oci.image.manifest.v1+json,application/vnd.oci.image.index.v1+json
+stable=$(curl -sI -H "Accept: $types" http://127.0.0.1:5000/v2/shop/manifests/stable | grep -i ^docker-content-digest | grep -o 'sha256:[0-9a-f]*')
+if [ -z "$stable" ]; then echo none
+elif docker service inspect shop --format '{{.Spec.TaskTemplate.ContainerSpec.Image}}' | grep -qF "@$stable"; then echo same
+else echo other; fi

@@ -1,0 +1,8 @@
+# Prints @description@ if this node's task of `refunds` has the password @password@.
+# shellcheck shell=sh
+# shellcheck disable=SC2086 # The unquoted values are IDs or numbers.
+
+task=$(docker ps -q -f label=com.docker.swarm.service.name=refunds | head -n 1)
+[ -n "$task" ] || { echo "no task of refunds runs on this node"; exit; }
+password=$(docker exec $task cat /etc/refunds/password 2>/dev/null) || { echo 'there is no /etc/refunds/password'; exit; }
+[ "$password" = @password@ ] && echo '@description@' || echo 'a different password'
