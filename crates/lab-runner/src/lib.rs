@@ -9,6 +9,7 @@
 pub mod answer;
 pub mod assignment;
 pub mod book;
+mod compat;
 pub mod content;
 pub mod digest;
 pub mod error;

@@ -6,7 +6,7 @@ use serde_json::Value;
 use crate::model::{Check, HttpPart, LAB_NODE, Location, Parse, RecordingMode, Stream};
 use crate::observation::{Observation, Ran, Reply};
 use crate::predicate::{feedback, show};
-use crate::{Command, Pointer, Predicate, Probe, humanize, limits, recording};
+use crate::{Command, Pointer, Predicate, Probe, humanize, limits, list_summary, recording};
 
 /// The outcome of a check, step or report.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -138,7 +138,7 @@ fn describe_seen(check: &Check, value: Option<&Value>) -> String {
     }
 
     let Some(value) = value else { return "nothing there".to_owned() };
-    humanize::actual(check, Some(value)).unwrap_or_else(|| show(value))
+    list_summary::actual(check, Some(value)).unwrap_or_else(|| show(value))
 }
 
 enum Seen {
@@ -335,7 +335,7 @@ fn describe_expected(check: &Check, observed: Option<&Value>) -> String {
     match probe {
         Probe::Object(_) => feedback::expected_properties(predicate, observed),
         _ if predicate.feedback.formats_values() => predicate.feedback.expectation(predicate),
-        _ => humanize::wanted(check).unwrap_or_else(|| format!("{}: {}", subject(probe), predicate.words())),
+        _ => list_summary::wanted(check).unwrap_or_else(|| format!("{}: {}", subject(probe), predicate.words())),
     }
 }
 

@@ -33,6 +33,7 @@ mod judge;
 mod lab_file;
 pub mod limits;
 mod link;
+mod list_summary;
 mod model;
 mod mutate;
 mod object;
@@ -62,6 +63,7 @@ pub use duration::{parse_duration, show_duration};
 pub use eventually::{Held, Verdict, Watch};
 pub use example::{Example, ExampleKind, Examples};
 pub use hint::{HintParts, state_hint};
+pub use humanize::count;
 pub use judge::{CheckResult, Status, judge, judge_exit, judge_recording};
 pub use model::{
     ANY_MANAGER, Check, CheckKind, ClusterNeeds, Command, Eventually, HttpPart, LAB_NODE, Lab, Location, METRICS_PORT,

@@ -10,7 +10,7 @@ use lab::{Command, LAB_NODE, Step};
 use serde_json::Value;
 
 use super::answer_shell;
-use super::{Executor, convergence};
+use super::{Executor, convergence, stretched};
 use crate::answer::binding::{Bindings, Bound, Unbound};
 use crate::answer::classify;
 use crate::answer::doubt::Difference;
@@ -86,7 +86,7 @@ struct Budget {
 
 impl Budget {
     fn new(step: &Step, commands: &[Command]) -> Self {
-        let each = step.timeout * lab_cluster::speed::stretch();
+        let each = stretched(step.timeout);
         let total = each * TOTAL_TIMEOUT_FACTOR;
         let interruptions = commands.iter().filter(|command| was_interrupted(command)).count().max(1);
         let interrupted = INTERRUPTED_TOTAL.max(total) / u32::try_from(interruptions).unwrap_or(u32::MAX);

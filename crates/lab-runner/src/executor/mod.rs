@@ -196,7 +196,7 @@ impl<'a> Executor<'a> {
         if let Some(rule) = step.settle.filter(|_| last > 1) {
             let began = Instant::now();
             while let Some(activity) = convergence::in_progress(self.cluster, step)
-                && began.elapsed() < rule.timeout * speed::stretch()
+                && began.elapsed() < stretched(rule.timeout)
             {
                 listen(Event::Converging(&activity));
                 std::thread::sleep(rule.interval);
@@ -227,7 +227,7 @@ impl<'a> Executor<'a> {
                     listen,
                 );
             }
-            let mut exit = lab::judge_exit(command, done.exit, timed_out, step.timeout * speed::stretch());
+            let mut exit = lab::judge_exit(command, done.exit, timed_out, stretched(step.timeout));
             if let Some(note) = timed_out.then(too_slow).flatten() {
                 exit = CheckResult { status: Status::Error, seen: format!("{}; {note}", exit.seen), ..exit };
             }
@@ -269,8 +269,8 @@ impl<'a> Executor<'a> {
         listen: &mut Listener<'_>,
     ) -> Result<(CommandReport, bool, Option<CheckResult>), EngineError> {
         let unrecorded = rule.is_some() && command.recording.as_ref().is_some_and(|r| r.text.is_empty());
-        let stretched = |rule: lab::Eventually| lab::Eventually { timeout: rule.timeout * speed::stretch(), ..rule };
-        let mut watch = Watch::new(rule.map(stretched));
+        let rule = rule.map(|rule| lab::Eventually { timeout: stretched(rule.timeout), ..rule });
+        let mut watch = Watch::new(rule);
         let mut quiet_since = Instant::now();
         loop {
             listen(Event::Command(&command.node, &self.line_to_run(command)));
@@ -357,7 +357,7 @@ impl<'a> Executor<'a> {
             host_command::parse(&line).map_err(invalid).and_then(|known| known.run(self.cluster))
         } else {
             let options = ExecOptions {
-                timeout: timeout * speed::stretch(),
+                timeout: stretched(timeout),
                 env: self.saved.iter().map(|(k, v)| (k.clone(), v.clone())).collect(),
                 output_limit: lab::limits::OUTPUT_BYTES,
                 ..ExecOptions::default()
@@ -461,6 +461,11 @@ impl<'a> Executor<'a> {
     fn wait_until(&self, at: Duration) {
         std::thread::sleep(at.saturating_sub(self.began.elapsed()));
     }
+}
+
+/// Lengthens a timeout by as much as this machine is currently slower than labs assume.
+fn stretched(timeout: Duration) -> Duration {
+    timeout * speed::stretch()
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -13,7 +13,8 @@ use lab_cluster::engine::{Cluster, Command, EngineError, ExecOptions, ExecResult
 use lab_cluster::host_command::describe_down_node;
 use lab_cluster::host_http;
 use lab_cluster::probe::{Answer, ask};
-use lab_cluster::speed;
+
+use super::stretched;
 
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
@@ -145,11 +146,13 @@ fn shell(cluster: &dyn Cluster, node: &str, line: &str, timeout: Duration) -> Re
         ExecOptions { timeout, judges: true, output_limit: lab::limits::OUTPUT_BYTES, ..ExecOptions::default() };
     let run = |options: &ExecOptions| cluster.exec(node, &Command::Shell(line.to_owned()), options);
     let result = run(&options)?;
-    // Measuring the machine takes longer than most checks, so do it only after a timeout. Checks are safe to repeat.
-    match result.timed_out.then(speed::stretch) {
-        Some(stretch @ 2..) => run(&ExecOptions { timeout: timeout * stretch, ..options }),
-        _ => Ok(result),
+    if !result.timed_out {
+        return Ok(result);
     }
+
+    // Measuring the machine takes longer than most checks, so do it only after a timeout. Checks are safe to repeat.
+    let longer = stretched(timeout);
+    if longer > timeout { run(&ExecOptions { timeout: longer, ..options }) } else { Ok(result) }
 }
 
 /// Runs a command `times` times, stopping at the first timeout or unexpected exit code.

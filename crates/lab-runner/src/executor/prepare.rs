@@ -6,7 +6,8 @@ use std::time::{Duration, Instant};
 use lab::report::{CheckReport, CommandReport};
 use lab::{LAB_NODE, Status, Step, StepKind, WaitPolicy};
 
-use super::{Executor, answer, convergence};
+use super::{Executor, answer, convergence, stretched};
+use crate::compat;
 use lab_cluster::engine::EngineError;
 
 /// How long to wait for a step's starting state after the earlier steps have run.
@@ -137,7 +138,7 @@ impl Executor<'_> {
         let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
         // Wait for promotions and demotions to finish. A person works slowly enough that they would be finished before
         // the exercise starts.
-        let deadline = Instant::now() + STARTING_STATE_TIMEOUT * lab_cluster::speed::stretch();
+        let deadline = Instant::now() + stretched(STARTING_STATE_TIMEOUT);
         while missing.is_none() && step.kind == StepKind::Exercise {
             let Some(activity) = convergence::node_activity(self.cluster) else { break };
             missing = (Instant::now() > deadline).then_some(activity);
@@ -155,10 +156,6 @@ fn brief(step: &Step) -> Step {
         rule.stable_for = rule.stable_for.min(MAX_STABLE_FOR);
     }
 
-    // The book of 0.1.0 waits for a task's error to be exactly this, but the error now continues with the pull's reason.
-    let mut recordings = brief.commands.iter().filter_map(|command| command.recording.as_ref());
-    if !brief.checks.is_empty() && recordings.any(|recording| recording.text.starts_with("\"No such image: ")) {
-        brief.settle = None;
-    }
+    compat::skip_wait_for_pull_error(&mut brief);
     brief
 }

@@ -82,7 +82,7 @@ fn head(lab: &Lab, step: &Step, label: &str, is_prediction: bool) -> Markup {
             @if is_prediction { span.lab-question { (PREDICTION_TITLE) } " " }
             span.lab-title { (inline(&step.title)) } " "
             @if step.points > 0 {
-                span.lab-points { (step.points) @if step.points == 1 { " point" } @else { " points" } } " "
+                span.lab-points { (lab::count(step.points as usize, "point")) } " "
             }
             a.lab-id href={ "#step-" (step.id) } title={ (lab.id) ", step " (step.number) } { (step.id) }
         }

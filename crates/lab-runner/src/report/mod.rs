@@ -15,6 +15,7 @@ use std::process::ExitCode;
 use lab::Status;
 use lab::report::{Report, Reports};
 
+pub use lab::count;
 pub use live::Live;
 pub use paint::Paint;
 pub use pretty::Pretty;
@@ -62,11 +63,6 @@ fn json(mut reports: Reports, many: bool) -> io::Result<String> {
         _ => Some(serde_json::to_string_pretty(&reports)),
     };
     Ok(text.transpose()?.unwrap_or_default())
-}
-
-/// Formats a number with a singular or plural noun, such as `1 step` or `3 steps`.
-pub fn count(number: usize, item: &str) -> String {
-    if number == 1 { format!("1 {item}") } else { format!("{number} {item}s") }
 }
 
 /// Formats milliseconds as `850 ms` or `12.3 s`.

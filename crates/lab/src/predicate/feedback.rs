@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 use serde_json::Value;
 
 use super::{Condition, Predicate, counts};
+use crate::humanize::amount;
 use crate::object_kind::Property;
 
 /// The author's settings for a check's messages.
@@ -41,16 +42,6 @@ const SIZE: [(&str, f64); 3] = [("GiB", 1_073_741_824.0), ("MiB", 1_048_576.0), 
 /// The `unit` values that are units of measurement. Any other `unit` is a noun for the things being counted.
 const MEASURES: [&str; 4] = ["nanoseconds", "bytes", "nanocpus", "mode"];
 
-/// Formats a count with its noun: `1 task`, `2 tasks`, `3 addresses`, `2 replies`.
-fn counted(number: f64, noun: &str) -> String {
-    match noun.strip_suffix('y').filter(|stem| !stem.ends_with(['a', 'e', 'o'])) {
-        _ if number == 1.0 => format!("1 {noun}"),
-        Some(stem) => format!("{number} {stem}ies"),
-        None if noun.ends_with('s') => format!("{number} {noun}es"),
-        None => format!("{number} {noun}s"),
-    }
-}
-
 fn bare(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
@@ -77,12 +68,12 @@ impl Feedback {
             None => number.to_string(),
             Some("nanoseconds") => {
                 let (number, unit) = largest(&TIME).unwrap_or((number / 1e9, "second"));
-                counted(number, unit)
+                amount(number, unit)
             }
-            Some("bytes") => largest(&SIZE).map_or_else(|| counted(number, "byte"), |(n, unit)| format!("{n} {unit}")),
-            Some("nanocpus") => counted(number / 1e9, "CPU"),
+            Some("bytes") => largest(&SIZE).map_or_else(|| amount(number, "byte"), |(n, unit)| format!("{n} {unit}")),
+            Some("nanocpus") => amount(number / 1e9, "CPU"),
             Some("mode") => format!("{:04o}", number as u64),
-            Some(noun) => counted(number, noun),
+            Some(noun) => amount(number, noun),
         }
     }
 
@@ -121,8 +112,8 @@ impl Feedback {
         });
         let each = each.collect::<Vec<_>>().join(", ");
         match self.noun() {
-            Some(noun) if list.iter().any(Value::is_object) => counted(list.len() as f64, noun),
-            Some(noun) => format!("{}: {each}", counted(list.len() as f64, noun)),
+            Some(noun) if list.iter().any(Value::is_object) => amount(list.len(), noun),
+            Some(noun) => format!("{}: {each}", amount(list.len(), noun)),
             None => each,
         }
     }
