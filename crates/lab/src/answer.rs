@@ -10,7 +10,7 @@
 //! before they are graded, so any unambiguous input is accepted: a block without prompts contains only commands, and a
 //! here-document continues to its delimiter without `> `.
 
-use crate::chapter::{self, Body, ConsoleCommand, prompt};
+use crate::chapter::{self, Body, ConsoleCommand, continuation, prompt};
 use crate::diagnostic::Diagnostic;
 use crate::limits;
 use crate::model::{Command, Recording};
@@ -36,19 +36,15 @@ pub fn answers(path: &str, text: &str, node: &dyn Fn(&str) -> String) -> (Vec<An
     let commands =
         |id: &str, line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>| console(&node(id), line, lines, sink);
     let blocks = chapter::read(path, text, Some(&commands), &mut found).unwrap_or_default();
-    let answers = blocks.into_iter().filter_map(|block| {
-        let Body::Console(commands) = block.body else { return None };
-        let command = |c: ConsoleCommand| Command {
-            node: c.node,
-            line: c.line,
-            source_line: c.source_line,
-            exit: 0,
-            save: None,
-            recording: None,
-        };
-        Some(Answer { step: block.id, line: block.line, commands: commands.into_iter().map(command).collect() })
-    });
-    (answers.collect(), found)
+
+    let mut answers = Vec::new();
+    for block in blocks {
+        let Body::Console(commands) = block.body else { continue };
+        let commands =
+            commands.into_iter().map(|command| Command::new(command.node, command.line, command.source_line));
+        answers.push(Answer { step: block.id, line: block.line, commands: commands.collect() });
+    }
+    (answers, found)
 }
 
 /// Parses the commands of an answer block whose opening fence is on `fence_line`. Any command output in the block is
@@ -57,24 +53,34 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
     // Also accept a `$` prompt without a node name, as in `$ docker ps`, because many web pages write commands that
     // way.
     let parse_prompt = |line| prompt(line).or_else(|| Some((node, line.strip_prefix("$ ")?.trim_end())));
-    let bare = !lines.iter().any(|(_, line)| parse_prompt(line).is_some());
+    let has_prompts = lines.iter().any(|(_, line)| parse_prompt(line).is_some());
+
     let mut commands: Vec<ConsoleCommand> = Vec::new();
     let mut index = 0;
     while let Some((offset, line)) = lines.get(index) {
         let source_line = fence_line + 1 + index;
         index += 1;
-        let Some((node, first)) = parse_prompt(line).or_else(|| bare.then_some((node, line.trim()))) else { continue };
+        let (node, first) = match parse_prompt(line) {
+            Some(parts) => parts,
+            None if has_prompts => continue,
+            None => (node, line.trim()),
+        };
+
         let mut command = first.to_owned();
         while let Some((_, next)) = lines.get(index) {
-            let quoted = next.strip_prefix("> ").or((*next == ">").then_some(""));
-            let open = command.ends_with('\\') || in_here_document(&command);
+            let is_unfinished = command.ends_with('\\') || in_here_document(&command);
             // A line with a prompt always starts a new command, even inside a here-document. Otherwise, one missing
             // delimiter would swallow all later commands.
-            let Some(more) = quoted.or((open && parse_prompt(next).is_none()).then_some(*next)) else { break };
+            let more = match continuation(next) {
+                Some(more) => more,
+                None if is_unfinished && parse_prompt(next).is_none() => next,
+                None => break,
+            };
             command.push('\n');
             command.push_str(more);
             index += 1;
         }
+
         if command.trim().is_empty() {
             continue;
         }
@@ -91,6 +97,7 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
             );
             break;
         }
+
         let recording = Recording { text: String::new(), range: *offset..*offset };
         commands.push(ConsoleCommand { node: node.to_owned(), line: command, source_line, recording });
     }
@@ -101,12 +108,12 @@ fn console(node: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Si
 fn in_here_document(command: &str) -> bool {
     let mut lines = command.lines();
     let Some((_, after)) = lines.next().and_then(|first| first.split_once("<<")) else { return false };
-    let word: String = after
+    let delimiter: String = after
         .trim_start_matches(['-', ' ', '\'', '"', '\\'])
         .chars()
         .take_while(|c| c.is_ascii_alphanumeric() || *c == '_')
         .collect();
-    !word.is_empty() && !lines.any(|line| line.trim_start_matches('\t') == word)
+    !delimiter.is_empty() && !lines.any(|line| line.trim_start_matches('\t') == delimiter)
 }
 
 #[cfg(test)]

@@ -18,23 +18,34 @@ enum Segment {
     Every,
 }
 
+impl Segment {
+    fn parse(part: &str) -> Self {
+        match part {
+            "*" => Self::Every,
+            key => Self::Key(key.replace("~1", "/").replace("~0", "~")),
+        }
+    }
+}
+
+/// Why text isn't a pointer. The message describes the expected syntax.
+#[derive(Debug, thiserror::Error)]
+pub(crate) enum PointerError {
+    #[error("a JSON pointer that starts with `/`, such as `/Spec/Name` or `/*/Status/State`")]
+    Relative,
+    #[error("a JSON pointer with at most three `*` wildcards")]
+    TooManyWildcards,
+}
+
 impl Pointer {
-    /// Parses a pointer. The error describes the expected syntax.
-    pub fn parse(text: &str) -> Result<Self, String> {
+    pub(crate) fn from_text(text: &str) -> Result<Self, PointerError> {
         if text.is_empty() {
             return Ok(Self::default());
         }
-        let Some(rest) = text.strip_prefix('/') else {
-            return Err("a JSON pointer that starts with `/`, such as `/Spec/Name` or `/*/Status/State`".to_owned());
-        };
-        let segments: Vec<Segment> =
-            rest.split('/')
-                .map(|part| {
-                    if part == "*" { Segment::Every } else { Segment::Key(part.replace("~1", "/").replace("~0", "~")) }
-                })
-                .collect();
-        if segments.iter().filter(|s| **s == Segment::Every).count() > 3 {
-            return Err("a JSON pointer with at most three `*` wildcards".to_owned());
+
+        let rest = text.strip_prefix('/').ok_or(PointerError::Relative)?;
+        let segments: Vec<Segment> = rest.split('/').map(Segment::parse).collect();
+        if segments.iter().filter(|segment| **segment == Segment::Every).count() > 3 {
+            return Err(PointerError::TooManyWildcards);
         }
         Ok(Self { segments })
     }

@@ -83,17 +83,19 @@ pub(crate) fn read(
         );
         return None;
     }
+
     let mut blocks = Vec::new();
     let mut depth = 0usize;
     let mut section = String::new();
     let mut in_heading = false;
+
     for (event, range) in Parser::new_ext(text, Options::ENABLE_TABLES).into_offset_iter() {
         match event {
             Event::Start(Tag::CodeBlock(CodeBlockKind::Fenced(info))) => {
                 if let Some(attributes) = attributes(&info) {
-                    let block = block(text, &info, attributes, range, depth, answer_parser, &mut sink);
-                    blocks.extend(block.map(|block| Block { section: section.clone(), ..block }));
-                } else if ["console", "exercise"].contains(&info.as_ref().trim_end()) && info.as_ref() == "exercise" {
+                    let fence = Fence { info: &info, attributes, line: sink.line(range.start), range, depth };
+                    blocks.extend(block(text, fence, &section, answer_parser, &mut sink));
+                } else if info.as_ref() == "exercise" {
                     let line = sink.lines.at(range.start);
                     sink.report(line, "an `exercise` block without an id", "```exercise {step=ID}");
                 }
@@ -121,96 +123,139 @@ fn attributes(info: &str) -> Option<&str> {
     inner.split([' ', ',']).any(|a| a.trim().split('=').next() == Some("step")).then_some(inner)
 }
 
+/// Parses one step block of `text`.
 fn block(
     text: &str,
-    info: &str,
-    attributes: &str,
-    range: Range<usize>,
-    depth: usize,
+    fence: Fence<'_>,
+    section: &str,
     answer_parser: Option<AnswerParser<'_>>,
     sink: &mut Sink<'_>,
 ) -> Option<Block> {
-    let line = sink.lines.at(range.start);
-    let language = info.split([' ', ',', '{']).next().unwrap_or_default();
-    if !["console", "exercise"].contains(&language) {
+    let language = fence.language(sink)?;
+    let id = fence.step_id(language, sink)?;
+    let lines = fence.inner_lines(text, &id, sink)?;
+
+    let body = match (language, answer_parser) {
+        ("console", Some(parse_answer)) => Body::Console(parse_answer(&id, fence.line, &lines, sink)),
+        ("console", None) => demo(&id, fence.line, &lines, sink)?,
+        _ => exercise(&id, fence.line, &lines, sink)?,
+    };
+    Some(Block { id, line: fence.line, range: fence.range, section: section.to_owned(), body })
+}
+
+/// A fenced block that has a `step` attribute, but hasn't been validated.
+struct Fence<'a> {
+    /// The text after the opening backticks.
+    info: &'a str,
+    attributes: &'a str,
+    line: usize,
+    range: Range<usize>,
+    /// The number of lists and block quotes around it.
+    depth: usize,
+}
+
+impl Fence<'_> {
+    fn language(&self, sink: &mut Sink<'_>) -> Option<&str> {
+        let language = self.info.split([' ', ',', '{']).next().unwrap_or_default();
+        if !["console", "exercise"].contains(&language) {
+            let diagnostic = Diagnostic::new(
+                sink.file,
+                self.line,
+                format!("a step block has the unsupported language `{}`", cut(language)),
+                "`console` (commands and their output) or `exercise` (instructions in Markdown)",
+            );
+            sink.found.push(diagnostic.did_you_mean(language, ["console", "exercise"]));
+            return None;
+        }
+        Some(language)
+    }
+
+    /// Returns the step's id, and reports unknown attributes.
+    fn step_id(&self, language: &str, sink: &mut Sink<'_>) -> Option<String> {
+        let mut id = "";
+        for attribute in self.attributes.split([' ', ',']).map(str::trim).filter(|a| !a.is_empty()) {
+            match attribute.split_once('=') {
+                Some(("step", value)) => id = value.trim_matches('"'),
+                None if attribute == PREDICT && language == "console" => {}
+                _ => self.report_unknown(attribute, sink),
+            }
+        }
+
+        if !is_id(id) {
+            sink.report(self.line, format!("invalid step id `{}`", cut(id)), ID_EXPECTED);
+            return None;
+        }
+        Some(id.to_owned())
+    }
+
+    fn report_unknown(&self, attribute: &str, sink: &mut Sink<'_>) {
+        let found = format!("unknown attribute `{}` in a step block", cut(attribute));
         let diagnostic = Diagnostic::new(
             sink.file,
-            line,
-            format!("a step block has the unsupported language `{}`", cut(language)),
-            "`console` (commands and their output) or `exercise` (instructions in Markdown)",
+            self.line,
+            found,
+            "only the `step=ID` attribute, and `predict` in a `console` block (other settings belong in lab.toml)",
         );
-        sink.found.push(diagnostic.did_you_mean(language, ["console", "exercise"]));
-        return None;
+
+        let key = attribute.split('=').next().unwrap_or_default();
+        let others = ["step", PREDICT].into_iter().filter(|known| *known != attribute);
+        sink.found.push(diagnostic.did_you_mean(key, others));
     }
-    let mut id = None;
-    for attribute in attributes.split([' ', ',']).map(str::trim).filter(|a| !a.is_empty()) {
-        match attribute.split_once('=') {
-            Some(("step", value)) => id = Some(value.trim_matches('"').to_owned()),
-            None if attribute == PREDICT && language == "console" => {}
+
+    /// Returns the lines between the fences with their offsets, if the block is at the top level and closed.
+    fn inner_lines<'t>(&self, text: &'t str, id: &str, sink: &mut Sink<'_>) -> Option<Vec<(usize, &'t str)>> {
+        let starts_line = self.range.start == 0 || text.as_bytes().get(self.range.start - 1) == Some(&b'\n');
+        if self.depth > 0 || !starts_line {
+            sink.report(
+                self.line,
+                format!("the step `{id}` is indented, or inside a list or block quote"),
+                "an unindented, top-level step block",
+            );
+            return None;
+        }
+
+        let source = text.get(self.range.clone())?;
+        match with_offsets(source, self.range.start).as_slice() {
+            [(_, opening), inner @ .., (_, last)] if closes(opening, last.trim_end()) => Some(inner.to_vec()),
             _ => {
-                let key = attribute.split('=').next().unwrap_or_default();
-                let found = format!("unknown attribute `{}` in a step block", cut(attribute));
-                let diagnostic = Diagnostic::new(
-                    sink.file,
-                    line,
-                    found,
-                    "only the `step=ID` attribute, and `predict` in a `console` block (other settings belong in lab.toml)",
+                sink.report(
+                    self.line,
+                    format!("the block of step `{id}` is not closed"),
+                    "a closing code fence with at least as many backticks or tildes as the opening fence",
                 );
-                sink.found.push(
-                    diagnostic.did_you_mean(key, ["step", PREDICT].into_iter().filter(|known| *known != attribute)),
-                );
+                None
             }
         }
     }
-    let id = id.unwrap_or_default();
-    if !is_id(&id) {
-        sink.report(line, format!("invalid step id `{}`", cut(&id)), ID_EXPECTED);
+}
+
+/// Returns whether `line` ends the block that starts with the line `opening`.
+fn closes(opening: &str, line: &str) -> bool {
+    let is_fence = |byte: u8| byte == b'`' || byte == b'~';
+    let fence_len = opening.bytes().take_while(|byte| is_fence(*byte)).count();
+    line.len() >= fence_len && line.bytes().all(is_fence)
+}
+
+fn demo(id: &str, line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Option<Body> {
+    let commands = console(id, line, lines, sink);
+    if commands.is_empty() {
+        sink.report(line, format!("the step `{id}` has no command"), "a line such as `manager1$ docker node ls`");
         return None;
     }
-    let starts_line = range.start == 0 || text.as_bytes().get(range.start - 1) == Some(&b'\n');
-    if depth > 0 || !starts_line {
-        sink.report(
-            line,
-            format!("the step `{id}` is indented, or inside a list or block quote"),
-            "an unindented, top-level step block",
-        );
+    Some(Body::Console(commands))
+}
+
+fn exercise(id: &str, line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Option<Body> {
+    let task = joined(lines).trim().to_owned();
+    if task.is_empty() {
+        sink.report(line, format!("the exercise `{id}` has no text"), "Markdown instructions inside the block");
         return None;
     }
-    let source = text.get(range.clone())?;
-    let fence_len = source.bytes().take_while(|b| *b == b'`' || *b == b'~').count();
-    let lines: Vec<(usize, &str)> = with_offsets(source, range.start);
-    let closed = lines.len() > 1
-        && lines.last().is_some_and(|(_, l)| {
-            let l = l.trim_end();
-            l.len() >= fence_len && l.bytes().all(|b| b == b'`' || b == b'~')
-        });
-    if !closed {
-        sink.report(
-            line,
-            format!("the block of step `{id}` is not closed"),
-            "a closing code fence with at least as many backticks or tildes as the opening fence",
-        );
-        return None;
-    }
-    let inner = lines.get(1..lines.len() - 1).unwrap_or_default();
-    let body = if let (Some(commands), "console") = (answer_parser, language) {
-        Body::Console(commands(&id, line, inner, sink))
-    } else if language == "console" {
-        let commands = console(&id, line, inner, sink);
-        if commands.is_empty() {
-            sink.report(line, format!("the step `{id}` has no command"), "a line such as `manager1$ docker node ls`");
-            return None;
-        }
-        Body::Console(commands)
-    } else {
-        let task = inner.iter().map(|(_, l)| *l).collect::<Vec<_>>().join("\n").trim().to_owned();
-        if task.is_empty() {
-            sink.report(line, format!("the exercise `{id}` has no text"), "Markdown instructions inside the block");
-            return None;
-        }
-        Body::Exercise(task)
-    };
-    Some(Block { id, line, range, section: String::new(), body })
+    Some(Body::Exercise(task))
+}
+
+fn joined(lines: &[(usize, &str)]) -> String {
+    lines.iter().map(|(_, line)| *line).collect::<Vec<_>>().join("\n")
 }
 
 /// The description of a valid id, for use in diagnostics.
@@ -244,84 +289,98 @@ pub(crate) fn prompt(line: &str) -> Option<(&str, &str)> {
     named.then_some((node, command.trim_end()))
 }
 
+/// Returns the text of a line that continues a command with `> `.
+pub(crate) fn continuation(line: &str) -> Option<&str> {
+    if line == ">" { Some("") } else { line.strip_prefix("> ") }
+}
+
+/// Parses the lines of a demo into commands, each with its recorded output.
 fn console(id: &str, fence_line: usize, lines: &[(usize, &str)], sink: &mut Sink<'_>) -> Vec<ConsoleCommand> {
     let mut commands: Vec<ConsoleCommand> = Vec::new();
     let mut index = 0;
-    while let Some((offset, line)) = lines.get(index) {
-        let number = fence_line + 1 + index;
+    while let Some((_, line)) = lines.get(index) {
+        let source_line = fence_line + 1 + index;
         let Some((node, first)) = prompt(line) else {
-            let found = if line.trim_start().starts_with("$ ") || line.starts_with("# ") {
-                format!("a prompt in step `{id}` has no node name: `{}`", cut(line))
-            } else {
-                format!("step `{id}` has output before its first command: `{}`", cut(line))
-            };
-            sink.report(number, found, "a prompt that names the node, such as `manager1$ docker node ls`");
-            return commands;
+            report_missing_prompt(id, source_line, line, sink);
+            break;
         };
-        let mut command = first.to_owned();
         index += 1;
-        while let Some((_, next)) = lines.get(index) {
-            let Some(more) = next.strip_prefix("> ").or((*next == ">").then_some("")) else { break };
-            command.push('\n');
-            command.push_str(more);
+
+        let mut text = first.to_owned();
+        while let Some(more) = lines.get(index).and_then(|(_, next)| continuation(next)) {
+            text.push('\n');
+            text.push_str(more);
             index += 1;
         }
-        if command.ends_with('\\') {
-            sink.report(
-                fence_line + index,
-                format!("a command in step `{id}` ends in `\\`"),
-                "a continuation line that starts with `> `",
-            );
-        }
-        if command.trim().is_empty() {
-            sink.report(number, format!("a prompt in step `{id}` has no command"), "a command after the prompt");
-        }
-        if command.len() > limits::COMMAND_BYTES {
-            sink.report(
-                number,
-                format!("the command is too long ({} bytes)", command.len()),
-                format!("at most {} bytes", limits::COMMAND_BYTES),
-            );
-        }
-        let begin = lines.get(index).map_or_else(|| end_of(lines, *offset), |(o, _)| *o);
-        let mut text = Vec::new();
-        while let Some((_, output)) = lines.get(index) {
-            if prompt(output).is_some() {
-                break;
-            }
-            text.push(*output);
-            index += 1;
-        }
-        let end = lines.get(index).map_or_else(|| end_of(lines, begin), |(o, _)| *o);
-        let text = text.join("\n").trim_end().to_owned();
-        if text.len() > limits::RECORDING_BYTES {
-            sink.report(
-                number,
-                format!("the recorded output is too long ({} bytes)", text.len()),
-                format!("at most {} bytes", limits::RECORDING_BYTES),
-            );
-        }
-        commands.push(ConsoleCommand {
-            node: node.to_owned(),
-            line: command,
-            source_line: number,
-            recording: Recording { text, range: begin..end.max(begin) },
-        });
+
+        // The output runs up to the next prompt.
+        let output_start = index;
+        index += lines[index..].iter().take_while(|(_, line)| prompt(line).is_none()).count();
+        let recording = Recording {
+            text: joined(&lines[output_start..index]).trim_end().to_owned(),
+            range: offset_of(lines, output_start)..offset_of(lines, index),
+        };
+
+        validate_command(id, source_line, &text, &recording, sink);
+        commands.push(ConsoleCommand { node: node.to_owned(), line: text, source_line, recording });
         if commands.len() > limits::COMMANDS {
             sink.report(
                 fence_line,
                 format!("more than {} commands in step `{id}`", limits::COMMANDS),
                 "fewer commands (split this step into several steps)",
             );
-            return commands;
+            break;
         }
     }
     commands
 }
 
-/// Returns the offset after the last line, where the closing fence starts.
-fn end_of(lines: &[(usize, &str)], default: usize) -> usize {
+fn report_missing_prompt(id: &str, number: usize, line: &str, sink: &mut Sink<'_>) {
+    let found = if line.trim_start().starts_with("$ ") || line.starts_with("# ") {
+        format!("a prompt in step `{id}` has no node name: `{}`", cut(line))
+    } else {
+        format!("step `{id}` has output before its first command: `{}`", cut(line))
+    };
+    sink.report(number, found, "a prompt that names the node, such as `manager1$ docker node ls`");
+}
+
+/// Reports an unfinished, empty or oversized command that starts on line `number`.
+fn validate_command(id: &str, number: usize, command: &str, recording: &Recording, sink: &mut Sink<'_>) {
+    if command.ends_with('\\') {
+        let last_line = number + command.matches('\n').count();
+        sink.report(
+            last_line,
+            format!("a command in step `{id}` ends in `\\`"),
+            "a continuation line that starts with `> `",
+        );
+    }
+    if command.trim().is_empty() {
+        sink.report(number, format!("a prompt in step `{id}` has no command"), "a command after the prompt");
+    }
+
+    if command.len() > limits::COMMAND_BYTES {
+        sink.report(
+            number,
+            format!("the command is too long ({} bytes)", command.len()),
+            format!("at most {} bytes", limits::COMMAND_BYTES),
+        );
+    }
+    if recording.text.len() > limits::RECORDING_BYTES {
+        sink.report(
+            number,
+            format!("the recorded output is too long ({} bytes)", recording.text.len()),
+            format!("at most {} bytes", limits::RECORDING_BYTES),
+        );
+    }
+}
+
+/// Returns the offset of the line at `index`. After the last line, that is where the closing fence starts.
+fn offset_of(lines: &[(usize, &str)], index: usize) -> usize {
+    if let Some((offset, _)) = lines.get(index) {
+        return *offset;
+    }
+
     // Add one byte for the line ending. "\r\n" needn't be handled, because this offset is only used to rewrite recorded
     // output in chapters that have "\n" endings, as they do in Git.
-    lines.last().map_or(default, |(o, l)| o + l.len() + 1)
+    lines.last().map_or(0, |(offset, line)| offset + line.len() + 1)
 }

@@ -51,6 +51,42 @@ enum Kind {
     Object(ObjectKind),
 }
 
+impl Kind {
+    fn read(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Self> {
+        if !table.has("kind") {
+            table.missing(
+                "kind",
+                "`kind = \"service\"`, `\"api\"`, `\"command\"`, `\"http\"`, `\"file\"` or `\"dns\"`",
+                sink,
+            );
+            return None;
+        }
+
+        let kinds = [
+            ("api", Kind::Api),
+            ("command", Kind::Command),
+            ("http", Kind::Http),
+            ("file", Kind::File),
+            ("dns", Kind::Dns),
+        ];
+        let objects = ObjectKind::ALL.map(|(name, kind)| (name, Kind::Object(kind)));
+        table.choice("kind", &[&kinds[..], &objects].concat(), sink)
+    }
+
+    /// Returns the keys that this kind has in addition to [`CHECK_KEYS`].
+    fn keys(self) -> &'static [&'static str] {
+        match self {
+            Kind::Api => API_KEYS,
+            Kind::Command => COMMAND_KEYS,
+            Kind::Http => HTTP_KEYS,
+            Kind::File => FILE_KEYS,
+            Kind::Dns => DNS_KEYS,
+            Kind::Object(ObjectKind::Swarm) => &[],
+            Kind::Object(_) => OBJECT_KEYS,
+        }
+    }
+}
+
 /// Parses the list of checks under `key`, such as `[[step.check]]` or `[[step.given]]`.
 ///
 /// Files other than `lab.toml` may use the same syntax. [`Check::node`] is empty for a check that names no node.
@@ -70,40 +106,15 @@ fn read(
     sink: &mut Sink<'_>,
 ) -> Option<Check> {
     table.name = format!("{key} {number} of step `{step}`");
-    if !table.has("kind") {
-        table.missing(
-            "kind",
-            "`kind = \"service\"`, `\"api\"`, `\"command\"`, `\"http\"`, `\"file\"` or `\"dns\"`",
-            sink,
-        );
-        return None;
-    }
-    let kinds = [
-        ("api", Kind::Api),
-        ("command", Kind::Command),
-        ("http", Kind::Http),
-        ("file", Kind::File),
-        ("dns", Kind::Dns),
-    ];
-    let kinds = [&kinds[..], &ObjectKind::ALL.map(|(name, kind)| (name, Kind::Object(kind)))].concat();
-    let kind = table.choice("kind", &kinds, sink)?;
-    let kind_keys = match kind {
-        Kind::Api => API_KEYS,
-        Kind::Command => COMMAND_KEYS,
-        Kind::Http => HTTP_KEYS,
-        Kind::File => FILE_KEYS,
-        Kind::Dns => DNS_KEYS,
-        Kind::Object(ObjectKind::Swarm) => &[],
-        Kind::Object(_) => OBJECT_KEYS,
-    };
-    let mut known: Vec<&str> = CHECK_KEYS.iter().chain(kind_keys).copied().collect();
+    let kind = Kind::read(&table, sink)?;
+
+    let mut known: Vec<&str> = CHECK_KEYS.iter().chain(kind.keys()).copied().collect();
     // A starting state earns nothing, and an assignment lists the weights of its hidden checks itself.
     known.retain(|name| *name != "weight" || key == "check");
     table.only(&known, sink);
-    if !table.has("words") {
-        table.missing("words", "one sentence that tells the reader what must be true", sink);
-    }
-    let words = table.text("words", sink);
+
+    // Read these before giving up on any of them, so that the author sees all their errors.
+    let words = table.required_text("words", "one sentence that tells the reader what must be true", sink);
     let mut expect = match kind {
         Kind::Object(kind) => table.table("expect", sink).map(|expect| Predicate::read_properties(&expect, kind, sink)),
         _ => table.predicate("expect", sink),
@@ -118,6 +129,7 @@ fn read(
         Kind::Object(kind) => object(&table, kind, sink),
     };
     let eventually = table.table("eventually", sink).and_then(|t| eventually(&t, sink));
+
     let check = Check {
         id: format!("{id_prefix}/{number}"),
         words: words?,
@@ -143,8 +155,7 @@ fn read(
 /// Reads the `weight` of each `[[step.check]]`, in order.
 pub(crate) fn weights(step: &Table<'_, '_>, sink: &mut Sink<'_>) -> Vec<u32> {
     let checks = step.tables("check", limits::CHECKS, sink);
-    let weights = checks.iter().map(|check| check.integer("weight", 1..=limits::WEIGHT, sink));
-    weights.map(|weight| weight.and_then(|weight| u32::try_from(weight).ok()).unwrap_or(1)).collect()
+    checks.iter().map(|check| check.number("weight", 1..=limits::WEIGHT, sink).unwrap_or(1)).collect()
 }
 
 /// Reads the keys that control how a check's result is described to the learner: `wanted`, `unit` and `values`.
@@ -152,9 +163,11 @@ fn feedback(table: &Table<'_, '_>, expect: &mut Option<Predicate>, sink: &mut Si
     if !["wanted", "unit", "values"].iter().any(|key| table.has(key)) {
         return;
     }
+
     let feedback = &mut expect.get_or_insert_with(Predicate::anything).feedback;
     feedback.wanted = table.text("wanted", sink);
     feedback.unit = table.text("unit", sink);
+
     let Some(values) = table.table("values", sink) else { return };
     if values.entries().count() > limits::VALUES {
         sink.report(
@@ -171,10 +184,7 @@ fn object(table: &Table<'_, '_>, kind: ObjectKind, sink: &mut Sink<'_>) -> Optio
     let mut name = String::new();
     if kind != ObjectKind::Swarm {
         let expected = format!("the name of the {}, such as `name = \"web\"`", kind.name());
-        if !table.has("name") {
-            table.missing("name", &expected, sink);
-        }
-        name = table.text("name", sink)?;
+        name = table.required_text("name", &expected, sink)?;
         if !is_plain_name(&name) {
             table.wrong("name", table.raw("name")?, &expected, sink);
             return None;
@@ -197,28 +207,24 @@ pub(crate) fn eventually(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<E
 }
 
 fn pointer(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Option<Pointer> {
-    let Some(text) = table.raw(key).and_then(|v| v.get_ref().as_str().map(str::to_owned)) else {
-        if table.has(key) {
-            table.text(key, sink)?;
-        }
-        return Some(Pointer::default());
+    let Some(value) = table.raw(key) else { return Some(Pointer::default()) };
+    let Some(text) = value.get_ref().as_str() else {
+        table.wrong(key, value, "a quoted string", sink);
+        return None;
     };
-    match Pointer::parse(&text) {
+
+    match Pointer::from_text(text) {
         Ok(pointer) => Some(pointer),
         Err(expected) => {
             let line = table.line_of(key, sink);
-            sink.report(line, format!("`{key} = \"{text}\"` in {}", table.name), expected);
+            sink.report(line, format!("`{key} = \"{text}\"` in {}", table.name), expected.to_string());
             None
         }
     }
 }
 
 fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
-    if !table.has("path") {
-        table.missing("path", "a Docker Engine API path, such as `path = \"/services/web\"`", sink);
-        return None;
-    }
-    let path = table.text("path", sink)?;
+    let path = table.required_text("path", "a Docker Engine API path, such as `path = \"/services/web\"`", sink)?;
     let versioned = path.strip_prefix("/v1.").is_some_and(|r| r.starts_with(|c: char| c.is_ascii_digit()));
     if !path.starts_with('/') || versioned || path.contains(['#', '\n']) {
         let line = table.line_of("path", sink);
@@ -226,20 +232,27 @@ fn api(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
         sink.report(line, format!("`path = \"{path}\"` in {}", table.name), expected);
         return None;
     }
+
+    let filter = filter(table, sink);
+    let status = table.number("status", 100..=599, sink).unwrap_or(200);
+    Some(CheckKind::Api { path: encode_query(&path), status, select: pointer(table, "select", sink)?, filter })
+}
+
+/// Reads `where`, which has a predicate for each pointer.
+fn filter(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Vec<(Pointer, Predicate)> {
+    let Some(filters) = table.table("where", sink) else { return Vec::new() };
+
     let mut filter = Vec::new();
-    if let Some(filters) = table.table("where", sink) {
-        for (key, value) in filters.entries() {
-            let what = format!("the `where` key `{key}` in {}", table.name);
-            let predicate = Predicate::read(value, &what, 0, sink);
-            match (Pointer::parse(key), predicate) {
-                (Ok(pointer), Some(predicate)) => filter.push((pointer, predicate)),
-                (Err(expected), _) => sink.report(sink.lines.at(value.span().start), what, expected),
-                _ => {}
-            }
+    for (key, value) in filters.entries() {
+        let what = format!("the `where` key `{key}` in {}", table.name);
+        let predicate = Predicate::read(value, &what, 0, sink);
+        match (Pointer::from_text(key), predicate) {
+            (Ok(pointer), Some(predicate)) => filter.push((pointer, predicate)),
+            (Err(expected), _) => sink.report(sink.lines.at(value.span().start), what, expected.to_string()),
+            _ => {}
         }
     }
-    let status = table.integer("status", 100..=599, sink).and_then(|s| u16::try_from(s).ok()).unwrap_or(200);
-    Some(CheckKind::Api { path: encode_query(&path), status, select: pointer(table, "select", sink)?, filter })
+    filter
 }
 
 fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
@@ -250,11 +263,7 @@ fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
         return None;
     }
 
-    if !table.has("run") {
-        table.missing("run", "a read-only command, such as `run = \"docker node ls -q\"`", sink);
-        return None;
-    }
-    let run = table.text("run", sink)?;
+    let run = table.required_text("run", "a read-only command, such as `run = \"docker node ls -q\"`", sink)?;
     if let Some(what) = readonly::find_write(&run) {
         let line = table.line_of("run", sink);
         sink.report(
@@ -263,14 +272,12 @@ fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
             "a read-only command, because a check never changes anything",
         );
     }
+
     let streams = [("stdout", Stream::Stdout), ("stderr", Stream::Stderr)];
     let parses = [("text", Parse::Text), ("lines", Parse::Lines), ("number", Parse::Number), ("json", Parse::Json)];
-    let any = table.raw("exit").is_some_and(|v| v.get_ref().as_str() == Some("any"));
-    let exit = if any {
-        None
-    } else {
-        let exit = table.integer("exit", 0..=255, sink).and_then(|e| i32::try_from(e).ok());
-        Some(exit.unwrap_or(0))
+    let exit = match table.raw("exit").and_then(|value| value.get_ref().as_str()) {
+        Some("any") => None,
+        _ => Some(table.number("exit", 0..=255, sink).unwrap_or(0)),
     };
     Some(CheckKind::Command {
         run,
@@ -284,42 +291,39 @@ fn command(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
 }
 
 fn http(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
-    if !table.has("url") {
-        table.missing("url", "`url = \"http://manager1:8080/\"`", sink);
-        return None;
-    }
-    let url = table.text("url", sink)?;
+    let url = table.required_text("url", "`url = \"http://manager1:8080/\"`", sink)?;
     let rest = url.strip_prefix("http://").unwrap_or_default();
     if rest.is_empty() || rest.starts_with('/') || url.contains([' ', '@', '\n']) {
         let line = table.line_of("url", sink);
         sink.report(line, format!("`url = \"{url}\"` in {}", table.name), "a URL such as `http://manager1:8080/`");
         return None;
     }
+
     let parts = [("status", HttpPart::Status), ("body", HttpPart::Body), ("json", HttpPart::Json)];
     let requests = times(table, "requests", sink);
     let part = table.choice("part", &parts, sink).unwrap_or(HttpPart::Body);
-    let from = container(table, sink)?.map_or(Location::Node, Location::Container);
+    let from = location(table, sink)?;
     Some(CheckKind::Http { from, url, requests, part, select: pointer(table, "select", sink)? })
 }
 
 fn times(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> u32 {
-    table.integer(key, 1..=limits::REQUESTS, sink).and_then(|n| u32::try_from(n).ok()).unwrap_or(1)
+    table.number(key, 1..=limits::REQUESTS, sink).unwrap_or(1)
 }
 
 fn is_plain_name(text: &str) -> bool {
     !text.is_empty() && text.bytes().all(|b| b.is_ascii_alphanumeric() || b"-_.".contains(&b))
 }
 
-/// Reads the optional `container` name prefix. The outer `None` means that the value is invalid.
-fn container(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Option<String>> {
-    let Some(name) = table.text("container", sink) else { return Some(None) };
+/// Reads the optional `container` name prefix. Returns `None` if it's invalid.
+fn location(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Location> {
+    let Some(name) = table.text("container", sink) else { return Some(Location::Node) };
     if !is_plain_name(&name) {
         let line = table.line_of("container", sink);
         let found = format!("`container = \"{name}\"` in {}", table.name);
         sink.report(line, found, "a container name prefix, such as `web.1`");
         return None;
     }
-    Some(Some(name))
+    Some(Location::Container(name))
 }
 
 fn dns(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
@@ -331,31 +335,36 @@ fn dns(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
             table.missing(key, expected, sink);
         }
     }
-    let container = container(table, sink)?;
+
+    let location = location(table, sink)?;
     let name = table.text("name", sink)?;
     let records = [("A", RecordKind::A), ("AAAA", RecordKind::Aaaa), ("PTR", RecordKind::Ptr)];
     let record = table.choice("record", &records, sink).unwrap_or(RecordKind::A);
-    let address = name.parse::<core::net::IpAddr>().is_ok();
-    if address != (record == RecordKind::Ptr) || !(address || is_plain_name(&name)) || name.len() > 253 {
+
+    let is_address = name.parse::<core::net::IpAddr>().is_ok();
+    let suits_record = match record {
+        RecordKind::Ptr => is_address,
+        RecordKind::A | RecordKind::Aaaa => !is_address && is_plain_name(&name),
+    };
+    if !suits_record || name.len() > 253 {
         let line = table.line_of("name", sink);
         let expected = if record == RecordKind::Ptr { "an address such as `10.0.1.2`" } else { "a name such as `web`" };
         sink.report(line, format!("`name = \"{name}\"` in {}", table.name), expected);
         return None;
     }
-    Some(CheckKind::Dns { container: container?, name, record })
+
+    let Location::Container(container) = location else { return None };
+    Some(CheckKind::Dns { container, name, record })
 }
 
 fn file(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<CheckKind> {
-    if !table.has("path") {
-        table.missing("path", "the file's absolute path", sink);
-        return None;
-    }
-    let path = table.text("path", sink)?;
+    let path = table.required_text("path", "the file's absolute path", sink)?;
     if !path.starts_with('/') || path.contains(['\n', '\'']) {
         let line = table.line_of("path", sink);
         sink.report(line, format!("`path = \"{path}\"` in {}", table.name), "an absolute path without quotes");
         return None;
     }
-    let source = container(table, sink)?.map_or(Location::Node, Location::Container);
+
+    let source = location(table, sink)?;
     Some(CheckKind::File { source, path })
 }

@@ -25,45 +25,15 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
         sink.report(line, found, format!("1 to {} commands", limits::COMMANDS));
         return Vec::new();
     }
-    let mut out = Vec::new();
+
+    let mut commands = Vec::new();
     for entry in entries {
         let source_line = sink.lines.at(entry.span().start);
-        let plain = |text: &str| {
-            let (named, line) = prompt(text).map_or((None, text), |(n, l)| (Some(n), l));
-            Command {
-                node: named.or(node).unwrap_or("manager1").to_owned(),
-                line: line.trim().to_owned(),
-                source_line,
-                exit: 0,
-                save: None,
-                recording: None,
-            }
-        };
         let command = match entry.get_ref() {
-            DeValue::String(text) => plain(text),
+            DeValue::String(text) => from_text(text, node, source_line),
             DeValue::Table(map) => {
-                let line = Table::new(format!("a `{key}` command in {}", table.name), source_line, map);
-                line.only(LINE_KEYS, sink);
-                if !line.has("run") {
-                    line.missing("run", "`run = \"docker ...\"`", sink);
-                    continue;
-                }
-                let Some(run) = line.text("run", sink) else { continue };
-                let mut command = plain(&run);
-                if let Some(node) = line.text("node", sink) {
-                    command.node = node;
-                }
-                command.exit = line.integer("exit", 0..=255, sink).and_then(|e| i32::try_from(e).ok()).unwrap_or(0);
-                command.save = line.text("save", sink);
-                let variable = |n: &str| n.bytes().all(|b| b.is_ascii_uppercase() || b == b'_') && n.len() <= 40;
-                if let Some(name) = command.save.as_deref().filter(|n| !variable(n)) {
-                    let save_line = line.line_of("save", sink);
-                    sink.report(
-                        save_line,
-                        format!("`save = \"{}\"`", cut(name)),
-                        "an uppercase variable name, such as `WORKER_TOKEN`",
-                    );
-                }
+                let entry = Table::new(format!("a `{key}` command in {}", table.name), source_line, map);
+                let Some(command) = from_table(&entry, node, sink) else { continue };
                 command
             }
             other => {
@@ -77,12 +47,45 @@ pub(crate) fn commands(table: &Table<'_, '_>, key: &str, node: Option<&str>, sin
                 continue;
             }
         };
+
         if command.line.is_empty() || command.line.len() > limits::COMMAND_BYTES {
             let found = format!("a `{key}` command in {} is {} bytes long", table.name, command.line.len());
             sink.report(source_line, found, format!("1 to {} bytes", limits::COMMAND_BYTES));
             continue;
         }
-        out.push(command);
+        commands.push(command);
     }
-    out
+    commands
+}
+
+/// Parses a command that may start with a prompt.
+fn from_text(text: &str, default_node: Option<&str>, source_line: usize) -> Command {
+    let default_node = default_node.unwrap_or("manager1");
+    let (node, line) = prompt(text).unwrap_or((default_node, text));
+    Command::new(node.to_owned(), line.trim().to_owned(), source_line)
+}
+
+/// Parses `{ run, node, exit, save }`.
+fn from_table(table: &Table<'_, '_>, default_node: Option<&str>, sink: &mut Sink<'_>) -> Option<Command> {
+    table.only(LINE_KEYS, sink);
+    let run = table.required_text("run", "`run = \"docker ...\"`", sink)?;
+
+    let mut command = from_text(&run, default_node, table.line);
+    if let Some(node) = table.text("node", sink) {
+        command.node = node;
+    }
+    command.exit = table.number("exit", 0..=255, sink).unwrap_or(0);
+    command.save = table.text("save", sink);
+
+    if let Some(name) = &command.save
+        && !is_variable_name(name)
+    {
+        let found = format!("`save = \"{}\"`", cut(name));
+        sink.report(table.line_of("save", sink), found, "an uppercase variable name, such as `WORKER_TOKEN`");
+    }
+    Some(command)
+}
+
+fn is_variable_name(name: &str) -> bool {
+    name.len() <= 40 && name.bytes().all(|byte| byte.is_ascii_uppercase() || byte == b'_')
 }

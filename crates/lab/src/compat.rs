@@ -105,3 +105,10 @@ impl Tracker {
         }
     }
 }
+
+impl Pointer {
+    /// Parses a pointer. The error describes the expected syntax.
+    pub fn parse(text: &str) -> Result<Self, String> {
+        Self::from_text(text).map_err(|error| error.to_string())
+    }
+}

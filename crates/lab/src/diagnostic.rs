@@ -52,18 +52,19 @@ pub fn nearest<'a>(name: &str, known: impl IntoIterator<Item = &'a str>) -> Vec<
     if name.len() > 80 {
         return Vec::new();
     }
-    let mut scored: Vec<(f64, &str)> = known
-        .into_iter()
-        .map(|candidate| {
-            let starts = !name.is_empty() && (candidate.starts_with(name) || name.starts_with(candidate));
-            let score = strsim::jaro_winkler(name, candidate);
-            (if starts { score.max(0.9) } else { score }, candidate)
-        })
-        .filter(|(score, _)| *score >= 0.75)
-        .collect();
+
+    let mut scored: Vec<(f64, &str)> = known.into_iter().map(|known| (similarity(name, known), known)).collect();
+    scored.retain(|(score, _)| *score >= 0.75);
     scored.sort_by(|a, b| b.0.total_cmp(&a.0).then(a.1.cmp(b.1)));
     scored.dedup_by(|a, b| a.1 == b.1);
     scored.into_iter().take(3).map(|(_, n)| n).collect()
+}
+
+/// Scores two names from 0 to 1. They count as very similar if one starts with the other.
+fn similarity(name: &str, candidate: &str) -> f64 {
+    let is_prefix = !name.is_empty() && (candidate.starts_with(name) || name.starts_with(candidate));
+    let score = strsim::jaro_winkler(name, candidate);
+    if is_prefix { score.max(0.9) } else { score }
 }
 
 /// Returns a suffix such as `; did you mean ...?` or `; the choices are ...` for a message about an unknown name.

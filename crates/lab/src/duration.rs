@@ -2,31 +2,26 @@
 
 use core::time::Duration;
 
+/// Each unit in milliseconds. `ms` comes before `m`, which it starts with.
+const UNITS: [(&str, u64); 4] = [("ms", 1), ("s", 1000), ("m", 60_000), ("h", 3_600_000)];
+
 /// Parses a duration such as `1m30s`, `30s` or `500ms`. Returns `None` for invalid input, including a number without a
 /// unit.
 pub fn parse_duration(text: &str) -> Option<Duration> {
-    let mut rest = text;
-    let mut total = Duration::ZERO;
-    if rest.is_empty() || rest.len() > 32 {
+    if text.is_empty() || text.len() > 32 {
         return None;
     }
+
+    let mut rest = text;
+    let mut total = Duration::ZERO;
     while !rest.is_empty() {
         let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
         let number: u64 = rest.get(..digits)?.parse().ok()?;
         rest = rest.get(digits..)?;
-        let (unit, len) = if rest.starts_with("ms") {
-            (1, 2)
-        } else if rest.starts_with('s') {
-            (1000, 1)
-        } else if rest.starts_with('m') {
-            (60_000, 1)
-        } else if rest.starts_with('h') {
-            (3_600_000, 1)
-        } else {
-            return None;
-        };
-        total = total.checked_add(Duration::from_millis(number.checked_mul(unit)?))?;
-        rest = rest.get(len..)?;
+
+        let (unit, millis) = UNITS.into_iter().find(|(unit, _)| rest.starts_with(unit))?;
+        total = total.checked_add(Duration::from_millis(number.checked_mul(millis)?))?;
+        rest = rest.strip_prefix(unit)?;
     }
     Some(total)
 }
@@ -37,21 +32,10 @@ pub fn show_duration(duration: Duration) -> String {
     if millis == 0 {
         return "0s".to_owned();
     }
-    let (hours, minutes, rest) = (millis / 3_600_000, millis / 60_000 % 60, millis % 60_000);
-    let mut out = String::new();
-    if hours > 0 {
-        out.push_str(&format!("{hours}h"));
-    }
-    if minutes > 0 {
-        out.push_str(&format!("{minutes}m"));
-    }
-    if rest >= 1000 {
-        out.push_str(&format!("{}s", rest / 1000));
-    }
-    if rest % 1000 > 0 {
-        out.push_str(&format!("{}ms", rest % 1000));
-    }
-    out
+
+    let parts =
+        [(millis / 3_600_000, "h"), (millis / 60_000 % 60, "m"), (millis / 1000 % 60, "s"), (millis % 1000, "ms")];
+    parts.iter().filter(|(number, _)| *number > 0).map(|(number, unit)| format!("{number}{unit}")).collect()
 }
 
 #[cfg(test)]

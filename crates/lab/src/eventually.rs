@@ -61,7 +61,8 @@ impl Watch {
     pub fn observe(&mut self, now: Duration, mut result: CheckResult) -> Verdict {
         let Some(rule) = self.rule else { return Verdict::Done(result) };
         let started = *self.started.get_or_insert(now);
-        let late = now.saturating_sub(started) >= rule.timeout;
+        let has_timed_out = now.saturating_sub(started) >= rule.timeout;
+
         match result.status {
             Status::Skip => Verdict::Done(result),
             Status::Pass => {
@@ -72,6 +73,7 @@ impl Watch {
                 if held >= required {
                     return Verdict::Done(result);
                 }
+
                 // A check that started passing before the timeout may complete its `stable_for` period after the
                 // timeout.
                 Verdict::Again(now + rule.interval.min(required - held))
@@ -81,7 +83,8 @@ impl Watch {
                     let held = crate::show_duration(held.see(now, rule.interval));
                     result.seen.push_str(&format!(" (it passed for {held}, then failed again)"));
                 }
-                if late {
+
+                if has_timed_out {
                     // Report whole seconds, because milliseconds would only distract the learner.
                     let waited = now.saturating_sub(started).as_secs();
                     result.seen.push_str(&format!(" (after {waited} s)"));

@@ -85,18 +85,20 @@ impl Examples {
 
     /// Returns the mutants of the exercise's solution for a cluster with these nodes.
     pub fn mutants(&self, step: &crate::Step, nodes: &[String]) -> Vec<Example> {
-        let mutant = |(name, commands): (String, Vec<Command>)| {
-            let known = self.survivors.iter().find(|(pattern, _)| matches(pattern, &name));
-            Example { name, commands, kind: ExampleKind::Mutant { correct_because: known.map(|(_, why)| why.clone()) } }
-        };
-        crate::mutate::mutants(&step.solution, nodes).into_iter().map(mutant).collect()
+        let mut mutants = Vec::new();
+        for (name, commands) in crate::mutate::mutants(&step.solution, nodes) {
+            let survivor = self.survivors.iter().find(|(pattern, _)| matches(pattern, &name));
+            let correct_because = survivor.map(|(_, reason)| reason.clone());
+            mutants.push(Example { name, commands, kind: ExampleKind::Mutant { correct_because } });
+        }
+        mutants
     }
 }
 
 impl Example {
     /// Explains how the check results differ from the expected verdict, or returns `None` if they match it.
     pub fn objection(&self, checks: &[CheckReport]) -> Option<String> {
-        let failed = checks.iter().any(|check| !matches!(check.status, Status::Pass | Status::Skip));
+        let failed = has_failure(checks);
         match &self.kind {
             ExampleKind::Solution | ExampleKind::Alternative => {
                 failed.then(|| "this correct answer fails the checks".to_owned())
@@ -106,25 +108,38 @@ impl Example {
                  explain in [[step.survivor]] why the mutant is correct"
                     .to_owned()
             }),
-            ExampleKind::Wrong { fails, say } => {
-                let check = |number: &usize| checks.get(number - 1);
-                let has = |number: &usize, status| check(number).is_some_and(|check| check.status == status);
-                if let Some(number) = fails.iter().find(|number| has(number, Status::Pass)) {
-                    return Some(match failed {
-                        true => format!("check {number} should fail for this wrong answer, but it passes"),
-                        false => "this wrong answer passes the checks".to_owned(),
-                    });
-                }
-                let first = fails.first().filter(|number| has(number, Status::Fail)).and_then(check)?;
-                let shown = |say: &str| first.hint.as_deref().is_some_and(|hint| hint.contains(say));
-                say.as_deref().filter(|say| !shown(say)).map(|_| {
-                    "this wrong answer's `say` text isn't shown in the hint; the hint's \"now\" line must \
-                     contain this answer's `when` text and must not contain the `when` text of an earlier answer"
-                        .to_owned()
-                })
-            }
+            ExampleKind::Wrong { fails, say } => objection_to_wrong_answer(fails, say.as_deref(), checks),
         }
     }
+}
+
+fn has_failure(checks: &[CheckReport]) -> bool {
+    checks.iter().any(|check| !matches!(check.status, Status::Pass | Status::Skip))
+}
+
+/// None of the checks numbered in `fails` may pass, and the first must show the advice `say`.
+fn objection_to_wrong_answer(fails: &[usize], say: Option<&str>, checks: &[CheckReport]) -> Option<String> {
+    for number in fails {
+        if checks.get(number - 1).is_some_and(|check| check.status == Status::Pass) {
+            return Some(match has_failure(checks) {
+                true => format!("check {number} should fail for this wrong answer, but it passes"),
+                false => "this wrong answer passes the checks".to_owned(),
+            });
+        }
+    }
+
+    let say = say?;
+    let first = checks.get(fails.first()? - 1)?;
+    let is_shown = first.hint.as_deref().is_some_and(|hint| hint.contains(say));
+    if first.status != Status::Fail || is_shown {
+        return None;
+    }
+
+    Some(
+        "this wrong answer's `say` text isn't shown in the hint; the hint's \"now\" line must \
+         contain this answer's `when` text and must not contain the `when` text of an earlier answer"
+            .to_owned(),
+    )
 }
 
 /// Returns whether `name` matches `pattern`, in which `*` matches any text.
@@ -164,7 +179,9 @@ pub(crate) fn read(
             if handed_out {
                 continue;
             }
-            let Some(name) = required(&table, "name", "a short name, such as `name = \"no constraint\"`", sink) else {
+
+            let Some(name) = table.required_text("name", "a short name, such as `name = \"no constraint\"`", sink)
+            else {
                 continue;
             };
             if examples.answers.iter().any(|other| other.name == name) {
@@ -174,63 +191,72 @@ pub(crate) fn read(
                     "a unique name",
                 );
             }
-            if !table.has("run") {
-                table.missing("run", "this answer's commands, such as `run = [\"manager1$ ...\"]`", sink);
-            }
-            let commands = commands(&table, "run", nodes.default, sink);
-            for command in commands.iter().filter(|c| c.node != LAB_NODE && !nodes.all.contains(&c.node)) {
-                sink.report(
-                    command.source_line,
-                    format!("unknown node `{}`", command.node),
-                    format!("one of {}", nodes.all.join(", ")),
-                );
-            }
-            examples.answers.push(Example { name, commands, kind });
+            examples.answers.push(Example { name, commands: read_commands(&table, nodes, sink), kind });
         }
     }
+
     for table in step.tables("survivor", limits::EXAMPLES, sink) {
-        table.only(SURVIVOR_KEYS, sink);
-        let mutant = required(
-            &table,
-            "mutant",
-            "the name of a mutant (an altered solution), as printed by `verify --mutate`",
-            sink,
-        );
-        examples.survivors.extend(mutant.zip(required(
-            &table,
-            "reason",
-            "the reason why this mutant (an altered solution) is still correct",
-            sink,
-        )));
+        examples.survivors.extend(read_survivor(&table, sink));
     }
     examples
 }
 
-fn required(table: &Table<'_, '_>, key: &str, expected: &str, sink: &mut Sink<'_>) -> Option<String> {
-    if !table.has(key) {
-        table.missing(key, expected, sink);
+fn read_commands(table: &Table<'_, '_>, nodes: &Nodes<'_>, sink: &mut Sink<'_>) -> Vec<Command> {
+    if !table.has("run") {
+        table.missing("run", "this answer's commands, such as `run = [\"manager1$ ...\"]`", sink);
     }
-    table.text(key, sink)
+
+    let commands = commands(table, "run", nodes.default, sink);
+    for command in commands.iter().filter(|c| c.node != LAB_NODE && !nodes.all.contains(&c.node)) {
+        sink.report(
+            command.source_line,
+            format!("unknown node `{}`", command.node),
+            format!("one of {}", nodes.all.join(", ")),
+        );
+    }
+    commands
+}
+
+/// Returns the pattern for a mutant's name, and the reason why that mutant is correct.
+fn read_survivor(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<(String, String)> {
+    table.only(SURVIVOR_KEYS, sink);
+    let mutant = table.required_text(
+        "mutant",
+        "the name of a mutant (an altered solution), as printed by `verify --mutate`",
+        sink,
+    );
+    let reason =
+        table.required_text("reason", "the reason why this mutant (an altered solution) is still correct", sink);
+    mutant.zip(reason)
+}
+
+/// Reads `fails`, which has one check number or a list of them.
+fn read_fails(table: &Table<'_, '_>, check_count: usize, sink: &mut Sink<'_>) -> Vec<usize> {
+    let expected = format!(
+        "the number (from 1 to {check_count}) of the check that should reject this answer, or a list of check numbers"
+    );
+    let Some(value) = table.raw("fails") else {
+        table.missing("fails", &expected, sink);
+        return Vec::new();
+    };
+
+    let entries = match value.get_ref().as_array() {
+        Some(list) => list.iter().collect(),
+        None => vec![value],
+    };
+    let numbers = entries.iter().filter_map(|entry| usize::try_from(integer(entry.get_ref())?).ok());
+    let fails: Vec<usize> = numbers.filter(|number| (1..=check_count).contains(number)).collect();
+
+    if fails.is_empty() || fails.len() != entries.len() {
+        table.wrong("fails", value, &expected, sink);
+    }
+    fails
 }
 
 fn read_wrong_answer(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sink<'_>) -> ExampleKind {
-    let expected = format!(
-        "the number (from 1 to {}) of the check that should reject this answer, or a list of check numbers",
-        checks.len()
-    );
-    let mut fails = Vec::new();
-    match table.raw("fails") {
-        None => table.missing("fails", &expected, sink),
-        Some(value) => {
-            let entries = value.get_ref().as_array().map_or_else(|| vec![value], |list| list.iter().collect());
-            let numbers = entries.iter().filter_map(|entry| usize::try_from(integer(entry.get_ref())?).ok());
-            fails.extend(numbers.filter(|number| (1..=checks.len()).contains(number)));
-            if fails.is_empty() || fails.len() != entries.len() {
-                table.wrong("fails", value, &expected, sink);
-            }
-        }
-    }
-    let (when, say) = (table.text("when", sink), table.text("say", sink));
+    let fails = read_fails(table, checks.len(), sink);
+    let when = table.text("when", sink);
+    let say = table.text("say", sink);
     if when.is_some() && !table.has("say") {
         table.missing(
             "say",
@@ -238,7 +264,12 @@ fn read_wrong_answer(table: &Table<'_, '_>, checks: &mut [Check], sink: &mut Sin
             sink,
         );
     }
-    if let (Some(say), Some(check)) = (&say, fails.first().and_then(|number| checks.get_mut(number - 1))) {
+
+    // The advice is shown with the first check that rejects the answer.
+    if let Some(say) = &say
+        && let Some(number) = fails.first()
+        && let Some(check) = checks.get_mut(number - 1)
+    {
         let advice = Advice { when: when.unwrap_or_default(), say: say.clone() };
         check.expect.get_or_insert_with(Predicate::anything).feedback.advice.push(advice);
     }

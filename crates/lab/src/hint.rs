@@ -32,13 +32,15 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
         return None;
     }
     if check.riddle {
-        // The expected and observed values would give away the answer, so show only what the author wrote.
-        let feedback = check.expect.as_ref().filter(|_| result.status == Status::Fail).map(|expect| &expect.feedback);
-        let advice = feedback.and_then(|feedback| feedback.riddle_advice(&result.seen));
-        return Some(advice.map_or_else(|| check.words.clone(), |advice| format!("{}{ADVICE}{advice}", check.words)));
+        return Some(riddle_hint(check, result));
     }
-    let look = check.look.clone().map(|l| if l.contains("$ ") { l } else { format!("{}$ {l}", check.node) });
-    let look = look.or_else(|| inspect_command(check, result));
+
+    let look = match &check.look {
+        Some(with_prompt) if with_prompt.contains("$ ") => Some(with_prompt.clone()),
+        Some(command) => Some(format!("{}$ {command}", check.node)),
+        None => inspect_command(check, result),
+    };
+
     let error_prefix = if result.status == Status::Error { "could not be checked: " } else { "" };
     let mut hint = format!("{}\n  wanted  {}\n  now     {error_prefix}{}", check.words, result.expected, result.seen);
     if let Some(advice) = check.expect.as_ref().and_then(|predicate| predicate.feedback.advice(&result.seen)) {
@@ -48,6 +50,17 @@ pub fn state_hint(check: &Check, result: &CheckResult) -> Option<String> {
         hint.push_str(&format!("{COMMAND}{look}"));
     }
     Some(hint)
+}
+
+/// Shows only what the author wrote, because the expected and observed values would give away the answer.
+fn riddle_hint(check: &Check, result: &CheckResult) -> String {
+    if result.status == Status::Fail
+        && let Some(expect) = &check.expect
+        && let Some(advice) = expect.feedback.riddle_advice(&result.seen)
+    {
+        return format!("{}{ADVICE}{advice}", check.words);
+    }
+    check.words.clone()
 }
 
 /// Returns a command that shows the learner the state that the check reads.

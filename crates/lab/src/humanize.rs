@@ -32,8 +32,11 @@ pub fn subject(select: &Pointer) -> String {
     let Some(last) = select.last() else { return select.words() };
     let mut words = String::new();
     for (at, c) in last.char_indices() {
-        let begins = c.is_ascii_uppercase() && at > 0 && !last.as_bytes()[at - 1].is_ascii_uppercase();
-        words.extend(begins.then_some(' ').into_iter().chain([c.to_ascii_lowercase()]));
+        let begins_word = c.is_ascii_uppercase() && at > 0 && !last.as_bytes()[at - 1].is_ascii_uppercase();
+        if begins_word {
+            words.push(' ');
+        }
+        words.push(c.to_ascii_lowercase());
     }
     words
 }
@@ -49,6 +52,7 @@ pub fn summarize_error(wanted: u16, status: u16, body: &str) -> String {
             _ => format!("status {status}"),
         };
     };
+
     let message = message.rsplit_once(" desc = ").map_or(message.as_str(), |(_, message)| message);
     let first = message.split_once(". ").map_or(message, |(first, _)| first);
     first.lines().next().unwrap_or_default().trim_end_matches('.').to_owned()

@@ -97,16 +97,17 @@ pub fn judge(check: &Check, observation: &Observation) -> CheckResult {
     let mut observed = None;
     let (status, seen) = match seen_value(check, observation) {
         Seen::Value(value) => {
-            let good = match conditions(check) {
+            let passes = match conditions(check) {
                 Some(predicate) => predicate.test(value.as_ref()),
                 None => !matches!(check.probe(), Probe::File { .. }) || value.is_some(),
             };
             observed = value;
-            (if good { Status::Pass } else { Status::Fail }, describe_seen(check, observed.as_ref()))
+            (if passes { Status::Pass } else { Status::Fail }, describe_seen(check, observed.as_ref()))
         }
         Seen::Other(text) => (Status::Fail, text),
         Seen::Trouble(text) => (Status::Error, text),
     };
+
     CheckResult {
         status,
         expected: describe_expected(check, observed.as_ref()),
@@ -164,17 +165,12 @@ fn seen_value(check: &Check, observation: &Observation) -> Seen {
         }
         (_, Observation::Missing(what)) => Seen::Other(what.clone()),
         (Probe::Command { exit: want, stream, parse, select, times, .. }, Observation::Output(all)) => {
-            let value_of_run = |ran: &Ran| {
-                if ran.timed_out {
-                    return Seen::Other("the command timed out".to_owned());
-                }
-                if let Some(want) = want.filter(|w| *w != ran.exit) {
-                    let message = if ran.stderr.trim().is_empty() { ran.stdout.trim() } else { ran.stderr.trim() };
-                    return Seen::Other(format!("exit code {} instead of {want}: {message}", ran.exit));
-                }
-                read(if stream == Stream::Stdout { &ran.stdout } else { &ran.stderr }, parse, select)
-            };
-            collect_runs(times, all.iter().map(value_of_run), parse == Parse::Lines)
+            let runs = all.iter().map(|ran| match failure_of_run(ran, want) {
+                Some(failure) => Seen::Other(failure),
+                None if stream == Stream::Stdout => read(&ran.stdout, parse, select),
+                None => read(&ran.stderr, parse, select),
+            });
+            collect_runs(times, runs, parse)
         }
         (Probe::Dns { .. }, Observation::Records(answer)) => match answer {
             Ok(records) => {
@@ -209,6 +205,17 @@ fn apply_filter(value: Value, filter: &[(Pointer, Predicate)]) -> Value {
     }
 }
 
+/// Describes a run that timed out or had the wrong exit code.
+fn failure_of_run(ran: &Ran, expected_exit: Option<i32>) -> Option<String> {
+    if ran.timed_out {
+        return Some("the command timed out".to_owned());
+    }
+
+    let want = expected_exit.filter(|want| *want != ran.exit)?;
+    let message = if ran.stderr.trim().is_empty() { ran.stdout.trim() } else { ran.stderr.trim() };
+    Some(format!("exit code {} instead of {want}: {message}", ran.exit))
+}
+
 fn read(text: &str, parse: Parse, select: &Pointer) -> Seen {
     let text = text.trim();
     match parse {
@@ -238,18 +245,19 @@ fn integer_if_whole(number: serde_json::Number) -> Value {
 
 /// Collects the values of all runs into a list, or returns the first failure. With a single run, the value is returned
 /// without a list.
-fn collect_runs(times: u32, runs: impl Iterator<Item = Seen>, lines: bool) -> Seen {
+fn collect_runs(times: u32, runs: impl Iterator<Item = Seen>, parse: Parse) -> Seen {
     let mut values = Vec::new();
     let mut count = 0;
     for run in runs {
         count += 1;
         match run {
             Seen::Value(value) if times == 1 => return Seen::Value(value),
-            Seen::Value(Some(Value::Array(list))) if lines => values.extend(list),
+            Seen::Value(Some(Value::Array(list))) if parse == Parse::Lines => values.extend(list),
             Seen::Value(value) => values.push(value.unwrap_or(Value::Null)),
             other => return other,
         }
     }
+
     if count == times {
         Seen::Value(Some(Value::Array(values)))
     } else {
@@ -257,6 +265,7 @@ fn collect_runs(times: u32, runs: impl Iterator<Item = Seen>, lines: bool) -> Se
     }
 }
 
+/// Extracts `part` from each reply, or returns the first failure. A single request gives its value without a list.
 fn http(requests: u32, part: HttpPart, select: &Pointer, replies: &[Reply]) -> Seen {
     let mut values = Vec::new();
     for reply in replies {
@@ -273,6 +282,7 @@ fn http(requests: u32, part: HttpPart, select: &Pointer, replies: &[Reply]) -> S
             },
         });
     }
+
     if replies.len() != usize::try_from(requests).unwrap_or(usize::MAX) {
         return Seen::Trouble(format!("sent {requests} requests but got {} replies", replies.len()));
     }
@@ -293,6 +303,7 @@ pub fn judge_exit(command: &Command, exit: i32, timed_out: bool, timeout: core::
     } else {
         (Status::Fail, format!("exit code {exit}"))
     };
+
     CheckResult { status, expected, seen, asked: command.line.clone() }
 }
 
@@ -301,18 +312,19 @@ pub fn judge_exit(command: &Command, exit: i32, timed_out: bool, timeout: core::
 pub fn judge_recording(command: &Command, mode: RecordingMode, output: &str) -> Option<CheckResult> {
     let recorded = &command.recording.as_ref()?.text;
     let observed = recording::tidy(output);
-    let good = match mode {
+    let matches = match mode {
         RecordingMode::Ignored => return None,
         RecordingMode::Ordered => recording::matches(recorded, &observed),
         RecordingMode::Unordered => recording::matches_unordered(recorded, &observed),
     };
-    let seen = if good {
+
+    let seen = if matches {
         "the recorded output".to_owned()
     } else {
         format!("\n{}", recording::difference(recorded, &observed))
     };
     Some(CheckResult {
-        status: if good { Status::Pass } else { Status::Fail },
+        status: if matches { Status::Pass } else { Status::Fail },
         expected: "the output that the chapter shows".to_owned(),
         seen: truncate(&seen),
         asked: command.line.clone(),

@@ -43,6 +43,7 @@ pub const STEP_KEYS: &[&str] = &[
     "alternative",
     "survivor",
 ];
+
 /// A parsed `lab.toml`.
 pub(crate) struct LabFile {
     pub(crate) title: String,
@@ -88,6 +89,7 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
     let top = Table::new("lab.toml", 1, document.get_ref());
     top.only(TOP_KEYS, &mut sink);
     validate_version(&top, &mut sink);
+
     if !top.has("title") {
         top.missing("title", "the chapter's title, such as `title = \"Services\"`", &mut sink);
     }
@@ -96,12 +98,14 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
         let line = top.line_of("slug", &sink);
         sink.report(line, format!("`slug = \"{}\"`", cut(slug)), ID_EXPECTED);
     }
+
     let cluster = match top.table("cluster", &mut sink) {
         Some(table) => cluster(&table, &mut sink),
         None => {
             if !top.has("cluster") {
                 top.missing("cluster", "`[cluster]` with `managers`, `workers` and `swarm`", &mut sink);
             }
+            // Continue with the default cluster, so that the errors in the steps are reported too.
             ClusterNeeds {
                 managers: 1,
                 workers: 0,
@@ -113,23 +117,24 @@ pub(crate) fn read(file: &str, text: &str, handed_out: bool, found: &mut Vec<Dia
             }
         }
     };
-    let tables = top.tables("step", limits::STEPS, &mut sink);
+
+    let steps = steps(&top, &cluster.nodes(), handed_out, &mut sink);
+    Some(LabFile { title: top.text("title", &mut sink).unwrap_or_default(), slug, cluster, steps })
+}
+
+fn steps(top: &Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut Sink<'_>) -> Vec<StepFile> {
     let mut steps: Vec<StepFile> = Vec::new();
-    for table in tables {
-        if let Some(step) = step(table, &cluster.nodes(), handed_out, &mut sink) {
-            if let Some(first) = steps.iter().find(|s| s.id == step.id) {
-                let (id, line) = (step.id.clone(), first.line);
-                sink.report(
-                    step.line,
-                    format!("duplicate [[step]] `{id}` (first defined on line {line})"),
-                    "a unique id for each step",
-                );
-                continue;
+    for table in top.tables("step", limits::STEPS, sink) {
+        let Some(step) = step(table, nodes, handed_out, sink) else { continue };
+        match steps.iter().find(|earlier| earlier.id == step.id) {
+            Some(first) => {
+                let found = format!("duplicate [[step]] `{}` (first defined on line {})", step.id, first.line);
+                sink.report(step.line, found, "a unique id for each step");
             }
-            steps.push(step);
+            None => steps.push(step),
         }
     }
-    Some(LabFile { title: top.text("title", &mut sink).unwrap_or_default(), slug, cluster, steps })
+    steps
 }
 
 /// Parses one of a lab's TOML files, unless it's too large.
@@ -160,18 +165,16 @@ pub(crate) fn validate_version(top: &Table<'_, '_>, sink: &mut Sink<'_>) {
 
 fn cluster(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> ClusterNeeds {
     table.only(CLUSTER_KEYS, sink);
-    let count = |key: &str, range, default: u8, sink: &mut Sink<'_>| {
-        table.integer(key, range, sink).and_then(|n| u8::try_from(n).ok()).unwrap_or(default)
-    };
     let mut needs = ClusterNeeds {
-        managers: count("managers", 1..=limits::MANAGERS, 1, sink),
-        workers: count("workers", 0..=limits::WORKERS, 0, sink),
+        managers: table.number("managers", 1..=limits::MANAGERS, sink).unwrap_or(1),
+        workers: table.number("workers", 0..=limits::WORKERS, sink).unwrap_or(0),
         swarm: table.flag("swarm", sink).unwrap_or(true),
         election_timeout: table.duration("election_timeout", limits::ELECTION, sink),
         heartbeat: table.duration("heartbeat", limits::HEARTBEAT, sink),
         metrics: table.flag("metrics", sink).unwrap_or(false),
         node: BTreeMap::new(),
     };
+
     let Some(nodes) = table.table("node", sink) else { return needs };
     let names = needs.nodes();
     nodes.only(&names.iter().map(String::as_str).collect::<Vec<_>>(), sink);
@@ -199,52 +202,53 @@ fn pairs(table: &Table<'_, '_>, key: &str, sink: &mut Sink<'_>) -> Vec<String> {
     texts
 }
 
-fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut Sink<'_>) -> Option<StepFile> {
-    if !table.has("id") {
-        table.missing("id", "the id of a block in the chapter, such as `id = \"create-service\"`", sink);
-        return None;
-    }
-    let id = table.text("id", sink)?;
+fn step_id(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<String> {
+    let id = table.required_text("id", "the id of a block in the chapter, such as `id = \"create-service\"`", sink)?;
     if !is_id(&id) {
         let line = table.line_of("id", sink);
         sink.report(line, format!("`id = \"{}\"` in {}", cut(&id), table.name), ID_EXPECTED);
         return None;
     }
+    Some(id)
+}
+
+fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut Sink<'_>) -> Option<StepFile> {
+    let id = step_id(&table, sink)?;
     table.name = format!("[[step]] `{id}`");
     table.only(STEP_KEYS, sink);
+
     let kinds = [("demo", StepKind::Demo), ("exercise", StepKind::Exercise)];
     let kind = table.choice("kind", &kinds, sink).unwrap_or(StepKind::Demo);
+    let node = table.text("node", sink);
+    let solution = commands(&table, "solution", node.as_deref(), sink);
+    let reset = commands(&table, "reset", node.as_deref(), sink);
+
+    let given = check_file::list(&table, "given", &id, sink);
+    let errors_before = sink.found.len();
+    let mut checks = check_file::list(&table, "check", &id, sink);
+    let weights = if sink.found.len() == errors_before { check_file::weights(&table, sink) } else { Vec::new() };
+
+    // Only read the example answers if the checks parsed without errors. Examples refer to checks by number, and a
+    // check that failed to parse would shift the numbers.
+    let examples = if sink.found.len() == errors_before {
+        let nodes = example::Nodes { default: node.as_deref(), all: nodes };
+        example::read(&table, &nodes, &mut checks, handed_out, sink)
+    } else {
+        Examples::default()
+    };
+
     let modes = [
         ("ordered", RecordingMode::Ordered),
         ("unordered", RecordingMode::Unordered),
         ("ignored", RecordingMode::Ignored),
     ];
-    let node = table.text("node", sink);
-    let solution = commands(&table, "solution", node.as_deref(), sink);
-    let reset = commands(&table, "reset", node.as_deref(), sink);
-    let given = check_file::list(&table, "given", &id, sink);
-    let errors_before = sink.found.len();
-    let mut checks = check_file::list(&table, "check", &id, sink);
-    let weights = if sink.found.len() == errors_before { check_file::weights(&table, sink) } else { Vec::new() };
-    // Only read the example answers if the checks parsed without errors. Examples refer to checks by number, and a
-    // check that failed to parse would shift the numbers.
-    let examples = match sink.found.len() == errors_before {
-        true => example::read(
-            &table,
-            &example::Nodes { default: node.as_deref(), all: nodes },
-            &mut checks,
-            handed_out,
-            sink,
-        ),
-        false => Examples::default(),
-    };
-    let read = StepFile {
+    let step = StepFile {
         line: table.line,
         title: table.text("title", sink),
         kind,
         node,
         timeout: table.duration("timeout", limits::TIMEOUT, sink).unwrap_or(Duration::from_secs(60)),
-        points: table.integer("points", 0..=limits::POINTS, sink).and_then(|p| u32::try_from(p).ok()),
+        points: table.number("points", 0..=limits::POINTS, sink),
         needs: table.texts("needs", limits::STEPS, sink),
         needs_line: table.line_of("needs", sink),
         exits: exits(&table, sink),
@@ -262,56 +266,55 @@ fn step(mut table: Table<'_, '_>, nodes: &[String], handed_out: bool, sink: &mut
         examples,
         id,
     };
-    validate_keys_for_kind(&table, &read, handed_out, sink);
-    Some(read)
+
+    match kind {
+        StepKind::Demo => validate_demo(&table, &step.id, sink),
+        StepKind::Exercise => validate_exercise(&table, &step, handed_out, sink),
+    }
+    Some(step)
 }
 
-/// Reports keys that don't apply to this kind of step, and required keys that are missing.
-fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, sink: &mut Sink<'_>) {
+/// Reports keys that only an exercise can have.
+fn validate_demo(table: &Table<'_, '_>, id: &str, sink: &mut Sink<'_>) {
+    for key in ["solution", "hints", "given", "wrong", "alternative", "survivor"].into_iter().filter(|k| table.has(k)) {
+        let line = table.line_of(key, sink);
+        sink.report(
+            line,
+            format!("`{key}` isn't allowed in the demo step `{id}`"),
+            "this key to be removed, because only a step with `kind = \"exercise\"` can use it",
+        );
+    }
+}
+
+/// Reports keys that only a demo can have, missing keys, and checks that can't show whether the exercise is solved.
+fn validate_exercise(table: &Table<'_, '_>, step: &StepFile, handed_out: bool, sink: &mut Sink<'_>) {
     let id = &step.id;
-    match step.kind {
-        StepKind::Demo => {
-            for key in
-                ["solution", "hints", "given", "wrong", "alternative", "survivor"].into_iter().filter(|k| table.has(k))
-            {
-                let line = table.line_of(key, sink);
-                sink.report(
-                    line,
-                    format!("`{key}` isn't allowed in the demo step `{id}`"),
-                    "this key to be removed, because only a step with `kind = \"exercise\"` can use it",
-                );
-            }
-        }
-        StepKind::Exercise => {
-            for key in ["exit", "settle", "recording"].into_iter().filter(|k| table.has(k)) {
-                let line = table.line_of(key, sink);
-                sink.report(
-                    line,
-                    format!("`{key}` isn't allowed in the exercise `{id}`"),
-                    "this key to be removed, because it applies to recorded commands and an exercise has none",
-                );
-            }
-            let required = [
-                ("solution", "`solution = [\"manager1$ ...\"]`: the commands that solve the exercise"),
-                (
-                    "reset",
-                    "`reset = [\"manager1$ ...\"]`: the commands that undo the solution, so that the learner can retry",
-                ),
-                ("hints", "`hints = [...]` with one to three increasingly specific hints"),
-                ("check", "at least one [[step.check]] that passes once the exercise is solved"),
-            ];
-            for (key, expected) in required.into_iter().filter(|(k, _)| !table.has(k) && !handed_out) {
-                table.missing(key, expected, sink);
-            }
-            let all_always = !step.checks.is_empty() && step.checks.iter().all(|c| c.always.is_some());
-            if all_always {
-                sink.report(
-                    table.line,
-                    format!("every check of the exercise `{id}` sets the `always` key"),
-                    "at least one check that doesn't set `always` and that fails until the exercise is solved",
-                );
-            }
-        }
+    for key in ["exit", "settle", "recording"].into_iter().filter(|k| table.has(k)) {
+        let line = table.line_of(key, sink);
+        sink.report(
+            line,
+            format!("`{key}` isn't allowed in the exercise `{id}`"),
+            "this key to be removed, because it applies to recorded commands and an exercise has none",
+        );
+    }
+
+    let required = [
+        ("solution", "`solution = [\"manager1$ ...\"]`: the commands that solve the exercise"),
+        ("reset", "`reset = [\"manager1$ ...\"]`: the commands that undo the solution, so that the learner can retry"),
+        ("hints", "`hints = [...]` with one to three increasingly specific hints"),
+        ("check", "at least one [[step.check]] that passes once the exercise is solved"),
+    ];
+    for (key, expected) in required.into_iter().filter(|(k, _)| !table.has(k) && !handed_out) {
+        table.missing(key, expected, sink);
+    }
+
+    let all_always = !step.checks.is_empty() && step.checks.iter().all(|c| c.always.is_some());
+    if all_always {
+        sink.report(
+            table.line,
+            format!("every check of the exercise `{id}` sets the `always` key"),
+            "at least one check that doesn't set `always` and that fails until the exercise is solved",
+        );
     }
 }
 
@@ -319,11 +322,12 @@ fn validate_keys_for_kind(table: &Table<'_, '_>, step: &StepFile, handed_out: bo
 fn exits(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<i32>> {
     let value = table.raw("exit")?;
     let code = |v: &DeValue<'_>| integer(v).and_then(|n| i32::try_from(n).ok()).filter(|n| (0..=255).contains(n));
-    let read = match value.get_ref() {
+    let codes = match value.get_ref() {
         DeValue::Array(list) if !list.is_empty() => list.iter().map(|v| code(v.get_ref())).collect::<Option<Vec<_>>>(),
         single => code(single).map(|c| vec![c]),
     };
-    if read.is_none() {
+
+    if codes.is_none() {
         let line = table.line_of("exit", sink);
         let found = format!("`exit` in {} is {}", table.name, describe(value.get_ref()));
         sink.report(
@@ -332,5 +336,5 @@ fn exits(table: &Table<'_, '_>, sink: &mut Sink<'_>) -> Option<Vec<i32>> {
             "an exit code from 0 to 255 for the last command, or a list with one exit code per command",
         );
     }
-    read
+    codes
 }

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use crate::chapter::{Block, Body};
+use crate::chapter::{Block, Body, ConsoleCommand};
 use crate::diagnostic::Diagnostic;
 use crate::lab_file::{LabFile, StepFile};
 use crate::limits;
-use crate::model::{Command, LAB_NODE, Lab, Step, StepKind};
+use crate::model::{Check, Command, LAB_NODE, Lab, Step, StepKind};
 
+/// Builds the lab. Its errors are added to `found`, and the lab is valid only if there are none.
 pub(crate) fn join(
     chapter_path: &str,
     lab_path: &str,
@@ -29,40 +30,53 @@ pub(crate) fn join(
         found.push(Diagnostic::new(chapter_path, line, text, format!("at most {}", limits::STEPS)));
         return None;
     }
-    let cluster = file.cluster.clone();
-    let mut files: BTreeMap<String, StepFile> = file.steps.into_iter().map(|s| (s.id.clone(), s)).collect();
-    let known: Vec<String> = files.keys().cloned().collect();
+
+    let steps = link_steps(chapter_path, lab_path, blocks, file.steps, found);
+    validate_nodes(chapter_path, lab_path, &file.cluster.nodes(), &steps, found);
+
+    let id = lab_id(lab_path, chapter_path);
+    Some(Lab { slug: file.slug.unwrap_or_else(|| id.clone()), id, title: file.title, cluster: file.cluster, steps })
+}
+
+/// Pairs each block with the `[[step]]` that has the same id.
+fn link_steps(
+    chapter_path: &str,
+    lab_path: &str,
+    blocks: Vec<Block>,
+    configs: Vec<StepFile>,
+    found: &mut Vec<Diagnostic>,
+) -> Vec<Step> {
+    let mut unused: BTreeMap<String, StepFile> = configs.into_iter().map(|step| (step.id.clone(), step)).collect();
+    let known: Vec<String> = unused.keys().cloned().collect();
     let mut steps: Vec<Step> = Vec::new();
     let mut needs_lines: BTreeMap<String, usize> = BTreeMap::new();
+
     for block in blocks {
         if let Some(first) = steps.iter().find(|s| s.id == block.id) {
             let text = format!("duplicate block for step `{}` (first defined on line {})", block.id, first.line);
             found.push(Diagnostic::new(chapter_path, block.line, text, "a unique id for each block"));
             continue;
         }
-        let Some(config) = files.remove(&block.id) else {
+        let Some(config) = unused.remove(&block.id) else {
             let text = format!("the step `{}` has no [[step]] in {lab_path}", block.id);
             let diagnostic =
                 Diagnostic::new(chapter_path, block.line, text, format!("[[step]] with `id = \"{}\"`", block.id));
             found.push(diagnostic.did_you_mean(&block.id, known.iter().map(String::as_str)));
             continue;
         };
+
         needs_lines.insert(block.id.clone(), config.needs_line);
-        let before = steps.last().map(|s| s.id.clone());
-        steps.extend(build_step(chapter_path, lab_path, block, config, before, found));
+        steps.extend(build_step(chapter_path, lab_path, block, config, steps.last(), found));
     }
-    for (id, config) in &files {
+
+    for (id, config) in &unused {
         let text = format!("[[step]] `{id}` has no block in {chapter_path}, so the step's checks never run");
         let diagnostic = Diagnostic::new(lab_path, config.line, text, format!("a block ```console {{step={id}}}"));
         found.push(diagnostic.did_you_mean(id, steps.iter().map(|s| s.id.as_str())));
     }
+
     validate_needs(lab_path, &steps, &needs_lines, found);
-    validate_nodes(chapter_path, lab_path, &cluster.nodes(), &steps, found);
-    for (index, step) in steps.iter_mut().enumerate() {
-        step.number = index + 1;
-    }
-    let id = lab_id(lab_path, chapter_path);
-    Some(Lab { slug: file.slug.unwrap_or_else(|| id.clone()), id, title: file.title, cluster, steps })
+    steps
 }
 
 /// Derives the lab's id from its directory, such as `chapter-3` for `labs/chapter-3/lab.toml`.
@@ -76,14 +90,13 @@ fn build_step(
     chapter_path: &str,
     lab_path: &str,
     block: Block,
-    config: StepFile,
-    before: Option<String>,
+    mut config: StepFile,
+    previous: Option<&Step>,
     found: &mut Vec<Diagnostic>,
 ) -> Option<Step> {
     let id = config.id;
     let (commands, task) = match (block.body, config.kind) {
         (Body::Console(console), StepKind::Demo) => {
-            let last = console.len().saturating_sub(1);
             let exits = config.exits.unwrap_or_default();
             if exits.len() > 1 && exits.len() != console.len() {
                 let text = format!(
@@ -98,25 +111,7 @@ fn build_step(
                     "a single exit code for the last command, or one exit code per command",
                 ));
             }
-            let exit = |index: usize| match exits.as_slice() {
-                [one] => {
-                    if index == last {
-                        *one
-                    } else {
-                        0
-                    }
-                }
-                many => many.get(index).copied().unwrap_or(0),
-            };
-            let commands = console.into_iter().enumerate().map(|(index, c)| Command {
-                node: c.node,
-                line: c.line,
-                source_line: c.source_line,
-                exit: exit(index),
-                save: None,
-                recording: Some(c.recording),
-            });
-            (commands.collect::<Vec<_>>(), String::new())
+            (demo_commands(console, &exits), String::new())
         }
         (Body::Exercise(task), StepKind::Exercise) => (Vec::new(), task),
         (Body::Console(_), StepKind::Exercise) => {
@@ -140,18 +135,13 @@ fn build_step(
             return None;
         }
     };
-    let default_node =
-        config.node.clone().or_else(|| commands.last().map(|c| c.node.clone()).filter(|n| n != LAB_NODE));
-    let (mut given, mut checks) = (config.given, config.checks);
-    for check in given.iter_mut().chain(&mut checks).filter(|c| c.node.is_empty()) {
-        // API checks default to a manager, because most of them read swarm state, which workers don't serve.
-        check.node = match &default_node {
-            Some(node) if !check.reads_api() || config.node.is_some() || node.starts_with("manager") => node.clone(),
-            _ => "manager1".to_owned(),
-        };
+
+    for check in config.given.iter_mut().chain(&mut config.checks).filter(|check| check.node.is_empty()) {
+        check.node = config.node.clone().unwrap_or_else(|| default_node(check, &commands).to_owned());
     }
+
     Some(Step {
-        number: 0,
+        number: previous.map_or(1, |previous| previous.number + 1),
         section: block.section,
         title: config.title.unwrap_or_else(|| id.replace('-', " ")),
         kind: config.kind,
@@ -161,9 +151,9 @@ fn build_step(
         task,
         timeout: config.timeout,
         points: config.points.unwrap_or(u32::from(config.kind == StepKind::Exercise)),
-        needs: config.needs.unwrap_or_else(|| before.into_iter().collect()),
-        given,
-        checks,
+        needs: config.needs.unwrap_or_else(|| previous.iter().map(|previous| previous.id.clone()).collect()),
+        given: config.given,
+        checks: config.checks,
         hints: config.hints,
         solution: config.solution,
         reset: config.reset,
@@ -174,6 +164,31 @@ fn build_step(
         skip: config.skip,
         id,
     })
+}
+
+/// Gives a demo's commands their expected exit codes. A single code applies to the last command.
+fn demo_commands(console: Vec<ConsoleCommand>, exits: &[i32]) -> Vec<Command> {
+    let last = console.len().saturating_sub(1);
+    let mut commands = Vec::new();
+    for (index, ConsoleCommand { node, line, source_line, recording }) in console.into_iter().enumerate() {
+        let exit = match exits {
+            [only] if index == last => *only,
+            [_] => 0,
+            each => each.get(index).copied().unwrap_or(0),
+        };
+        commands.push(Command { node, line, source_line, exit, save: None, recording: Some(recording) });
+    }
+    commands
+}
+
+/// Returns where a check runs if neither it nor its step names a node.
+fn default_node<'c>(check: &Check, commands: &'c [Command]) -> &'c str {
+    match commands.last().map(|command| command.node.as_str()) {
+        None | Some(LAB_NODE) => "manager1",
+        // API checks default to a manager, because most of them read swarm state, which workers don't serve.
+        Some(node) if check.reads_api() && !node.starts_with("manager") => "manager1",
+        Some(node) => node,
+    }
 }
 
 /// Verifies that each step's prerequisites (`needs`) are earlier steps.
@@ -205,6 +220,7 @@ fn validate_needs(lab_path: &str, steps: &[Step], lines: &BTreeMap<String, usize
     }
 }
 
+/// Returns whether the step `from` is `to`, or needs it directly or indirectly.
 fn reaches(steps: &[Step], from: &str, to: &str) -> bool {
     let mut open = vec![from];
     let mut seen: Vec<&str> = Vec::new();
@@ -220,32 +236,34 @@ fn reaches(steps: &[Step], from: &str, to: &str) -> bool {
     false
 }
 
-fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &[Step], found: &mut Vec<Diagnostic>) {
-    let mut check_node = |file: &str, line: usize, node: &str, allow_host: bool| {
-        if names.iter().any(|n| n == node) || (allow_host && node == LAB_NODE) {
-            return;
+fn unknown_node(file: &str, line: usize, node: &str, names: &[String]) -> Diagnostic {
+    let all = match (names.first(), names.last()) {
+        (Some(first), Some(last)) if names.len() > 4 => {
+            format!("one of the lab's {} nodes, from `{first}` to `{last}`", names.len())
         }
-        let all = match (names.first(), names.last()) {
-            (Some(first), Some(last)) if names.len() > 4 => {
-                format!("one of the lab's {} nodes, from `{first}` to `{last}`", names.len())
-            }
-            _ => format!("one of {}", names.iter().map(|n| format!("`{n}`")).collect::<Vec<_>>().join(", ")),
-        };
-        let diagnostic =
-            Diagnostic::new(file, line, format!("unknown node `{node}`"), format!("{all} (see [cluster] in lab.toml)"));
-        found.push(diagnostic.did_you_mean(node, names.iter().map(String::as_str)));
+        _ => format!("one of {}", names.iter().map(|n| format!("`{n}`")).collect::<Vec<_>>().join(", ")),
     };
+    let diagnostic =
+        Diagnostic::new(file, line, format!("unknown node `{node}`"), format!("{all} (see [cluster] in lab.toml)"));
+    diagnostic.did_you_mean(node, names.iter().map(String::as_str))
+}
+
+/// Verifies that every command and check runs on one of the cluster's nodes, or on the host where that is allowed.
+fn validate_nodes(chapter_path: &str, lab_path: &str, names: &[String], steps: &[Step], found: &mut Vec<Diagnostic>) {
+    let exists = |node: &String| node == LAB_NODE || names.contains(node);
     for step in steps {
-        for command in &step.commands {
-            check_node(chapter_path, command.source_line, &command.node, true);
+        for (file, commands) in [(chapter_path, &step.commands), (lab_path, &step.solution), (lab_path, &step.reset)] {
+            for command in commands.iter().filter(|command| !exists(&command.node)) {
+                found.push(unknown_node(file, command.source_line, &command.node, names));
+            }
         }
-        for command in step.solution.iter().chain(&step.reset) {
-            check_node(lab_path, command.source_line, &command.node, true);
-        }
+
         for check in step.given.iter().chain(&step.checks).filter(|check| check.node != crate::ANY_MANAGER) {
             // The only kind of check that may run on the learner's own machine is an HTTP request to a published port.
             let is_http = matches!(check.probe(), crate::Probe::Http { from: crate::Location::Node, .. });
-            check_node(lab_path, check.line, &check.node, is_http);
+            if !exists(&check.node) || (check.node == LAB_NODE && !is_http) {
+                found.push(unknown_node(lab_path, check.line, &check.node, names));
+            }
         }
     }
 }

@@ -41,7 +41,8 @@ impl<'c> ListExpectation<'c> {
             _ => return None,
         };
 
-        let (mut count, mut shape) = (None, Shape::Number);
+        let mut count = None;
+        let mut shape = Shape::Number;
         for condition in check.expect.as_ref()?.conditions() {
             match (condition, field) {
                 (Condition::Count(number), _) => count = Some(number),
@@ -58,7 +59,11 @@ impl<'c> ListExpectation<'c> {
                 _ => return None,
             }
         }
-        (count.is_some() || !matches!(shape, Shape::Number)).then_some(Self { noun, count, shape })
+
+        match (count, &shape) {
+            (None, Shape::Number) => None,
+            _ => Some(Self { noun, count, shape }),
+        }
     }
 }
 
@@ -148,6 +153,7 @@ mod tests {
         let tasks = |states: &[&str]| states.iter().map(|s| json!({"Status": {"State": s}})).collect::<Vec<_>>().into();
         let on = |nodes: &[&str]| nodes.iter().map(|node| json!({ "NodeID": node })).collect::<Vec<_>>().into();
         let state = "/*/Status/State";
+
         for (path, select, expect, value, wanted, actual) in [
             ("/tasks", state, "{ count = 8, all = 'running' }", tasks(&["running"; 5]), "8 running tasks", "5 running"),
             (

@@ -44,8 +44,10 @@ impl Lab {
 
     /// Returns the steps that must run before `id`, in chapter order, excluding `id` itself.
     pub fn prerequisites(&self, id: &str) -> Vec<&Step> {
-        let mut wanted: Vec<&str> =
-            self.step(id).map(|s| s.needs.iter().map(String::as_str).collect()).unwrap_or_default();
+        let Some(step) = self.step(id) else { return Vec::new() };
+
+        // The list grows while it's walked, until it has the indirect prerequisites too.
+        let mut wanted: Vec<&str> = step.needs.iter().map(String::as_str).collect();
         let mut index = 0;
         while index < wanted.len() {
             for need in self.step(wanted[index]).into_iter().flat_map(|s| &s.needs) {
@@ -55,6 +57,7 @@ impl Lab {
             }
             index += 1;
         }
+
         self.steps.iter().filter(|s| wanted.contains(&s.id.as_str())).collect()
     }
 
@@ -199,6 +202,13 @@ pub struct Command {
     pub save: Option<String>,
     /// The output recorded in the chapter, or `None` for a command from `lab.toml`.
     pub recording: Option<Recording>,
+}
+
+impl Command {
+    /// Creates a command that must succeed, and whose output is neither saved nor compared.
+    pub(crate) fn new(node: String, line: String, source_line: usize) -> Self {
+        Self { node, line, source_line, exit: 0, save: None, recording: None }
+    }
 }
 
 /// A command's output as recorded in a chapter.

@@ -61,28 +61,38 @@ impl Edit {
 pub(crate) fn mutants(solution: &[Command], nodes: &[String]) -> Vec<(String, Vec<Command>)> {
     let mut all: Vec<(String, Vec<Command>)> = Vec::new();
     for (index, command) in solution.iter().enumerate() {
-        let mut add = |what: &str, changed: Option<Command>| {
+        for (what, changed) in changes(command, solution.len() > 1, nodes) {
             let mut commands = solution.to_vec();
             commands.splice(index..=index, changed);
             if all.iter().all(|(_, known)| *known != commands) {
                 all.push((format!("{}: {what}", index + 1), commands));
             }
-        };
-        if solution.len() > 1 {
-            add("drop the command", None);
-        }
-        // Also try running the command on a different node, but only if it runs on a worker. All managers would give
-        // the same result.
-        if let Some(node) = other_node(&command.node, nodes).filter(|_| command.node.starts_with("worker")) {
-            add(&format!("run on {node}"), Some(Command { node: node.clone(), ..command.clone() }));
-        }
-        for edit in edits(command, nodes) {
-            let mut line = command.line.clone();
-            line.replace_range(edit.range, &edit.text);
-            add(&edit.what, Some(Command { line, ..command.clone() }));
         }
     }
     all
+}
+
+/// Returns the ways to change one command, each with its description. `None` drops the command.
+fn changes(command: &Command, may_drop: bool, nodes: &[String]) -> Vec<(String, Option<Command>)> {
+    let mut changes = Vec::new();
+    if may_drop {
+        changes.push(("drop the command".to_owned(), None));
+    }
+
+    // Also try running the command on a different node, but only if it runs on a worker. All managers would give
+    // the same result.
+    if command.node.starts_with("worker")
+        && let Some(node) = other_node(&command.node, nodes)
+    {
+        changes.push((format!("run on {node}"), Some(Command { node: node.clone(), ..command.clone() })));
+    }
+
+    for edit in edits(command, nodes) {
+        let mut line = command.line.clone();
+        line.replace_range(edit.range, &edit.text);
+        changes.push((edit.what, Some(Command { line, ..command.clone() })));
+    }
+    changes
 }
 
 /// Returns the next node with the same role, or any other node if there is none.
@@ -117,54 +127,60 @@ static PATTERNS: LazyLock<Patterns> = LazyLock::new(|| Patterns {
     setting: Regex::new(r"\n +(?:- .+|[\w.-]+: .+)").unwrap(),
 });
 
+/// Returns the first group of every match. Matches may overlap: the `:` in `8080:80` ends one and starts the next.
+fn groups<'l>(pattern: &Regex, line: &'l str) -> Vec<regex::Match<'l>> {
+    let mut found = Vec::new();
+    let mut from = 0;
+    while let Some(group) = pattern.captures_at(line, from).and_then(|captures| captures.get(1)) {
+        from = group.end();
+        found.push(group);
+    }
+    found
+}
+
+/// Returns the small changes that can be made to a command's text.
 fn edits(command: &Command, nodes: &[String]) -> Vec<Edit> {
-    let (line, patterns) = (command.line.as_str(), &*PATTERNS);
-    let groups = |pattern: &Regex| {
-        // Track the search offset, because matches may overlap: the `:` in `8080:80` ends one match and starts the
-        // next.
-        let (mut found, mut from) = (Vec::new(), 0);
-        while let Some(group) = pattern.captures_at(line, from).and_then(|captures| captures.get(1)) {
-            from = group.end();
-            found.push(group);
-        }
-        found
-    };
+    let line = command.line.as_str();
     let mut edits = Vec::new();
+
+    // Drop a flag, or a line of a YAML file.
     if command.node != LAB_NODE {
         edits.extend(flags(line).into_iter().map(|range| Edit::drop(line, range)));
     }
-    edits.extend(patterns.setting.find_iter(line).map(|setting| Edit::drop(line, setting.range())));
-    let images: Vec<_> = patterns.image.find_iter(line).collect();
+    edits.extend(PATTERNS.setting.find_iter(line).map(|setting| Edit::drop(line, setting.range())));
+
+    // Use another image, or add one to a number.
+    let images: Vec<_> = PATTERNS.image.find_iter(line).collect();
     for image in &images {
         let other = if image.as_str() == "swarmlab/web:1.0" { "swarmlab/web:2.0" } else { "swarmlab/web:1.0" };
         edits.push(Edit::replace(line, image.range(), other.to_owned()));
     }
-    for number in groups(&patterns.number) {
+    for number in groups(&PATTERNS.number, line) {
         let irrelevant = images.iter().any(|image| image.range().contains(&number.start()))
             || line[..number.start()].ends_with("sleep ");
-        if let (false, Ok(value)) = (irrelevant, number.as_str().parse::<f64>()) {
+        if !irrelevant && let Ok(value) = number.as_str().parse::<f64>() {
             edits.push(Edit::replace(line, number.range(), (value + 1.0).to_string()));
         }
     }
-    for name in groups(&patterns.name) {
+
+    // Misspell a name, choose another node, or negate a constraint.
+    for name in groups(&PATTERNS.name, line) {
         edits.push(Edit::replace(line, name.range(), format!("{}x", name.as_str())));
     }
-    for node in patterns.node.find_iter(line) {
+    for node in PATTERNS.node.find_iter(line) {
         edits.extend(other_node(node.as_str(), nodes).map(|other| Edit::replace(line, node.range(), other.clone())));
     }
-    for operator in groups(&patterns.operator) {
-        edits.push(Edit::replace(
-            line,
-            operator.range(),
-            if operator.as_str() == "==" { "!=" } else { "==" }.to_owned(),
-        ));
+    for operator in groups(&PATTERNS.operator, line) {
+        let negated = if operator.as_str() == "==" { "!=" } else { "==" };
+        edits.push(Edit::replace(line, operator.range(), negated.to_owned()));
     }
     edits
 }
 
 /// Returns the byte range of each `docker` flag in a line, including its value.
 fn flags(line: &str) -> Vec<Range<usize>> {
-    let (mut found, mut from) = (Vec::new(), 0);
+    let mut found = Vec::new();
+    let mut from = 0;
     while let Some(captures) = PATTERNS.flag.captures_at(line, from) {
         let (Some(whole), Some(flag)) = (captures.get(0), captures.get(1)) else { break };
         let name = flag.as_str();
@@ -173,6 +189,7 @@ fn flags(line: &str) -> Vec<Range<usize>> {
             separator => separator.is_some(),
         };
         from = if has_value { whole.end() } else { flag.end() };
+
         let program = line[..whole.start()].rsplit(['|', ';', '&', '(']).next().unwrap_or_default();
         if program.split_whitespace().any(|word| word == "docker") && !CLIENT_FLAGS.contains(&name) {
             found.push(whole.start()..from);

@@ -222,9 +222,12 @@ impl Progress {
             }
             ProgressEvent::HintRequested { step, costs } => {
                 let progress = self.step_mut(step);
-                progress.hints = progress.hints.max(usize::from(!costs)).min(step.hints.len()) + 1;
+                // Without a cost, there is no warning to show first.
+                let requests_so_far = if costs { progress.hints } else { progress.hints.max(1) };
+                progress.hints = requests_so_far.min(step.hints.len()) + 1;
             }
             ProgressEvent::MovedPast(step) => self.finish(lab, step, StepState::PassedBy),
+
             ProgressEvent::Fault(action) => self.fault(lab, action),
             ProgressEvent::Started(step) => self.step_mut(step).begun = true,
             ProgressEvent::Failing(step) => self.failing(lab, step),
@@ -232,6 +235,7 @@ impl Progress {
                 self.failing(lab, step);
                 self.step_mut(step).tries = self.step(step).tries.saturating_add(1);
             }
+
             ProgressEvent::Passed(step, evidence) if self.credits(step, evidence) => {
                 self.finish(lab, step, StepState::Done);
             }
@@ -252,6 +256,7 @@ impl Progress {
                 self.step_mut(step).state = StepState::Done;
             }
             ProgressEvent::Passed(..) | ProgressEvent::Noticed(..) | ProgressEvent::Typed(..) => {}
+
             ProgressEvent::Solved(step) => self.finish(lab, step, StepState::Skipped),
             ProgressEvent::Replayed(step) => {
                 self.step_mut(step).begun = true;
@@ -307,16 +312,17 @@ impl Progress {
     /// Records that the learner injected a fault, and attributes it to the next step that calls for that kind of fault.
     /// A step with several faults is only recorded once, for its first fault.
     fn fault(&mut self, lab: &Lab, action: &str) {
-        let same_verb = |fault: &str| fault.split(' ').next() == action.split(' ').next();
-        let owner = self.required(self.remaining_steps(lab)).find(|step| match self.step(step).struck {
-            true => step.faults().count() > 1 && step.faults().any(|fault| fault == action),
-            false => step.faults().any(same_verb),
-        });
-        let Some(step) = owner.filter(|step| !self.step(step).struck) else { return };
+        let owner = self.required(self.remaining_steps(lab)).find(|step| self.calls_for(step, action));
+        let Some(step) = owner else { return };
+        if self.step(step).struck {
+            return;
+        }
+
         self.step_mut(step).struck = true;
         if step.checks.is_empty() {
             self.apply(lab, ProgressEvent::Noticed(step, Evidence::default()));
         }
+
         if self.is_open(step) && !step.is_observable() {
             // The background watcher can't detect when this demo is done, so make it the default step for the next
             // `swarmlab check`.
@@ -325,12 +331,23 @@ impl Progress {
         }
     }
 
+    /// Returns whether a fault belongs to `step`. The first needs only the same verb; a further one must match exactly.
+    fn calls_for(&self, step: &Step, action: &str) -> bool {
+        if self.step(step).struck {
+            return step.faults().count() > 1 && step.faults().any(|fault| fault == action);
+        }
+
+        let verb = action.split(' ').next();
+        step.faults().any(|fault| fault.split(' ').next() == verb)
+    }
+
     fn finish(&mut self, lab: &Lab, step: &Step, state: StepState) {
         // Mark the unfinished demos before this step as `PassedBy`, but only if none of them changes the cluster.
         let before = self.demos_before(lab, step);
         if before.iter().all(|demo| !demo.is_observable() && demo.faults().next().is_none()) {
             self.skip_demos(before);
         }
+
         if self.prepared_for.take_if(|id| *id == step.id).is_some() && state == StepState::Done {
             // Credit the learner with this step, even if swarmlab did it for them earlier.
             self.step_mut(step).state = state;

@@ -53,43 +53,54 @@ const READ_ONLY_COMMANDS: &[&str] = &[
     "volume ls",
 ];
 
+/// Programs that modify state.
+const WRITERS: &[&str] = &["rm", "mv", "kill", "pkill", "tee", "touch", "mkdir", "reboot", "swarmlab"];
+/// Words that may come before a program's name.
+const PREFIXES: &[&str] = &["sudo", "!", "if", "then", "while", "$"];
+
 /// Returns the part of `command` that would modify state, or `None` if no such part is recognised.
 pub(crate) fn find_write(command: &str) -> Option<String> {
-    for part in command.split(['|', ';', '&', '\n', '(', ')', '`']) {
-        let words: Vec<&str> = part.split_whitespace().collect();
-        let words: Vec<&str> =
-            words.into_iter().skip_while(|w| ["sudo", "!", "if", "then", "while", "$"].contains(w)).collect();
-        if words.first().is_some_and(|w| w.trim_start_matches('$') == "docker") {
-            let verbs: Vec<&str> = words.iter().skip(1).filter(|w| !w.starts_with('-')).copied().take(2).collect();
-            let pair = verbs.join(" ");
-            let first = verbs.first().copied().unwrap_or_default();
-            let execs_reading = first == "exec" || pair == "container exec";
-            let reads =
-                execs_reading || READ_ONLY_COMMANDS.contains(&pair.as_str()) || READ_ONLY_COMMANDS.contains(&first);
-            let rotates = words.iter().any(|word| word.starts_with("--rotate"));
-            if !verbs.is_empty() && (!reads || rotates) {
-                return Some(format!("`docker {pair}`"));
-            }
-        }
-        if words.starts_with(&["swarmlab", "probe"]) {
-            continue;
-        }
-        let writes = ["rm", "mv", "kill", "pkill", "tee", "touch", "mkdir", "reboot", "swarmlab"];
-        if let Some(word) = words.first().filter(|w| writes.contains(w)) {
-            return Some(format!("`{word}`"));
-        }
+    let mut calls = command.split(['|', ';', '&', '\n', '(', ')', '`']);
+    if let Some(write) = calls.find_map(write_in_call) {
+        return Some(write);
     }
+    redirects_to_file(command).then(|| "`>`".to_owned())
+}
+
+fn write_in_call(call: &str) -> Option<String> {
+    let words: Vec<&str> = call.split_whitespace().skip_while(|word| PREFIXES.contains(word)).collect();
+    match words.as_slice() {
+        [program, arguments @ ..] if program.trim_start_matches('$') == "docker" => write_in_docker_call(arguments),
+        ["swarmlab", "probe", ..] => None,
+        [program, ..] if WRITERS.contains(program) => Some(format!("`{program}`")),
+        _ => None,
+    }
+}
+
+fn write_in_docker_call(arguments: &[&str]) -> Option<String> {
+    let verbs: Vec<&str> = arguments.iter().filter(|word| !word.starts_with('-')).copied().take(2).collect();
+    let first = *verbs.first()?;
+    let pair = verbs.join(" ");
+
+    let is_exec = first == "exec" || pair == "container exec";
+    let reads = is_exec || READ_ONLY_COMMANDS.contains(&pair.as_str()) || READ_ONLY_COMMANDS.contains(&first);
+    let rotates = arguments.iter().any(|word| word.starts_with("--rotate"));
+    (!reads || rotates).then(|| format!("`docker {pair}`"))
+}
+
+/// Returns whether `command` has an unquoted `>`, other than one that merges or discards output.
+fn redirects_to_file(command: &str) -> bool {
     let redirects = command.replace("2>&1", "").replace(">/dev/null", "").replace("> /dev/null", "");
     let mut quote = None;
     for c in redirects.chars() {
         match (c, quote) {
             ('\'' | '"', None) => quote = Some(c),
             (c, Some(q)) if c == q => quote = None,
-            ('>', None) => return Some("`>`".to_owned()),
+            ('>', None) => return true,
             _ => {}
         }
     }
-    None
+    false
 }
 
 #[cfg(test)]
@@ -110,6 +121,7 @@ mod tests {
         ] {
             assert_eq!(find_write(good), None, "{good}");
         }
+
         for bad in [
             "docker service scale web=3",
             "docker node ls; docker service rm web",

@@ -53,6 +53,7 @@ fn collapse_progress(lines: &[&str]) -> Vec<String> {
             None => out.push((key, (*line).to_owned())),
         }
     }
+
     // Without a terminal, Docker may print a task's progress line with an empty state.
     out.retain(|(key, line)| key.as_ref().is_none_or(|k| line.len() != k.len() + 1));
     out.into_iter().map(|(_, l)| l).collect()
@@ -64,10 +65,10 @@ const SHORT_ID: &str = "<short-id>";
 /// Returns the label of a progress line: `overall progress`, `1/3`, `verify`, or a node id for a global service.
 fn progress_key(line: &str) -> Option<String> {
     let (head, rest) = line.split_once(':')?;
-    let counts = head.split_once('/').is_some_and(|(a, b)| digits(a) && digits(b));
-    let node = head.len() == 12 && head.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
-    let global = node && (mixed(head) || rest.contains("[="));
-    (head == "overall progress" || head == "verify" || counts || global).then(|| head.to_owned())
+    let is_slot = head.split_once('/').is_some_and(|(a, b)| digits(a) && digits(b));
+    let may_be_node_id = head.len() == 12 && head.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit());
+    let is_node = may_be_node_id && (mixed(head) || rest.contains("[="));
+    (head == "overall progress" || head == "verify" || is_slot || is_node).then(|| head.to_owned())
 }
 
 fn digits(text: &str) -> bool {
@@ -87,18 +88,13 @@ fn cannot_be_word(text: &str) -> bool {
 /// Removes terminal escapes and carriage returns.
 fn strip_controls(text: &str) -> String {
     let mut out = String::with_capacity(text.len());
-    let mut chars = text.chars().peekable();
+    let mut chars = text.chars();
     while let Some(c) = chars.next() {
         match c {
+            // A control sequence ends with a character from `@` to `~`. Other escapes have one more character.
             '\u{1b}' => {
-                if chars.next_if_eq(&'[').is_some() {
-                    for c in chars.by_ref() {
-                        if ('@'..='~').contains(&c) {
-                            break;
-                        }
-                    }
-                } else {
-                    chars.next();
+                if chars.next() == Some('[') {
+                    chars.find(|c| ('@'..='~').contains(c));
                 }
             }
             '\r' => {}
@@ -130,13 +126,14 @@ fn joined(pieces: &[Piece<'_>]) -> String {
 /// Applies [`tidy`], replaces ids, times and tokens with placeholders, and separates columns by two spaces, because
 /// column widths depend on relative times such as `3 seconds ago`.
 pub fn steady(output: &str) -> String {
-    let line = |line: &str| {
-        let joined = joined(&pieces(line, None));
-        let body = joined.trim_start();
-        let columns: Vec<&str> = body.split("  ").map(str::trim).filter(|column| !column.is_empty()).collect();
-        format!("{}{}", joined.get(..joined.len() - body.len()).unwrap_or_default(), columns.join("  "))
-    };
-    tidy(output).lines().map(line).collect::<Vec<_>>().join("\n")
+    tidy(output).lines().map(steady_line).collect::<Vec<_>>().join("\n")
+}
+
+fn steady_line(line: &str) -> String {
+    let joined = joined(&pieces(line, None));
+    let body = joined.trim_start();
+    let columns: Vec<&str> = body.split("  ").map(str::trim).filter(|column| !column.is_empty()).collect();
+    format!("{}{}", joined.get(..joined.len() - body.len()).unwrap_or_default(), columns.join("  "))
 }
 
 /// Collapses runs of spaces after the indentation, because a column's width may depend on an id or an age.
@@ -158,30 +155,28 @@ struct Piece<'a> {
 /// and isn't in `known_words` counts as an id.
 fn pieces<'a>(line: &'a str, known_words: Option<&str>) -> Vec<Piece<'a>> {
     let mut out: Vec<Piece<'_>> = Vec::new();
-    let mut plain = 0;
+    let mut plain_start = 0;
     let mut offset = 0;
     let bytes = line.as_bytes();
     while offset < bytes.len() {
-        let word_before = offset > 0 && bytes.get(offset - 1).is_some_and(u8::is_ascii_alphanumeric);
-        let hit = if word_before || !line.is_char_boundary(offset) {
-            None
-        } else {
-            line.get(offset..).and_then(|text| varying(text, known_words))
+        // A value never starts in the middle of a word.
+        let is_in_word = offset > 0 && bytes[offset - 1].is_ascii_alphanumeric();
+        let value = if is_in_word { None } else { line.get(offset..).and_then(|rest| varying(rest, known_words)) };
+        let Some((len, class)) = value else {
+            offset += 1;
+            continue;
         };
-        match hit {
-            Some((len, class)) => {
-                if plain < offset {
-                    out.push(Piece { text: line.get(plain..offset).unwrap_or_default(), class: None });
-                }
-                out.push(Piece { text: line.get(offset..offset + len).unwrap_or_default(), class: Some(class) });
-                offset += len;
-                plain = offset;
-            }
-            None => offset += 1,
+
+        if plain_start < offset {
+            out.push(Piece { text: line.get(plain_start..offset).unwrap_or_default(), class: None });
         }
+        out.push(Piece { text: line.get(offset..offset + len).unwrap_or_default(), class: Some(class) });
+        offset += len;
+        plain_start = offset;
     }
-    if plain < line.len() {
-        out.push(Piece { text: line.get(plain..).unwrap_or_default(), class: None });
+
+    if plain_start < line.len() {
+        out.push(Piece { text: line.get(plain_start..).unwrap_or_default(), class: None });
     }
     out
 }
@@ -191,26 +186,26 @@ fn varying(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str
     token(text).or_else(|| time(text)).or_else(|| age(text)).or_else(|| id(text, known_words))
 }
 
-fn run(text: &str, test: impl Fn(u8) -> bool) -> usize {
+fn prefix_len(text: &str, test: impl Fn(u8) -> bool) -> usize {
     text.bytes().take_while(|b| test(*b)).count()
 }
 
 fn token(text: &str) -> Option<(usize, &'static str)> {
     for (prefix, class) in [("SWMTKN-1-", "<token>"), ("SWMKEY-1-", "<key>")] {
         if let Some(rest) = text.strip_prefix(prefix) {
-            let len = run(rest, |b| b.is_ascii_alphanumeric() || b"-+/=".contains(&b));
+            let len = prefix_len(rest, |b| b.is_ascii_alphanumeric() || b"-+/=".contains(&b));
             return (len >= 20).then_some((prefix.len() + len, class));
         }
     }
     let rest = text.strip_prefix("sha256:")?;
-    (run(rest, |b| b.is_ascii_hexdigit()) == 64).then_some((71, "<digest>"))
+    (prefix_len(rest, |b| b.is_ascii_hexdigit()) == 64).then_some((71, "<digest>"))
 }
 
 /// Matches an object id: 25 alphanumerics for swarm objects, 64 hex digits for containers and images, or 12 characters
 /// when truncated. Twelve letters without a digit could also be an ordinary word. They count as an id only if
 /// `known_words` is set and doesn't contain them.
 fn id(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
-    let len = run(text, |b| b.is_ascii_lowercase() || b.is_ascii_digit());
+    let len = prefix_len(text, |b| b.is_ascii_lowercase() || b.is_ascii_digit());
     let ends = text.as_bytes().get(len).is_none_or(|b| !b.is_ascii_alphanumeric());
     let word = text.get(..len)?;
     let class = match len {
@@ -219,6 +214,7 @@ fn id(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
         64 if word.bytes().all(|b| b.is_ascii_hexdigit()) => "<long-id>",
         _ => return None,
     };
+
     // A match longer than 12 characters has at least 25, which is too long for an ordinary word.
     let known = len > 12 || cannot_be_word(word) || known_words.is_some_and(|words| !words.contains(word));
     (ends && known).then_some((len, class))
@@ -226,6 +222,7 @@ fn id(text: &str, known_words: Option<&str>) -> Option<(usize, &'static str)> {
 
 /// Matches a timestamp such as `2026-01-02T03:04:05.678Z` or `2026-01-02 03:04:05 +0000 UTC`.
 fn time(text: &str) -> Option<(usize, &'static str)> {
+    // `d` stands for a digit, and `?` for the separator between the date and the time.
     let shape = b"dddd-dd-dd?dd:dd:dd";
     let bytes = text.as_bytes();
     if bytes.len() < shape.len() {
@@ -239,19 +236,21 @@ fn time(text: &str) -> Option<(usize, &'static str)> {
     if !fits {
         return None;
     }
+
     let mut len = shape.len();
     let rest = |len: usize| text.get(len..).unwrap_or_default();
     if let Some(fraction) = rest(len).strip_prefix('.') {
-        len += 1 + run(fraction, |b| b.is_ascii_digit());
+        len += 1 + prefix_len(fraction, |b| b.is_ascii_digit());
     }
+
     let zone = rest(len);
     for known in [" +0000 UTC", " +0000 utc", "Z"] {
         if zone.starts_with(known) {
             return Some((len + known.len(), "<time>"));
         }
     }
-    let offset = zone.len() >= 6 && zone.starts_with(['+', '-']) && zone.as_bytes().get(3) == Some(&b':');
-    Some((len + if offset { 6 } else { 0 }, "<time>"))
+    let has_offset = zone.len() >= 6 && zone.starts_with(['+', '-']) && zone.as_bytes().get(3) == Some(&b':');
+    Some((len + if has_offset { 6 } else { 0 }, "<time>"))
 }
 
 /// Matches Docker's human-readable durations, such as `3 seconds`, `About a minute ago` or `Less than a second`.
@@ -262,20 +261,24 @@ fn age(text: &str) -> Option<(usize, &'static str)> {
     });
     let len = match fixed {
         Some(fixed) => fixed.len(),
-        None => {
-            let number = run(text, |b| b.is_ascii_digit());
-            let rest = text.get(number..)?.strip_prefix(' ')?;
-            let unit =
-                ["second", "minute", "hour", "day", "week", "month", "year"].iter().find(|u| rest.starts_with(**u))?;
-            let plural = usize::from(rest.get(unit.len()..).is_some_and(|r| r.starts_with('s')));
-            if number == 0 || number > 4 {
-                return None;
-            }
-            number + 1 + unit.len() + plural
-        }
+        None => counted_age_len(text)?,
     };
+
     let ago = text.get(len..).is_some_and(|r| r.starts_with(" ago"));
     Some((len + if ago { 4 } else { 0 }, "<age>"))
+}
+
+/// Returns the length of a number with a unit of time, such as `3 seconds`, at the start of `text`.
+fn counted_age_len(text: &str) -> Option<usize> {
+    let digits = prefix_len(text, |b| b.is_ascii_digit());
+    if digits == 0 || digits > 4 {
+        return None;
+    }
+
+    let rest = text.get(digits..)?.strip_prefix(' ')?;
+    let unit = ["second", "minute", "hour", "day", "week", "month", "year"].iter().find(|u| rest.starts_with(**u))?;
+    let plural = usize::from(rest.get(unit.len()..).is_some_and(|r| r.starts_with('s')));
+    Some(digits + 1 + unit.len() + plural)
 }
 
 /// Returns whether a recorded line matches an observed line.
@@ -311,36 +314,42 @@ pub const ANY_LINES: &str = "...";
 ///
 /// Docker's client changed its usage errors in version 28. If `observed` is from an older one, only the error itself is compared.
 pub fn matches(recorded: &str, observed: &str) -> bool {
-    let (mut recorded, mut observed) = (lines(recorded), lines(observed));
-    let ends_with = |lines: &[&str], start: &str, end: &str| {
-        lines.last().is_some_and(|line| line.starts_with(start) && line.ends_with(end))
-    };
-    if ends_with(&observed, "", ".") && ends_with(&recorded, "Run 'docker ", " for more information") {
-        observed.retain(|line| !line.starts_with("See 'docker "));
-        recorded.truncate(recorded.iter().position(|line| line.is_empty()).unwrap_or(recorded.len()));
-        for line in recorded.iter_mut().chain(&mut observed) {
-            *line = line.trim_end_matches([':', '.']);
-        }
-    }
+    let mut recorded = lines(recorded);
+    let mut observed = lines(observed);
+    trim_usage_errors(&mut recorded, &mut observed);
+
     // `reached[j]` is true if the recorded lines so far can match the first `j` observed lines.
     let mut reached = vec![false; observed.len() + 1];
-    if let Some(start) = reached.first_mut() {
-        *start = true;
-    }
+    reached[0] = true;
     for line in recorded {
         let mut next = vec![false; observed.len() + 1];
-        let mut any = false;
+        let mut reached_earlier = false;
         for at in 0..=observed.len() {
             if line.trim() == ANY_LINES {
-                any |= reached[at];
-                next[at] = any;
+                reached_earlier |= reached[at];
+                next[at] = reached_earlier;
             } else if at > 0 && reached[at - 1] && line_matches(line, observed[at - 1]) {
                 next[at] = true;
             }
         }
         reached = next;
     }
-    reached.last().copied().unwrap_or(false)
+    reached[observed.len()]
+}
+
+/// If `recorded` is a usage error and `observed` may be an older client's, reduces both to the error itself.
+fn trim_usage_errors<'a>(recorded: &mut Vec<&'a str>, observed: &mut Vec<&'a str>) {
+    let (Some(last_recorded), Some(last_observed)) = (recorded.last(), observed.last()) else { return };
+    let is_usage_error = last_recorded.starts_with("Run 'docker ") && last_recorded.ends_with(" for more information");
+    if !is_usage_error || !last_observed.ends_with('.') {
+        return;
+    }
+
+    observed.retain(|line| !line.starts_with("See 'docker "));
+    recorded.truncate(recorded.iter().position(|line| line.is_empty()).unwrap_or(recorded.len()));
+    for line in recorded.iter_mut().chain(observed) {
+        *line = line.trim_end_matches([':', '.']);
+    }
 }
 
 /// Like [`matches()`], but accepts the lines in any order. Lines without wildcards are matched first.
@@ -350,6 +359,7 @@ pub fn matches_unordered(recorded: &str, observed: &str) -> bool {
     let allows_extra = recorded.iter().any(|l| l.trim() == ANY_LINES);
     recorded.retain(|l| l.trim() != ANY_LINES);
     recorded.sort_by_key(|l| l.contains("[..]"));
+
     for line in recorded {
         match open.iter().position(|o| line_matches(line, o)) {
             Some(at) => drop(open.swap_remove(at)),
@@ -366,36 +376,54 @@ fn lines(text: &str) -> Vec<&str> {
 
 /// Aligns recorded and observed lines by their longest common subsequence.
 pub(crate) fn pair_lines<'r, 'o>(recorded: &'r str, observed: &'o str) -> Vec<(Option<&'r str>, Option<&'o str>)> {
-    let (a, b) = (lines(recorded), lines(observed));
+    let recorded = lines(recorded);
+    let observed = lines(observed);
+
     // Return long outputs unaligned, because the alignment needs a table of quadratic size.
-    if a.len().saturating_mul(b.len()) > 1_000_000 {
-        return a.into_iter().map(|l| (Some(l), None)).chain(b.into_iter().map(|l| (None, Some(l)))).collect();
+    if recorded.len().saturating_mul(observed.len()) > 1_000_000 {
+        let only_recorded = recorded.into_iter().map(|line| (Some(line), None));
+        let only_observed = observed.into_iter().map(|line| (None, Some(line)));
+        return only_recorded.chain(only_observed).collect();
     }
-    let width = b.len() + 1;
-    let mut best = vec![0u32; (a.len() + 1) * width];
-    for i in (0..a.len()).rev() {
-        for j in (0..b.len()).rev() {
-            best[i * width + j] = if line_matches(a[i], b[j]) {
-                best[(i + 1) * width + j + 1] + 1
-            } else {
-                best[(i + 1) * width + j].max(best[i * width + j + 1])
-            };
-        }
-    }
-    let (mut i, mut j, mut out) = (0, 0, Vec::new());
-    while i < a.len() || j < b.len() {
-        if i < a.len() && j < b.len() && line_matches(a[i], b[j]) {
-            out.push((Some(a[i]), Some(b[j])));
-            (i, j) = (i + 1, j + 1);
-        } else if j == b.len() || (i < a.len() && best[(i + 1) * width + j] >= best[i * width + j + 1]) {
-            out.push((Some(a[i]), None));
+
+    // Where two lines differ, skip the one whose loss leaves more lines in common.
+    let common = common_lengths(&recorded, &observed);
+    let mut pairs = Vec::new();
+    let mut i = 0;
+    let mut j = 0;
+    while i < recorded.len() && j < observed.len() {
+        if line_matches(recorded[i], observed[j]) {
+            pairs.push((Some(recorded[i]), Some(observed[j])));
+            i += 1;
+            j += 1;
+        } else if common[i + 1][j] >= common[i][j + 1] {
+            pairs.push((Some(recorded[i]), None));
             i += 1;
         } else {
-            out.push((None, Some(b[j])));
+            pairs.push((None, Some(observed[j])));
             j += 1;
         }
     }
-    out
+
+    pairs.extend(recorded[i..].iter().map(|line| (Some(*line), None)));
+    pairs.extend(observed[j..].iter().map(|line| (None, Some(*line))));
+    pairs
+}
+
+/// Returns a table whose entry `[i][j]` is the length of the longest common subsequence of `recorded[i..]` and
+/// `observed[j..]`.
+fn common_lengths(recorded: &[&str], observed: &[&str]) -> Vec<Vec<u32>> {
+    let mut common = vec![vec![0; observed.len() + 1]; recorded.len() + 1];
+    for i in (0..recorded.len()).rev() {
+        for j in (0..observed.len()).rev() {
+            common[i][j] = if line_matches(recorded[i], observed[j]) {
+                common[i + 1][j + 1] + 1
+            } else {
+                common[i + 1][j].max(common[i][j + 1])
+            };
+        }
+    }
+    common
 }
 
 /// Formats a diff, with `-` for lines that are only recorded and `+` for lines that are only observed. A `...` line
@@ -422,13 +450,17 @@ pub fn bindings(recorded: &str, observed: &str) -> Vec<(String, String)> {
     let mut out: Vec<(String, String)> = Vec::new();
     for pair in pair_lines(recorded, observed) {
         let (Some(recorded), Some(observed)) = pair else { continue };
-        let a = values(recorded);
-        let has_short_id = a.iter().any(|(class, _)| *class == SHORT_ID);
-        let b = varying_values(pieces(observed, has_short_id.then_some(recorded)));
-        if a.len() == b.len() && a.iter().zip(&b).all(|(x, y)| x.0 == y.0) {
-            out.extend(a.into_iter().map(|x| x.1).zip(b.into_iter().map(|y| y.1)).filter(|(x, y)| x != y));
+        let old = values(recorded);
+        let has_short_id = old.iter().any(|(class, _)| *class == SHORT_ID);
+        let new = varying_values(pieces(observed, has_short_id.then_some(recorded)));
+
+        let have_same_classes = old.iter().map(|(class, _)| class).eq(new.iter().map(|(class, _)| class));
+        if have_same_classes {
+            let pairs = old.into_iter().zip(new).map(|((_, old), (_, new))| (old, new));
+            out.extend(pairs.filter(|(old, new)| old != new));
         }
     }
+
     out.sort();
     out.dedup_by(|a, b| a.0 == b.0);
     out
@@ -499,7 +531,8 @@ x2mdqjzxy6xyvcbfnbyrvl9rp *   manager1   Ready     Active         Leader        
     #[test]
     fn an_id_that_happens_to_have_no_digit_is_an_id() {
         assert!(matches("bqwb7n0fntl8f0w7cvit23bp5", "brlioliuemjfthiegbvehkryh"));
-        let (recorded, observed) = ("x2mdqjzxy6xy   installation   1/1", "brlioliuemjf   installation   1/1");
+        let recorded = "x2mdqjzxy6xy   installation   1/1";
+        let observed = "brlioliuemjf   installation   1/1";
         assert!(matches(recorded, observed));
         assert_eq!(bindings(recorded, observed), [("x2mdqjzxy6xy".to_owned(), "brlioliuemjf".to_owned())]);
         assert!(!matches(recorded, "brlioliuemjf   orchestrated   1/1"));

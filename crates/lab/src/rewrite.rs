@@ -1,5 +1,7 @@
 //! Updates a chapter's recorded output, changing as little as possible.
 
+use core::ops::Range;
+
 use crate::recording::{bindings, matches, matches_unordered, pair_lines, substitute, tidy};
 use crate::{Diagnostic, Lab, RecordingMode};
 
@@ -26,29 +28,27 @@ pub struct NewOutput {
 /// old value too. Otherwise, commands that contain the old value are updated to the new one.
 pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutput]) -> Result<String, Vec<Diagnostic>> {
     let mut problems = Vec::new();
-    let mut changed: Vec<(core::ops::Range<usize>, String)> = Vec::new();
-    // Pairs of (old value, new value) for ids and tokens. `unchanged` has the pairs from command output that stays as
-    // it is in the chapter, and `replaced` has all the others.
-    let mut unchanged: Vec<(String, String)> = Vec::new();
-    let mut replaced: Vec<(String, String)> = Vec::new();
+    let mut changed: Vec<(Range<usize>, String)> = Vec::new();
+    let mut ids = Ids::default();
+
     for new in outputs {
         let Some(step) = lab.step(&new.step) else { continue };
         let Some(command) = step.commands.get(new.command) else { continue };
         let Some(recording) = &command.recording else { continue };
         let observed = tidy(&new.output);
-        replaced.extend(bindings(&command.line, &new.ran));
-        let same = match step.recording {
+        ids.replaced.extend(bindings(&command.line, &new.ran));
+
+        let still_matches = match step.recording {
             RecordingMode::Ordered => matches(&recording.text, &observed),
             RecordingMode::Unordered => matches_unordered(&recording.text, &observed),
             RecordingMode::Ignored => !recording.text.is_empty(),
         };
-        if same {
-            unchanged.extend(bindings(&recording.text, &observed));
+        if still_matches {
+            ids.unchanged.extend(bindings(&recording.text, &observed));
             continue;
         }
-        let is_unrecordable =
-            |l: &&str| l.starts_with("```") || l.starts_with("~~~") || crate::chapter::prompt(l).is_some();
-        if let Some(line) = observed.lines().find(is_unrecordable) {
+
+        if let Some(line) = observed.lines().find(|line| is_unrecordable(line)) {
             problems.push(Diagnostic::new(
                 chapter_path,
                 command.source_line,
@@ -57,31 +57,60 @@ pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutpu
             ));
             continue;
         }
-        replaced.extend(bindings(&recording.text, &observed));
-        let mut text = String::new();
-        for (old, line) in pair_lines(&recording.text, &observed) {
-            match (old, line) {
-                (Some(old), Some(_)) if old.contains("[..]") => text.push_str(old),
-                (_, Some(line)) => text.push_str(line),
-                (_, None) => continue,
-            }
-            text.push('\n');
-        }
-        changed.push((recording.range.clone(), text));
+
+        ids.replaced.extend(bindings(&recording.text, &observed));
+        changed.push((recording.range.clone(), new_recording(&recording.text, &observed)));
     }
+
     if !problems.is_empty() {
         return Err(problems);
     }
+    Ok(apply(chapter, changed, ids))
+}
+
+/// Pairs of (old value, new value) for ids and tokens.
+#[derive(Default)]
+struct Ids {
+    /// The pairs from output that stays as it is in the chapter.
+    unchanged: Vec<(String, String)>,
+    /// All the others.
+    replaced: Vec<(String, String)>,
+}
+
+fn is_unrecordable(line: &str) -> bool {
+    line.starts_with("```") || line.starts_with("~~~") || crate::chapter::prompt(line).is_some()
+}
+
+/// Returns the observed lines, except where a recorded line with wildcards still matches.
+fn new_recording(recorded: &str, observed: &str) -> String {
+    let mut text = String::new();
+    for (old, line) in pair_lines(recorded, observed) {
+        match (old, line) {
+            (Some(old), Some(_)) if old.contains("[..]") => text.push_str(old),
+            (_, Some(line)) => text.push_str(line),
+            (_, None) => continue,
+        }
+        text.push('\n');
+    }
+    text
+}
+
+/// Puts the `changed` recordings into the chapter, and makes its ids consistent.
+fn apply(chapter: &str, mut changed: Vec<(Range<usize>, String)>, ids: Ids) -> String {
     // Drop the pairs of short ids, because replacing a short id could alter part of some other text. `substitute` still
     // replaces a short id if it's the start of a long id in the list.
-    let retain_long = |pairs: &mut Vec<(String, String)>| pairs.retain(|(old, new)| old.len() >= 25 && new.len() >= 25);
-    retain_long(&mut unchanged);
-    retain_long(&mut replaced);
+    let Ids { mut unchanged, mut replaced } = ids;
+    for pairs in [&mut unchanged, &mut replaced] {
+        pairs.retain(|(old, new)| old.len() >= 25 && new.len() >= 25);
+    }
+
+    // An id in an unchanged recording keeps its old value everywhere.
     let to_recorded: Vec<(String, String)> = unchanged.iter().map(|(old, new)| (new.clone(), old.clone())).collect();
-    replaced.retain(|(old, _)| !unchanged.iter().any(|(k, _)| k == old));
+    replaced.retain(|(old, _)| !unchanged.iter().any(|(kept, _)| kept == old));
     for (_, new) in &mut replaced {
         *new = substitute(new, &to_recorded);
     }
+
     changed.sort_by_key(|(range, _)| range.start);
     let mut out = String::with_capacity(chapter.len());
     let mut offset = 0;
@@ -91,5 +120,5 @@ pub fn rewrite(chapter_path: &str, chapter: &str, lab: &Lab, outputs: &[NewOutpu
         offset = range.end;
     }
     out.push_str(chapter.get(offset..).unwrap_or_default());
-    Ok(substitute(&out, &replaced))
+    substitute(&out, &replaced)
 }

@@ -83,6 +83,21 @@ struct History {
     tasks: Vec<String>,
 }
 
+impl History {
+    fn record(&mut self, passes: bool, now: Duration, gap: Duration, has_expired: bool) {
+        if self.passing.is_none() {
+            self.since = now;
+            self.late = has_expired;
+        }
+
+        self.passing = match self.passing {
+            _ if !passes => None,
+            None => Some(Duration::ZERO),
+            Some(so_far) => Some(so_far + gap.min(MAX_GAP)),
+        };
+    }
+}
+
 /// Decides whether one step passes, from repeated observations of its checks.
 #[derive(Debug, Clone)]
 pub struct StepJudge {
@@ -165,59 +180,78 @@ impl StepJudge {
     /// Records a round and returns the step's new state.
     pub fn observe(&mut self, round: Round) -> Standing {
         let now = round.at;
-        let first = *self.first.get_or_insert(now);
-        let gap = now.saturating_sub(self.previous.replace(now).unwrap_or(now));
+        self.record(round);
+        if (0..self.checks.len()).all(|index| self.has_lasted(index)) && self.has_converged(now) {
+            return Standing::Passed;
+        }
+
+        // If a check started passing before the deadline, keep waiting until it completes its `stable_for` period. This
+        // way, the result doesn't depend on the exact deadline.
+        self.expired = self.is_wait_over(now);
+        let all_pass = self.all_since.is_some();
+        if all_pass && (!self.expired || self.unconfirmed().all(|history| !history.late)) {
+            Standing::Confirming
+        } else if !all_pass && (!self.expired || self.unconfirmed().any(|history| !history.late)) {
+            Standing::Waiting
+        } else {
+            Standing::Failed
+        }
+    }
+
+    fn record(&mut self, round: Round) {
+        let now = round.at;
+        let gap = now.saturating_sub(self.previous.unwrap_or(now));
+        self.first.get_or_insert(now);
+        self.previous = Some(now);
+
         self.lag = self.lag.max((round.latency * LAG_FACTOR).min(MAX_LAG));
         if round.activity.is_some() {
             self.last_activity = Some(now);
         }
+
         self.charge_timeout(gap);
         for (history, result) in self.history.iter_mut().zip(&round.results) {
-            if history.passing.is_none() {
-                (history.since, history.late) = (now, self.expired);
-            }
-            history.passing = passes(result).then(|| history.passing.map_or(Duration::ZERO, |t| t + gap.min(MAX_GAP)));
+            history.record(passes(result), now, gap, self.expired);
         }
         self.results = round.results;
+
         let all_pass = self.history.iter().all(|history| history.passing.is_some());
         self.all_since = all_pass.then(|| self.all_since.unwrap_or(now));
-        let all = 0..self.checks.len();
-        if all.clone().all(|index| self.has_lasted(index)) && self.has_converged(now) {
-            return Standing::Passed;
-        }
-        self.expired = match self.policy {
+    }
+
+    fn is_wait_over(&self, now: Duration) -> bool {
+        match self.policy {
             WaitPolicy::Timeouts => self.next_to_wait_for().is_none(),
             WaitPolicy::WhileConverging { grace, limit } => {
-                now >= first + limit.saturating_mul(self.stretch)
-                    || now >= self.last_activity.unwrap_or(first) + grace + self.lag
+                let first = self.first.unwrap_or(now);
+                let quiet_since = self.last_activity.unwrap_or(first);
+                now >= first + limit.saturating_mul(self.stretch) || now >= quiet_since + grace + self.lag
             }
             WaitPolicy::Forever => false,
-        };
-        // If a check started passing before the deadline, keep waiting until it completes its `stable_for` period. This
-        // way, the result doesn't depend on the exact deadline.
-        let mut unconfirmed = all.filter(|index| self.history[*index].passing.is_some() && !self.has_lasted(*index));
-        match all_pass {
-            true if !self.expired || unconfirmed.clone().all(|index| !self.history[index].late) => Standing::Confirming,
-            false if !self.expired || unconfirmed.any(|index| !self.history[index].late) => Standing::Waiting,
-            _ => Standing::Failed,
         }
+    }
+
+    /// Returns the checks that pass, but haven't done so for long enough.
+    fn unconfirmed(&self) -> impl Iterator<Item = &History> {
+        let indexes = (0..self.checks.len()).filter(|index| !self.has_lasted(*index));
+        indexes.map(|index| &self.history[index]).filter(|history| history.passing.is_some())
     }
 
     /// Returns the results of the last round. A check that hasn't yet passed for its whole `stable_for` is reported as
     /// failed.
     pub fn results(&self) -> Vec<CheckResult> {
-        let result = |(index, result): (usize, &CheckResult)| match result.status {
-            Status::Pass if !self.has_lasted(index) => {
+        let mut results = self.results.clone();
+        for (index, result) in results.iter_mut().enumerate() {
+            if result.status == Status::Pass && !self.has_lasted(index) {
                 let stable_for = crate::show_duration(self.stable_for(index));
-                let seen = match self.history[index].tasks.is_empty() {
+                result.status = Status::Fail;
+                result.seen = match self.history[index].tasks.is_empty() {
                     true => format!("{}, but it hasn't stayed that way for {stable_for}", result.seen),
                     false => format!("tasks that keep running: the same ones haven't stayed up for {stable_for}"),
                 };
-                CheckResult { status: Status::Fail, seen, ..result.clone() }
             }
-            _ => result.clone(),
-        };
-        self.results.iter().enumerate().map(result).collect()
+        }
+        results
     }
 
     fn stable_for(&self, index: usize) -> Duration {
@@ -225,17 +259,24 @@ impl StepJudge {
     }
 
     fn has_lasted(&self, index: usize) -> bool {
+        let history = &self.history[index];
+        let Some(observed) = history.passing else { return false };
+
+        let stable_for = self.stable_for(index);
         let skipped = self.results.get(index).is_some_and(|result| result.status == Status::Skip);
-        let (History { passing, since, .. }, stable_for) = (&self.history[index], self.stable_for(index));
+        if skipped || stable_for.is_zero() {
+            return true;
+        }
+
         // The check must pass for an extra `lag`, in case nodes report task failures late. Measure that by the clock.
         // `passing` grows by at most `MAX_GAP` per round, so using it would take many more rounds on a slow machine.
-        let elapsed = self.previous.unwrap_or_default().saturating_sub(*since);
-        let lasted = |observed| observed >= stable_for && elapsed >= stable_for + self.lag;
-        passing.is_some_and(|observed| skipped || stable_for.is_zero() || lasted(observed))
+        let elapsed = self.previous.unwrap_or_default().saturating_sub(history.since);
+        observed >= stable_for && elapsed >= stable_for + self.lag
     }
 
     fn has_converged(&self, now: Duration) -> bool {
         let Some(last_activity) = self.last_activity.filter(|_| self.is_exercise) else { return true };
+
         // Wait a little longer after the swarm converges if the step has a check such as "no request has failed". Such
         // a check passes from the start, and a failed request may only show up after a delay.
         let lags = |check: &Check| check.always.is_some() && !check.reads_api();

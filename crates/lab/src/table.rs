@@ -169,13 +169,14 @@ impl<'t, 'i> Table<'t, 'i> {
             self.wrong(key, value, &expected, sink);
             return None;
         };
-        let hit = choices.iter().find(|(n, _)| *n == text).map(|(_, t)| *t);
-        if hit.is_none() {
+
+        let chosen = choices.iter().find(|(n, _)| *n == text).map(|(_, t)| *t);
+        if chosen.is_none() {
             let line = sink.lines.at(value.span().start);
             let found = format!("`{key} = \"{}\"` in {}", cut(text), self.name);
             sink.found.push(Diagnostic::new(sink.file, line, found, expected).did_you_mean(text, names));
         }
-        hit
+        chosen
     }
 
     /// Reads a boolean.
@@ -196,6 +197,16 @@ impl<'t, 'i> Table<'t, 'i> {
             self.wrong(key, value, &format!("a whole number from {} to {}", range.start(), range.end()), sink);
         }
         number
+    }
+
+    /// Like [`integer`](Self::integer), for a narrower type that can hold all of `range`.
+    pub(crate) fn number<T: TryFrom<i64>>(
+        &self,
+        key: &str,
+        range: core::ops::RangeInclusive<i64>,
+        sink: &mut Sink<'_>,
+    ) -> Option<T> {
+        self.integer(key, range, sink)?.try_into().ok()
     }
 
     /// Reads a duration such as `"30s"`, no longer than `max`.
@@ -222,14 +233,15 @@ impl<'t, 'i> Table<'t, 'i> {
             self.wrong(key, value, &expected, sink);
             return None;
         };
-        let mut out = Vec::new();
+
+        let mut texts = Vec::new();
         for entry in array.iter() {
             match entry.get_ref().as_str().filter(|t| !t.trim().is_empty() && t.len() <= limits::TEXT_BYTES) {
-                Some(text) => out.push(text.to_owned()),
+                Some(text) => texts.push(text.to_owned()),
                 None => self.wrong(key, entry, &expected, sink),
             }
         }
-        Some(out)
+        Some(texts)
     }
 
     /// Reads a nested table.
@@ -255,15 +267,16 @@ impl<'t, 'i> Table<'t, 'i> {
         if array.len() > max {
             self.wrong(key, value, &format!("at most {max} tables"), sink);
         }
-        let mut out = Vec::new();
+
+        let mut tables = Vec::new();
         for (at, entry) in array.iter().take(max).enumerate() {
             let line = sink.lines.at(entry.span().start);
             match entry.get_ref().as_table() {
-                Some(map) => out.push(Table::new(format!("[[{key}]] number {}", at + 1), line, map)),
+                Some(map) => tables.push(Table::new(format!("[[{key}]] number {}", at + 1), line, map)),
                 None => self.wrong(key, entry, "a table", sink),
             }
         }
-        out
+        tables
     }
 
     /// Reads `requires = ["vip", "image:nginx:1.27"]`.

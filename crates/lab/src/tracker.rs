@@ -53,21 +53,27 @@ impl Tracker {
 
     pub(crate) fn asks_among<'l>(steps: &[&'l Step], known: &dyn Fn(&str) -> Known) -> Vec<(&'l Step, Vec<&'l Check>)> {
         let front = steps.iter().rposition(|step| known(&step.id).done).map_or(0, |last| last + 1);
-        let ahead = steps.iter().copied().skip(front);
-        let mut faults_injected = true;
-        let ahead = ahead.take_while(move |step| {
-            let watched = faults_injected;
-            faults_injected &= step.faults().next().is_none() || known(&step.id).struck;
-            watched
-        });
-        let demos = ahead.filter(|step| step.kind == StepKind::Demo).map(|step| (step, observable_checks(step)));
-        let given = steps.iter().copied().filter(|step| !step.given.is_empty());
-        let given = given.filter(|step| !known(&step.id).begun && !known(&step.id).done);
-        demos
-            .filter(|(_, checks)| !checks.is_empty())
-            .take(LOOKAHEAD)
-            .chain(given.map(|step| (step, step.given.iter().collect())))
-            .collect()
+        let mut watched = Vec::new();
+        for &step in &steps[front..] {
+            let checks = observable_checks(step);
+            if step.kind == StepKind::Demo && !checks.is_empty() {
+                watched.push((step, checks));
+            }
+
+            let awaits_fault = step.faults().next().is_some() && !known(&step.id).struck;
+            if awaits_fault || watched.len() == LOOKAHEAD {
+                break;
+            }
+        }
+
+        // Any exercise may reach its starting state, wherever the learner is.
+        for &step in steps.iter().filter(|step| !step.given.is_empty()) {
+            let state = known(&step.id);
+            if !state.begun && !state.done {
+                watched.push((step, step.given.iter().collect()));
+            }
+        }
+        watched
     }
 }
 

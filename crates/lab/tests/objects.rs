@@ -23,6 +23,7 @@ fn report(check: &str, constraint: &str) -> CheckReport {
     let lab = source(check).parse(false).unwrap();
     let check = &lab.steps[0].checks[0];
     let object = Object::of(check).unwrap();
+
     let response = |path: &&str| match *path {
         "/nodes" => json!([
             { "ID": "m", "Spec": { "Role": "manager" }, "Description": { "Hostname": "manager1" } },
@@ -35,6 +36,7 @@ fn report(check: &str, constraint: &str) -> CheckReport {
         "/secrets" => json!([{ "ID": "k", "Spec": { "Name": "key" } }]),
         _ => json!([]),
     };
+
     let responses: Vec<Value> = object.sources().iter().map(response).collect();
     CheckReport::new(check, lab::judge(check, &object.observe(&responses)))
 }
@@ -81,10 +83,12 @@ fn a_wrong_answer_must_fail_its_check_and_show_its_advice() {
          [[step.survivor]]\nmutant = \"1: web=*\"\nreason = \"Any number will do.\"\n"
     );
     let examples = source(&text).examples().remove("a").unwrap();
+
     let objection = |constraint| examples.answers[0].objection(&[report(&text, constraint)]);
     assert_eq!(objection("node.role==manager"), None);
     assert_eq!(objection("node.role==worker").unwrap(), "this wrong answer passes the checks");
     assert!(objection("node.hostname!=manager1").unwrap().contains("isn't shown"));
+
     let mutants = examples.mutants(&source(&text).parse(false).unwrap().steps[0], &[]);
     assert_eq!(mutants[0].name, "1: web=3 -> web=4");
     assert_eq!(mutants[0].objection(&[report(&text, "node.role==worker")]), None);

@@ -33,6 +33,7 @@ fn the_sample_lab_parses() {
     assert_eq!(lab.cluster.nodes(), ["manager1", "worker1"]);
     let ids: Vec<&str> = lab.steps.iter().map(|s| s.id.as_str()).collect();
     assert_eq!(ids, ["look", "refused", "scale"]);
+
     let look = lab.step("look").unwrap();
     assert_eq!(look.commands[0].line, "docker node ls");
     assert!(look.commands[0].recording.as_ref().unwrap().text.starts_with("ID "));
@@ -165,6 +166,7 @@ fn every_error_is_reported_with_file_line_and_expectation() {
             &["l/lab.toml:20: `requires`", "did you mean `vip`?"],
         ),
     ];
+
     for (from, to, wanted) in cases {
         let message = diagnostics_after_edit(from, to);
         for want in *wanted {
@@ -208,11 +210,13 @@ fn an_infrastructure_problem_is_an_error_and_a_missing_service_a_failure() {
     assert_eq!(judge(&check, &Observation::Trouble("no socket".into())).status, Status::Error);
     let missing = judge(&check, &response(404, r#"{"message":"service web not found"}"#));
     assert_eq!((missing.status, missing.seen.as_str()), (Status::Fail, "service web not found"));
+
     let two = judge(&check, &response(200, r#"{"Spec":{"Mode":{"Replicated":{"Replicas":2}}}}"#));
     assert_eq!((two.status, two.seen.as_str()), (Status::Fail, "2"));
     assert_eq!(two.expected, "replicas: 3");
     let three = judge(&check, &response(200, r#"{"Spec":{"Mode":{"Replicated":{"Replicas":3}}}}"#));
     assert_eq!(three.status, Status::Pass);
+
     let hint = lab::state_hint(&check, &two).unwrap();
     assert!(hint.contains("manager1$ docker service inspect --pretty web"), "{hint}");
     assert!(lab::state_hint(&check, &three).is_none());
@@ -225,6 +229,7 @@ fn a_list_of_tasks_is_counted_and_each_is_judged() {
         let all: Vec<String> = states.iter().map(|s| format!(r#"{{"Status":{{"State":"{s}"}}}}"#)).collect();
         judge(&check, &response(200, &format!("[{}]", all.join(",")))).status
     };
+
     let none = judge(&check, &response(200, "[]"));
     assert!(lab::state_hint(&check, &none).unwrap().contains("manager1$ docker service ps web"));
     assert_eq!(tasks(&["running", "running", "running"]), Status::Pass);
@@ -263,16 +268,19 @@ fn outputs_of_many_runs_are_judged_as_a_distribution() {
     .unwrap();
     let ran = |out: &str| Ran { exit: 0, stdout: format!("{out}\n"), stderr: String::new(), timed_out: false };
     let runs = |first: usize| Observation::Output((0..10).map(|at| ran(if at < first { "a" } else { "b" })).collect());
+
     let fair = judge(&check, &runs(7));
     assert_eq!((fair.status, fair.seen.as_str()), (Status::Pass, "\"a\" (7 of 10), \"b\" (3 of 10)"));
     assert_eq!(fair.expected, "the outputs of 10 runs: 2 different ones and each distinct value's share at least 0.3");
     assert_eq!(judge(&check, &runs(8)).status, Status::Fail);
     assert_eq!(judge(&check, &runs(10)).status, Status::Fail);
+
     let mut broken = vec![ran("a"), Ran { exit: 3, stderr: "gone".into(), ..ran("") }];
     let seen = judge(&check, &Observation::Output(broken.clone()));
     assert_eq!((seen.status, seen.seen.as_str()), (Status::Fail, "exit code 3 instead of 0: gone"));
     broken.pop();
     assert_eq!(judge(&check, &Observation::Output(broken)).status, Status::Error);
+
     assert!(
         with_check("kind = \"command\"\nrun = \"cat x\"\ntimes = 0\nwords = \"w\"").unwrap_err().contains("`times`")
     );
@@ -283,12 +291,14 @@ fn dns_records_are_sorted_and_an_unknown_name_has_none() {
     let dns = |more: &str| with_check(&format!("kind = \"dns\"\nwords = \"w\"\n{more}"));
     let check = dns("container = \"client\"\nname = \"tasks.web\"\nexpect = [\"10.0.1.3\", \"10.0.1.4\"]").unwrap();
     let answer = |all: &[&str]| Observation::Records(Ok(all.iter().map(|a| (*a).to_owned()).collect()));
+
     assert_eq!(judge(&check, &answer(&["10.0.1.4", "10.0.1.3"])).status, Status::Pass);
     let none = judge(&check, &answer(&[]));
     assert_eq!((none.status, none.seen.as_str()), (Status::Fail, "none"));
     assert_eq!(none.asked, "manager1: DNS A tasks.web in container client");
     assert_eq!(judge(&check, &Observation::Records(Err("no answer".into()))).status, Status::Fail);
     assert_eq!(judge(&check, &Observation::Missing("no container".into())).status, Status::Fail);
+
     for (more, result) in [
         ("name = \"web\"", "no `container`"),
         ("container = \"c\"", "no `name`"),
@@ -339,25 +349,28 @@ fn only_an_exercise_has_a_starting_state() {
 #[test]
 fn recording_new_output_changes_only_what_no_longer_matches() {
     let lab = sample();
-    let out = |text: &str| lab::NewOutput {
+    let output = |text: &str| lab::NewOutput {
         step: "look".into(),
         command: 0,
         ran: "docker node ls".into(),
         output: text.to_owned(),
     };
+
     let same = lab.step("look").unwrap().commands[0].recording.clone().unwrap().text.replace("[..]", "28.2.2");
-    let kept = lab::rewrite("c.md", CHAPTER, &lab, &[out(&same.replace("0jhw6vuizm3n", "aaaaaaaaaaa1"))]).unwrap();
+    let kept = lab::rewrite("c.md", CHAPTER, &lab, &[output(&same.replace("0jhw6vuizm3n", "aaaaaaaaaaa1"))]).unwrap();
     assert_eq!(kept, CHAPTER);
+
     let down = same.replace("worker1    Ready ", "worker1    Down  ");
-    let changed = lab::rewrite("c.md", CHAPTER, &lab, &[out(&down)]).unwrap();
+    let changed = lab::rewrite("c.md", CHAPTER, &lab, &[output(&down)]).unwrap();
     assert_eq!(changed.lines().count(), CHAPTER.lines().count());
     assert!(changed.contains("manager1   Ready     Active         Leader           [..]"));
     assert!(changed.contains("worker1    Down      Active                          28.2.2"));
+
     let again = parse("c.md", &changed, "l/lab.toml", LAB).unwrap();
     let command = &again.step("look").unwrap().commands[0];
     assert_eq!(judge_recording(command, RecordingMode::Ordered, &down).unwrap().status, Status::Pass);
     assert_eq!(judge_recording(command, RecordingMode::Ordered, &same).unwrap().status, Status::Fail);
-    assert!(lab::rewrite("c.md", CHAPTER, &lab, &[out("manager1$ x")]).is_err());
+    assert!(lab::rewrite("c.md", CHAPTER, &lab, &[output("manager1$ x")]).is_err());
 }
 
 #[test]
@@ -367,9 +380,10 @@ fn a_new_token_is_recorded_in_both_output_and_commands() {
         format!("```console {{step=look}}\nmanager1$ token\n{recorded}worker1$ join {quoted}\n```\n")
     };
     let toml = "format_version = 1\ntitle = \"T\"\n[cluster]\nworkers = 1\n[[step]]\nid = \"look\"\n";
-    let (placeholder, real, later) = (token('a'), token('b'), token('c'));
+    let [placeholder, real, later] = ['a', 'b', 'c'].map(token);
     let chapter = block("", &placeholder);
     let lab = parse("c.md", &chapter, "l/lab.toml", toml).unwrap();
+
     let ran = |now: &str| {
         let new = |command, ran: String, output: &str| lab::NewOutput {
             step: "look".into(),
@@ -379,8 +393,11 @@ fn a_new_token_is_recorded_in_both_output_and_commands() {
         };
         vec![new(0, "token".into(), now), new(1, format!("join {now}"), "")]
     };
+
+    // The first run replaces the placeholder. A later run changes nothing, although its token differs.
     let recorded = lab::rewrite("c.md", &chapter, &lab, &ran(&real)).unwrap();
     assert_eq!(recorded, block(&format!("{real}\n"), &real));
+
     let lab = parse("c.md", &recorded, "l/lab.toml", toml).unwrap();
     assert_eq!(lab::rewrite("c.md", &recorded, &lab, &ran(&later)).unwrap(), recorded);
 }
@@ -395,6 +412,7 @@ fn a_report_has_a_status_for_every_step_and_check_and_survives_a_round_trip() {
     let skipped = StepReport::new(lab.step("look").unwrap(), Status::Skip, Some("why".into()));
     let report = Report::new(&lab, "embedded", "2026-01-01T00:00:00Z".into(), 5, 10, vec![skipped, step]);
     assert_eq!((report.points.earned, report.points.possible), (0, 2));
+
     let json = serde_json::to_value(&report).unwrap();
     assert_eq!(json["format_version"], 1);
     assert_eq!(json["status"], "fail");

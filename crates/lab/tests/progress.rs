@@ -22,6 +22,7 @@ fn lab() -> Lab {
         ("dark", "lab$ swarmlab fault kill manager1", ""),
         ("slow", "lab$ swarmlab fault delay worker1 100ms", command),
     ];
+
     let block = |(id, text, _): (&str, &str, &str)| {
         format!("```{} {{step={id}}}\n{text}\n```\n", if id == "task" { "exercise" } else { "console" })
     };
@@ -32,7 +33,9 @@ fn lab() -> Lab {
 
 fn evidence(typed: Typed, claimed: bool, started: bool) -> Evidence {
     let mut evidence = Evidence::default();
-    (evidence.typed, evidence.claimed, evidence.started) = (typed, claimed, started);
+    evidence.typed = typed;
+    evidence.claimed = claimed;
+    evidence.started = started;
     evidence
 }
 
@@ -61,6 +64,7 @@ fn the_prepared_step_stays_current_until_it_is_finished() {
     assert_eq!(current(&lab, &progress), "made");
     progress.apply(&lab, Event::Passed(step("made"), own_work()));
     assert_eq!((current(&lab, &progress), progress.step(step("made")).state), ("task", StepState::Done));
+
     let progress = after(&lab, &[Event::Prepared(Some(step("made"))), Event::Selected(step("task"))]);
     assert_eq!(current(&lab, &progress), "task");
 }
@@ -79,6 +83,7 @@ fn demos_that_were_jumped_over_are_done_only_if_they_were_typed() {
     );
     let states = ["made", "look", "cut", "more"].map(|id| progress.step(step(id)).state.name());
     assert_eq!(states, ["passed by", "done", "passed by", "done"]);
+
     let progress = after(&lab, &[Event::Selected(step("task")), Event::Passed(step("task"), own_work())]);
     assert_eq!(progress.step(step("made")).state, StepState::Open, "naming a later step skips nothing");
 }
@@ -86,10 +91,12 @@ fn demos_that_were_jumped_over_are_done_only_if_they_were_typed() {
 #[test]
 fn a_demo_that_an_exercise_made_true_is_not_done_even_if_the_learner_asks() {
     let lab = lab();
-    let (more, task, demo) = (lab.step("more").unwrap(), lab.step("task").unwrap(), lab.step("after").unwrap());
+    let [more, task, demo] = ["more", "task", "after"].map(|id| lab.step(id).unwrap());
     let asked = Event::Passed(demo, evidence(Typed::No, true, false));
     let state = |events: &[Event<'_>]| after(&lab, events).step(demo).state;
-    let (first, solved) = (Event::Passed(more, own_work()), Event::Passed(task, own_work()));
+    let first = Event::Passed(more, own_work());
+    let solved = Event::Passed(task, own_work());
+
     assert_eq!(state(&[first, Event::Failing(demo), solved, asked]), StepState::Open);
     assert_eq!(state(&[first, solved, Event::Failing(demo), asked]), StepState::Done, "as with a client outside");
     assert_eq!(state(&[first, solved, Event::Failing(demo), Event::Reset(task), solved, asked]), StepState::Open);
@@ -143,19 +150,26 @@ proptest! {
     fn a_step_is_done_only_by_its_own_work_and_stays_done_until_it_is_reset(
         events in prop::collection::vec((0..15u8, 0..8usize, 0..3usize, any::<[bool; 2]>()), 60),
     ) {
-        let (lab, mut progress) = (lab(), Progress::default());
+        let lab = lab();
+        let mut progress = Progress::default();
         for (kind, at, typed, [claimed, started]) in events {
             let evidence = evidence([Typed::No, Typed::Similar, Typed::Exact][typed], claimed, started);
-            let (event, before) = (event(kind, &lab.steps[at], evidence), progress.clone());
+            let event = event(kind, &lab.steps[at], evidence);
+            let before = progress.clone();
             progress.apply(&lab, event);
+
             for step in &lab.steps {
-                let (was, now, is_about) = (before.step(step), progress.step(step), step.number == at + 1);
+                let was = before.step(step);
+                let now = progress.step(step);
+                let is_about = step.number == at + 1;
                 if was.state == StepState::Done && now.state != StepState::Done {
                     prop_assert!(is_about && matches!(event, Event::Reset(_)), "{} was lost", step.id);
                 }
                 if was.state == StepState::Done || now.state != StepState::Done {
                     continue;
                 }
+
+                // The step has just become done, so the event must show the learner's own work on it.
                 let ran = evidence.typed > Typed::No || now.struck;
                 let justified = match (step.kind, event) {
                     (StepKind::Exercise, Event::Passed(..)) => is_about && (started || was.begun),
@@ -168,6 +182,7 @@ proptest! {
                 };
                 prop_assert!(justified, "{} is done after event {kind} about step {at}", step.id);
             }
+
             let any_open = lab.steps.iter().any(|step| progress.step(step).state == StepState::Open);
             prop_assert!(!any_open || progress.current(&lab).is_some());
         }

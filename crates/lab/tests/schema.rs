@@ -21,6 +21,7 @@ fn same(schema: &Value, keys: &[&[&str]]) {
 fn the_schema_has_the_keys_of_the_parser() {
     let schema = schema();
     let defs = &schema["$defs"];
+
     same(&schema, &[keys::TOP_KEYS]);
     same(&schema["properties"]["cluster"], &[keys::CLUSTER_KEYS]);
     same(&defs["node"], &[keys::NODE_KEYS]);
@@ -29,12 +30,14 @@ fn the_schema_has_the_keys_of_the_parser() {
     same(&defs["line"], &[keys::LINE_KEYS]);
     same(&defs["eventually"], &[keys::EVENTUALLY_KEYS]);
     same(&defs["predicate"]["oneOf"][1], &[keys::PREDICATE_KEYS]);
+
     same(&defs["api_check"], &[keys::CHECK_KEYS, keys::API_KEYS]);
     same(&defs["command_check"], &[keys::CHECK_KEYS, keys::COMMAND_KEYS]);
     same(&defs["http_check"], &[keys::CHECK_KEYS, keys::HTTP_KEYS]);
     same(&defs["file_check"], &[keys::CHECK_KEYS, keys::FILE_KEYS]);
     same(&defs["dns_check"], &[keys::CHECK_KEYS, keys::DNS_KEYS]);
     same(&defs["object_check"], &[keys::CHECK_KEYS, keys::OBJECT_KEYS]);
+
     same(&defs["wrong"], &[keys::WRONG_KEYS]);
     same(&defs["alternative"], &[keys::ALTERNATIVE_KEYS]);
     same(&defs["survivor"], &[keys::SURVIVOR_KEYS]);

@@ -62,11 +62,13 @@ proptest! {
         stable_for in prop::array::uniform2(0..8u32),
         timeline in prop::collection::vec((prop::array::uniform2(prop::bool::weighted(0.8)), prop::bool::weighted(0.2)), 60),
     ) {
+        // For each tick, the timeline says whether each of two checks passes, and whether the swarm is busy.
         let step = exercise(&stable_for);
         let lasted = |tick: u32, check: usize| {
             tick >= stable_for[check] && (tick - stable_for[check]..=tick).all(|t| timeline[t as usize].0[check])
         };
         let first_pass = (0..60).find(|tick| lasted(*tick, 0) && lasted(*tick, 1) && !timeline[*tick as usize].1);
+
         for policy in WAITS {
             match verdict(&step, policy, 60, |tick| (timeline[tick as usize].0.to_vec(), timeline[tick as usize].1)) {
                 Some((tick, Standing::Passed, _)) => prop_assert_eq!(Some(tick), first_pass),

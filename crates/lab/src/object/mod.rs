@@ -82,6 +82,7 @@ impl<'c> Object<'c> {
             ObjectKind::Secret => snapshot.secret(name),
             ObjectKind::Config => snapshot.config(name),
         };
+
         match described {
             Some(properties) => Observation::Response { status: 200, body: properties.to_string() },
             None => Observation::Missing(format!("there is no {} `{name}`", self.kind.name())),

@@ -15,10 +15,8 @@ pub(super) struct Constraint<'s> {
 impl<'s> Constraint<'s> {
     /// Parses a constraint. Returns `None` if it has no operator; managers reject such a constraint too.
     pub(super) fn parse(text: &'s str) -> Option<Self> {
-        let (equal, (key, value)) = match text.split_once("==") {
-            Some(parts) => (true, parts),
-            None => (false, text.split_once("!=")?),
-        };
+        let equal = text.contains("==");
+        let (key, value) = text.split_once(if equal { "==" } else { "!=" })?;
         Some(Self { key: key.trim(), equal, value: value.trim() })
     }
 
@@ -28,11 +26,6 @@ impl<'s> Constraint<'s> {
     }
 
     pub(super) fn allows(&self, node: &Value) -> bool {
-        let label = |prefix: &str, labels: &str| {
-            let name =
-                self.key.get(prefix.len()..).filter(|_| self.key[..prefix.len()].eq_ignore_ascii_case(prefix))?;
-            Some(node.pointer(labels).and_then(|labels| labels[name].as_str()).unwrap_or_default())
-        };
         let actual = match self.key.to_ascii_lowercase().as_str() {
             "node.id" => Some(text(node, "/ID")),
             "node.hostname" => Some(text(node, "/Description/Hostname")),
@@ -40,12 +33,22 @@ impl<'s> Constraint<'s> {
             "node.role" => Some(text(node, "/Spec/Role")),
             "node.platform.os" => Some(text(node, "/Description/Platform/OS")),
             "node.platform.arch" => Some(text(node, "/Description/Platform/Architecture")),
-            _ => {
-                label("node.labels.", "/Spec/Labels").or_else(|| label("engine.labels.", "/Description/Engine/Labels"))
-            }
+            _ => self
+                .label(node, "node.labels.", "/Spec/Labels")
+                .or_else(|| self.label(node, "engine.labels.", "/Description/Engine/Labels")),
         };
+
         // No node satisfies a constraint with an unknown key, whatever the operator.
         actual.is_some_and(|actual| actual.eq_ignore_ascii_case(self.value) == self.equal)
+    }
+
+    /// If the key starts with `prefix`, looks up the rest of it in the node's labels at `pointer`.
+    fn label<'n>(&self, node: &'n Value, prefix: &str, pointer: &str) -> Option<&'n str> {
+        let (start, name) = self.key.split_at_checked(prefix.len())?;
+        if !start.eq_ignore_ascii_case(prefix) {
+            return None;
+        }
+        Some(node.pointer(pointer).and_then(|labels| labels[name].as_str()).unwrap_or_default())
     }
 }
 

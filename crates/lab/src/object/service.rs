@@ -16,10 +16,12 @@ pub(super) fn describe(snapshot: &Snapshot<'_>, wanted: &str) -> Option<Value> {
     let parts = [
         declaration(service),
         container(&service["Spec"]["TaskTemplate"]),
+        secrets_and_configs(&service["Spec"]["TaskTemplate"]),
         tasks(snapshot, service),
         placement(snapshot, service),
         networking(snapshot, service),
     ];
+
     let properties = parts.into_iter().flat_map(|part| match part {
         Value::Object(properties) => properties,
         _ => serde_json::Map::new(),
@@ -74,29 +76,12 @@ fn declaration(service: &Value) -> Value {
 
 fn container(template: &Value) -> Value {
     let resource = |pointer: &str, per_unit: f64| scaled(&template["Resources"], pointer, per_unit).unwrap_or(json!(0));
-    let mount = |mount: &Value| {
-        let source = text_or(mount, "/Source", if text(mount, "/Type") == "tmpfs" { "tmpfs" } else { "" });
-        format!("{source}:{}{}", text(mount, "/Target"), if mount["ReadOnly"] == true { ":ro" } else { "" })
-    };
-    let file = |reference: &Value, folder: &str| match text(reference, "/File/Name") {
-        path if path.starts_with('/') => path.to_owned(),
-        path => format!("{folder}/{path}"),
-    };
-    let secrets =
-        list(template, "/ContainerSpec/Secrets").map(|s| (text(s, "/SecretName"), file(s, "/run/secrets"), s));
-    let configs = list(template, "/ContainerSpec/Configs").map(|c| (text(c, "/ConfigName"), file(c, "")));
-    let file_mode = |secret: &Value| secret["File"]["Mode"].as_u64().unwrap_or_default();
     json!({
         "image": image(template),
         "command": command(template),
         "env": sorted(texts(template, "/ContainerSpec/Env")),
         "sysctls": pairs(template, "/ContainerSpec/Sysctls"),
         "mounts": sorted(list(template, "/ContainerSpec/Mounts").map(mount)),
-        "secrets": distinct(secrets.clone().map(|(name, ..)| name)),
-        "secret_files": sorted(secrets.clone().map(|(name, file, _)| format!("{name}:{file}"))),
-        "secret_modes": sorted(secrets.map(|(_, file, secret)| format!("{file}:{:04o}", file_mode(secret)))),
-        "configs": distinct(configs.clone().map(|(name, _)| name)),
-        "config_files": sorted(configs.map(|(name, file)| format!("{name}:{file}"))),
         "restart": text_or(template, "/RestartPolicy/Condition", "any"),
         "stop_grace_period": scaled(template, "/ContainerSpec/StopGracePeriod", NANO).unwrap_or(json!(10)),
         "reserved_cpus": resource("/Reservations/NanoCPUs", NANO),
@@ -104,6 +89,46 @@ fn container(template: &Value) -> Value {
         "cpu_limit": resource("/Limits/NanoCPUs", NANO),
         "memory_limit": resource("/Limits/MemoryBytes", MIB),
     })
+}
+
+/// Formats a mount as `SOURCE:TARGET`, with `:ro` if it's read-only.
+fn mount(mount: &Value) -> String {
+    let source = text_or(mount, "/Source", if text(mount, "/Type") == "tmpfs" { "tmpfs" } else { "" });
+    format!("{source}:{}{}", text(mount, "/Target"), if mount["ReadOnly"] == true { ":ro" } else { "" })
+}
+
+fn secrets_and_configs(template: &Value) -> Value {
+    let secrets = || list(template, "/ContainerSpec/Secrets");
+    let secret_names = secrets().map(|secret| text(secret, "/SecretName"));
+    let secret_files = secrets().map(|secret| format!("{}:{}", text(secret, "/SecretName"), secret_path(secret)));
+    let secret_modes = secrets().map(|secret| {
+        let mode = secret["File"]["Mode"].as_u64().unwrap_or_default();
+        format!("{}:{mode:04o}", secret_path(secret))
+    });
+
+    let configs = || list(template, "/ContainerSpec/Configs");
+    let config_names = configs().map(|config| text(config, "/ConfigName"));
+    let config_files = configs().map(|config| format!("{}:{}", text(config, "/ConfigName"), file_path(config, "")));
+
+    json!({
+        "secrets": distinct(secret_names),
+        "secret_files": sorted(secret_files),
+        "secret_modes": sorted(secret_modes),
+        "configs": distinct(config_names),
+        "config_files": sorted(config_files),
+    })
+}
+
+fn secret_path(secret: &Value) -> String {
+    file_path(secret, "/run/secrets")
+}
+
+/// Returns where a container sees a secret or config. A relative name is in `folder`.
+fn file_path(reference: &Value, folder: &str) -> String {
+    match text(reference, "/File/Name") {
+        path if path.starts_with('/') => path.to_owned(),
+        path => format!("{folder}/{path}"),
+    }
 }
 
 fn node_of<'r>(snapshot: &Snapshot<'r>, task: &Value) -> Option<&'r Value> {
@@ -134,6 +159,7 @@ fn tasks(snapshot: &Snapshot<'_>, service: &Value) -> Value {
     let node = |task: &Value| node_of(snapshot, task);
     let running = running(snapshot, service).into_iter();
     let completed = all.clone().filter(|task| text(task, "/Status/State") == "complete");
+
     json!({
         "tasks": all.count(),
         "running": running.clone().count(),
@@ -153,6 +179,7 @@ fn placement(snapshot: &Snapshot<'_>, service: &Value) -> Value {
     let allows = |node: &Value| constraints.iter().all(|constraint| constraint.allows(node));
     let allows_new = |role: &str| allows(&new_node(snapshot.all("/nodes").next(), role));
     let limit = placement["MaxReplicas"].as_u64().filter(|limit| *limit > 0);
+
     json!({
         "allowed_nodes": distinct(snapshot.all("/nodes").filter(|node| allows(node)).map(hostname)),
         "allows_new_worker": allows_new("worker"),
@@ -171,21 +198,14 @@ fn networking(snapshot: &Snapshot<'_>, service: &Value) -> Value {
         other["ID"] != service["ID"] && snapshot.networks_of(other).iter().any(|network| networks.contains(network))
     };
     let attachments = list(service, "/Spec/TaskTemplate/Networks").chain(list(service, "/Spec/Networks"));
+
     let ports = list(service, "/Spec/EndpointSpec/Ports");
-    let published = |port: &Value| port["PublishedPort"].as_u64().filter(|number| *number > 0);
-    let mapping = |port: &Value| {
-        let protocol = match text_or(port, "/Protocol", "tcp") {
-            "tcp" => String::new(),
-            other => format!("/{other}"),
-        };
-        let outside = published(port).map_or_else(|| "any".to_owned(), |number| number.to_string());
-        format!("{outside}:{}{protocol}", port["TargetPort"])
-    };
     let in_host_mode = |port: &&Value| text(port, "/PublishMode") == "host";
     // The service's `Endpoint` also lists the published ports that the managers assigned automatically.
     let mut numbers: Vec<u64> = ports.clone().chain(list(service, "/Endpoint/Ports")).filter_map(published).collect();
     numbers.sort_unstable();
     numbers.dedup();
+
     json!({
         "networks": names(&|_| true),
         "unencrypted_networks": names(&|network| !is_encrypted(network)),
@@ -197,4 +217,18 @@ fn networking(snapshot: &Snapshot<'_>, service: &Value) -> Value {
         "published": numbers,
         "endpoint_mode": text_or(service, "/Spec/EndpointSpec/Mode", "vip"),
     })
+}
+
+fn published(port: &Value) -> Option<u64> {
+    port["PublishedPort"].as_u64().filter(|number| *number > 0)
+}
+
+/// Formats a port as `8080:80`, `53:53/udp` or `any:80`.
+fn mapping(port: &Value) -> String {
+    let protocol = match text_or(port, "/Protocol", "tcp") {
+        "tcp" => String::new(),
+        other => format!("/{other}"),
+    };
+    let outside = published(port).map_or_else(|| "any".to_owned(), |number| number.to_string());
+    format!("{outside}:{}{protocol}", port["TargetPort"])
 }

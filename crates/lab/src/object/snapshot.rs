@@ -99,22 +99,26 @@ impl<'r> Snapshot<'r> {
     }
 
     pub(super) fn swarm(&self) -> Value {
-        let nodes = |at: &str, value: &str| sorted(self.all("/nodes").filter(|n| text(n, at) == value).map(hostname));
+        let nodes_where = |pointer: &str, value: &str| {
+            sorted(self.all("/nodes").filter(|node| text(node, pointer) == value).map(hostname))
+        };
         let names = |path: &str| sorted(self.all(path).map(name));
-        let members = self.all("/nodes").filter(|node| node["ManagerStatus"].is_object()).count();
-        let is_reachable = |node: &&Value| text(node, "/ManagerStatus/Reachability") == "reachable";
-        let reachable = sorted(self.all("/nodes").filter(is_reachable).map(hostname));
         let overlays = self.all("/networks").filter(|n| text(n, "/Driver") == "overlay" && n["Ingress"] != true);
         let swarm = self.response("/swarm");
+
+        let members = self.all("/nodes").filter(|node| node["ManagerStatus"].is_object()).count();
+        let quorum = members / 2 + 1;
+        let reachable = nodes_where("/ManagerStatus/Reachability", "reachable");
+
         json!({
             "nodes": sorted(self.all("/nodes").map(hostname)),
-            "managers": nodes("/Spec/Role", "manager"),
-            "workers": nodes("/Spec/Role", "worker"),
-            "ready_nodes": nodes("/Status/State", "ready"),
-            "down_nodes": nodes("/Status/State", "down"),
-            "active_nodes": nodes("/Spec/Availability", "active"),
-            "drained_nodes": nodes("/Spec/Availability", "drain"),
-            "fault_tolerance": reachable.len().saturating_sub(members / 2 + 1),
+            "managers": nodes_where("/Spec/Role", "manager"),
+            "workers": nodes_where("/Spec/Role", "worker"),
+            "ready_nodes": nodes_where("/Status/State", "ready"),
+            "down_nodes": nodes_where("/Status/State", "down"),
+            "active_nodes": nodes_where("/Spec/Availability", "active"),
+            "drained_nodes": nodes_where("/Spec/Availability", "drain"),
+            "fault_tolerance": reachable.len().saturating_sub(quorum),
             "reachable_managers": reachable,
             "leader": self.all("/nodes").find(|node| node["ManagerStatus"]["Leader"] == true).map(hostname),
             "services": names("/services"),
@@ -182,7 +186,8 @@ impl<'r> Snapshot<'r> {
     /// Returns the services that refer to a secret or config. `noun` is `Secret` or `Config`, as in the API's field
     /// names.
     fn holders(&self, object: &Value, noun: &str) -> Vec<String> {
-        let (references, id) = (format!("/Spec/TaskTemplate/ContainerSpec/{noun}s"), format!("{noun}ID"));
+        let references = format!("/Spec/TaskTemplate/ContainerSpec/{noun}s");
+        let id = format!("{noun}ID");
         let holds = |service: &&Value| list(service, &references).any(|reference| reference[&id] == object["ID"]);
         sorted(self.all("/services").filter(holds).map(name))
     }

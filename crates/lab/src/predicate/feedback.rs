@@ -42,6 +42,12 @@ const SIZE: [(&str, f64); 3] = [("GiB", 1_073_741_824.0), ("MiB", 1_048_576.0), 
 /// The `unit` values that are units of measurement. Any other `unit` is a noun for the things being counted.
 const MEASURES: [&str; 4] = ["nanoseconds", "bytes", "nanocpus", "mode"];
 
+/// Expresses a number in the largest of `units` that divides it.
+fn in_largest_unit(number: f64, units: &[(&'static str, f64)]) -> Option<(f64, &'static str)> {
+    let (name, size) = units.iter().find(|(_, size)| number >= *size && number % size == 0.0)?;
+    Some((number / size, name))
+}
+
 fn bare(value: &Value) -> String {
     value.as_str().map_or_else(|| value.to_string(), str::to_owned)
 }
@@ -57,20 +63,23 @@ impl Feedback {
         self.unit.as_deref().filter(|unit| !MEASURES.contains(unit))
     }
 
+    /// Returns the settings for a list's elements. A noun such as "task" describes the list's length, not each element.
+    fn for_elements(&self) -> Self {
+        let unit = if self.noun().is_some() { None } else { self.unit.clone() };
+        Self { unit, ..self.clone() }
+    }
+
     fn number(&self, number: f64) -> String {
-        let largest = |units: &[(&'static str, f64)]| {
-            units
-                .iter()
-                .find(|(_, size)| number >= *size && number % size == 0.0)
-                .map(|(name, size)| (number / size, *name))
-        };
         match self.unit.as_deref() {
             None => number.to_string(),
             Some("nanoseconds") => {
-                let (number, unit) = largest(&TIME).unwrap_or((number / 1e9, "second"));
+                let (number, unit) = in_largest_unit(number, &TIME).unwrap_or((number / 1e9, "second"));
                 amount(number, unit)
             }
-            Some("bytes") => largest(&SIZE).map_or_else(|| amount(number, "byte"), |(n, unit)| format!("{n} {unit}")),
+            Some("bytes") => match in_largest_unit(number, &SIZE) {
+                Some((number, unit)) => format!("{number} {unit}"),
+                None => amount(number, "byte"),
+            },
             Some("nanocpus") => amount(number / 1e9, "CPU"),
             Some("mode") => format!("{:04o}", number as u64),
             Some(noun) => amount(number, noun),
@@ -94,6 +103,7 @@ impl Feedback {
         if let Some(words) = self.values.get(&bare(value)) {
             return words.clone();
         }
+
         let number = value.as_f64().or_else(|| bare(value).parse().ok().filter(|_| self.unit.is_some()));
         let shown = match (value, number) {
             (_, Some(number)) => self.number(number),
@@ -104,13 +114,13 @@ impl Feedback {
     }
 
     fn list(&self, list: &[Value]) -> String {
-        // A noun such as "task" describes the length of the list, so don't append it to each element.
-        let inner = Self { unit: self.unit.clone().filter(|_| self.noun().is_none()), ..self.clone() };
+        let inner = self.for_elements();
         let each = counts(list).into_iter().map(|(value, count)| match count {
             1 => inner.value(Some(value)),
             _ => format!("{count} × {}", inner.value(Some(value))),
         });
         let each = each.collect::<Vec<_>>().join(", ");
+
         match self.noun() {
             Some(noun) if list.iter().any(Value::is_object) => amount(list.len(), noun),
             Some(noun) => format!("{}: {each}", amount(list.len(), noun)),
@@ -124,9 +134,11 @@ impl Feedback {
     }
 
     fn condition(&self, condition: &Condition) -> String {
+        // The unit applies either to a list's elements or to its length. Other numbers have none.
         let plain = Self::default();
-        let element = Self { unit: self.unit.clone().filter(|_| self.noun().is_none()), ..self.clone() };
+        let element = self.for_elements();
         let count = Self { unit: self.noun().map(str::to_owned), ..Self::default() };
+
         match condition {
             Condition::Eq(value) => self.value(Some(value)),
             Condition::Ne(value) => format!("anything but {}", self.value(Some(value))),

@@ -82,12 +82,14 @@ impl Predicate {
     pub(crate) fn read_properties(table: &Table<'_, '_>, kind: ObjectKind, sink: &mut Sink<'_>) -> Self {
         let known = kind.properties();
         table.only(&known.iter().map(|property| property.key).collect::<Vec<_>>(), sink);
-        let condition = |property: &'static Property| {
-            let mut predicate = table.predicate(property.key, sink)?;
+
+        let mut conditions = Vec::new();
+        for property in known {
+            let Some(mut predicate) = table.predicate(property.key, sink) else { continue };
             predicate.sort_lists();
-            Some(Condition::Property(property, predicate))
-        };
-        Self::from_conditions(known.iter().filter_map(condition).collect())
+            conditions.push(Condition::Property(property, predicate));
+        }
+        Self::from_conditions(conditions)
     }
 
     /// Sorts the expected lists. The observed lists are sorted too, so authors can write a list's elements in any
@@ -128,11 +130,13 @@ impl Predicate {
         self.conditions.iter().map(Condition::words).collect::<Vec<_>>().join(" and ")
     }
 
+    /// Reads a plain value, which tests for equality, or a table of conditions. `what` names it in diagnostics.
     pub(crate) fn read(value: &Spanned<DeValue<'_>>, what: &str, depth: usize, sink: &mut Sink<'_>) -> Option<Self> {
         let line = sink.lines.at(value.span().start);
         let Some(map) = value.get_ref().as_table() else {
             return json(value, what, sink).map(Self::equals);
         };
+
         if depth >= limits::PREDICATE_DEPTH {
             sink.report(
                 line,
@@ -149,6 +153,7 @@ impl Predicate {
             );
             return None;
         }
+
         let mut conditions = Vec::new();
         for (key, entry) in map.iter() {
             let name: &str = key.get_ref();
@@ -156,8 +161,8 @@ impl Predicate {
                 let line = sink.lines.at(key.span().start);
                 let found = format!("unknown condition `{}` in {what}", cut(name));
                 let expected = format!("one of {}", list(PREDICATE_KEYS));
-                let near = Diagnostic::new(sink.file, line, found, expected);
-                sink.found.push(near.did_you_mean(name, PREDICATE_KEYS.iter().copied()));
+                let diagnostic = Diagnostic::new(sink.file, line, found, expected);
+                sink.found.push(diagnostic.did_you_mean(name, PREDICATE_KEYS.iter().copied()));
                 continue;
             }
             conditions.extend(Condition::read(name, entry, what, depth, sink));
@@ -167,10 +172,12 @@ impl Predicate {
 }
 
 impl Condition {
+    /// Reads the condition `name`, which must be one of [`PREDICATE_KEYS`].
     fn read(name: &str, entry: &Spanned<DeValue<'_>>, what: &str, depth: usize, sink: &mut Sink<'_>) -> Option<Self> {
-        let inner = |sink: &mut Sink<'_>| Predicate::read(entry, &format!("`{name}` of {what}"), depth + 1, sink);
+        let nested = |sink: &mut Sink<'_>| Predicate::read(entry, &format!("`{name}` of {what}"), depth + 1, sink);
         let line = sink.lines.at(entry.span().start);
-        let seen = format!("`{name}` of {what} is {}", describe(entry.get_ref()));
+        let found = format!("`{name}` of {what} is {}", describe(entry.get_ref()));
+
         Some(match name {
             "eq" => Self::Eq(json(entry, what, sink)?),
             "ne" => Self::Ne(json(entry, what, sink)?),
@@ -178,7 +185,7 @@ impl Condition {
             "lacks" => Self::Lacks(json(entry, what, sink)?),
             "gt" | "ge" | "lt" | "le" => {
                 let Some(number) = json(entry, what, sink)?.as_f64() else {
-                    sink.report(line, seen, "a number");
+                    sink.report(line, found, "a number");
                     return None;
                 };
                 match name {
@@ -190,7 +197,7 @@ impl Condition {
             }
             "matches" => {
                 let Some(text) = entry.get_ref().as_str() else {
-                    sink.report(line, seen, "a regular expression in quotes");
+                    sink.report(line, found, "a regular expression in quotes");
                     return None;
                 };
                 match RegexBuilder::new(text).size_limit(limits::PATTERN_BYTES).multi_line(true).build() {
@@ -198,7 +205,7 @@ impl Condition {
                     Err(error) => {
                         let message = error.to_string();
                         let last = message.lines().last().unwrap_or_default().trim();
-                        sink.report(line, seen, format!("a valid regular expression ({last})"));
+                        sink.report(line, found, format!("a valid regular expression ({last})"));
                         return None;
                     }
                 }
@@ -206,28 +213,29 @@ impl Condition {
             "one_of" => match json(entry, what, sink)? {
                 Value::Array(values) if !values.is_empty() => Self::OneOf(values),
                 _ => {
-                    sink.report(line, seen, "a list of values");
+                    sink.report(line, found, "a list of values");
                     return None;
                 }
             },
             "exists" => {
                 let Some(flag) = entry.get_ref().as_bool() else {
-                    sink.report(line, seen, "`true` or `false`");
+                    sink.report(line, found, "`true` or `false`");
                     return None;
                 };
                 Self::Exists(flag)
             }
-            "count" => Self::Count(inner(sink)?),
-            "distinct" => Self::Distinct(inner(sink)?),
-            "share" => Self::Share(inner(sink)?),
-            "all" => Self::All(inner(sink)?),
-            "any" => Self::Any(inner(sink)?),
-            _ => Self::None(inner(sink)?),
+            "count" => Self::Count(nested(sink)?),
+            "distinct" => Self::Distinct(nested(sink)?),
+            "share" => Self::Share(nested(sink)?),
+            "all" => Self::All(nested(sink)?),
+            "any" => Self::Any(nested(sink)?),
+            _ => Self::None(nested(sink)?),
         })
     }
 
     fn test(&self, value: Option<&Value>) -> bool {
-        let number = |test: &dyn Fn(f64) -> bool| value.and_then(as_number).is_some_and(test);
+        let number = |test: &dyn Fn(f64) -> bool| value.and_then(Value::as_f64).is_some_and(test);
+
         match self {
             Self::Eq(want) => value.is_some_and(|v| same(v, want)),
             Self::Ne(want) => value.is_some_and(|v| !same(v, want)),
@@ -279,10 +287,6 @@ impl Condition {
             Self::Property(property, inner) => format!("{}: {}", property.label, inner.words()),
         }
     }
-}
-
-fn as_number(value: &Value) -> Option<f64> {
-    value.as_f64()
 }
 
 /// An integer equals its digits, because a numeric placeholder becomes a number even where the observed value is text.
@@ -358,6 +362,7 @@ pub(crate) fn show(value: &Value) -> String {
     }
 }
 
+/// Converts a TOML value to JSON, and reports what JSON can't hold.
 fn json(value: &Spanned<DeValue<'_>>, what: &str, sink: &mut Sink<'_>) -> Option<Value> {
     let line = sink.lines.at(value.span().start);
     Some(match value.get_ref() {
@@ -449,6 +454,7 @@ mod tests {
             ("{any = {gt = 3}}", json!([1, 4]), json!([1])),
             ("{none = 'x'}", json!(["y"]), json!(["x"])),
         ];
+
         for (text, good, bad) in cases {
             let predicate = predicate(text).unwrap();
             assert!(predicate.test(Some(&good)), "{text} on {good}");
