@@ -48,12 +48,21 @@ impl Class {
     /// Reads the roster of the assignment in `folder`, and prints any problems with single rows.
     pub fn with(folder: &Path, assignment: Assignment) -> Result<Self, CliError> {
         let any = assignment.edition_of("").map_err(|found| in_folder(folder, found))?;
-        let named = assignment.exceptions.roster.file.as_ref().map(|file| vec![folder.join(file)]);
-        let files = named
-            .unwrap_or_else(|| ROSTERS.iter().map(|name| folder.join(name)).filter(|file| file.exists()).collect());
-        let (roster, directory, gradebooks, times, notes) = Default::default();
-        let mut class =
-            Self { folder: folder.to_owned(), assignment, any, roster, directory, gradebooks, times, notes };
+        let files = match &assignment.exceptions.roster.file {
+            Some(file) => vec![folder.join(file)],
+            None => ROSTERS.iter().map(|name| folder.join(name)).filter(|file| file.exists()).collect(),
+        };
+
+        let mut class = Self {
+            folder: folder.to_owned(),
+            assignment,
+            any,
+            roster: Roster::default(),
+            directory: Directory::default(),
+            gradebooks: Vec::new(),
+            times: BTreeMap::new(),
+            notes: Vec::new(),
+        };
         for file in files {
             class.add_roster(&file)?;
         }
@@ -62,9 +71,11 @@ impl Class {
 
     /// Reads a file as the roster or, if there already is one, as a further source of ids, groups and times.
     pub fn add_roster(&mut self, file: &Path) -> Result<(), CliError> {
-        let (name, mut bytes) = (file.display().to_string(), Vec::new());
+        let mut bytes = Vec::new();
         let read = File::open(file).and_then(|file| file.take(limits::ROSTER_BYTES as u64 + 1).read_to_end(&mut bytes));
-        read.map_err(|error| CliError::usage(format!("{name}: cannot read the roster: {error}")))?;
+        read.map_err(|error| CliError::caused_by(format!("{}: cannot read the roster", file.display()), error))?;
+
+        // The settings in `assignment.toml` describe only the roster itself.
         let format = if self.roster.students.is_empty() {
             self.assignment.exceptions.roster.clone()
         } else {
@@ -85,10 +96,34 @@ impl Class {
             self.roster = book.roster();
             self.directory = Directory::new(self.roster.clone());
         }
+
+        self.note_namesakes(&mut book);
+        let links = self.directory.link(&book);
+        self.read_times(&mut book, &links);
+
+        if let Some(encoding) = book.guessed_encoding {
+            eprintln!(
+                "Note: {} was read as {encoding}. If its names look wrong, set `encoding` under [roster] in assignment.toml.",
+                book.file
+            );
+        }
+        book.notes.iter().take(limits::NOTES).for_each(|note| eprintln!("Warning: {note}"));
+
+        self.notes.extend(book.notes.iter().cloned());
+        self.gradebooks.push((book, links));
+        self.assignment.enroll(&mut self.directory).map_err(|found| in_folder(&self.folder, found))
+    }
+
+    /// Adds a note for each row that has the name of a student in the roster, but another address.
+    fn note_namesakes(&self, book: &mut Gradebook) {
         for row in &book.students {
-            let (name, email) = (&row.student.name, &row.student.email);
+            let name = &row.student.name;
+            let email = &row.student.email;
             let keys = [&row.ids[..], &[email.clone(), name.clone()]].concat();
-            if let (None, Some(at)) = (self.directory.find_any(&keys), self.directory.find(name).one()) {
+
+            if self.directory.find_any(&keys).is_none()
+                && let Some(at) = self.directory.find(name).one()
+            {
                 let found = format!(
                     "`{name}` has the address {email} here, but {} in the roster",
                     self.roster.students[at].email
@@ -101,10 +136,14 @@ impl Class {
                 ));
             }
         }
-        let links = self.directory.link(&book);
+    }
+
+    /// Records when each row's student submitted, and adds a note for each row that has no student. `links` has each
+    /// row's position in the roster.
+    fn read_times(&mut self, book: &mut Gradebook, links: &[Option<usize>]) {
         // Anonymous rows are linked later, through their sheets.
         let is_anonymous = book.is_anonymous();
-        for (row, link) in book.students.iter().zip(&links).filter(|(_, link)| link.is_some() || !is_anonymous) {
+        for (row, link) in book.students.iter().zip(links).filter(|(_, link)| link.is_some() || !is_anonymous) {
             let Some(at) = link else {
                 let found = format!(
                     "`{}` matches no single student in the roster, and gets no grade in this file",
@@ -118,21 +157,13 @@ impl Class {
                 ));
                 continue;
             };
-            let time = book
-                .moodle()
-                .and_then(|columns| read_time(&row.cells[columns.submitted], self.assignment.due.as_ref()));
-            self.times.extend(time.map(|time| (*at, time)));
+
+            if let Some(columns) = book.moodle()
+                && let Some(time) = read_time(&row.cells[columns.submitted], self.assignment.due.as_ref())
+            {
+                self.times.insert(*at, time);
+            }
         }
-        if let Some(encoding) = book.guessed_encoding {
-            eprintln!(
-                "Note: {} was read as {encoding}. If its names look wrong, set `encoding` under [roster] in assignment.toml.",
-                book.file
-            );
-        }
-        book.notes.iter().take(limits::NOTES).for_each(|note| eprintln!("Warning: {note}"));
-        self.notes.extend(book.notes.iter().cloned());
-        self.gradebooks.push((book, links));
-        self.assignment.enroll(&mut self.directory).map_err(|found| in_folder(&self.folder, found))
     }
 }
 

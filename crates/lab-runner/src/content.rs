@@ -10,7 +10,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use classroom::assignment::Book;
-use lab::{Diagnostic, Lab, Source};
+use lab::{Check, Command, Diagnostic, Lab, Source};
 
 use crate::{fixtures, released};
 use lab_cluster::IN_PAGE;
@@ -61,58 +61,62 @@ pub enum Content {
     Assignment(PathBuf),
 }
 
-/// The name of an assignment's settings file, and the line that this file contains if the folder is a student's copy.
-const ASSIGNMENT: (&str, &str) = ("assignment.toml", "handout = true");
+/// The name of an assignment's settings file.
+const ASSIGNMENT: &str = "assignment.toml";
+/// The line that marks these settings as a student's copy.
+const HANDOUT_LINE: &str = "handout = true";
 
 /// Parses a lab like [`Source::parse`], and also validates the commands and checks that run on the learner's own
 /// machine (those with the `lab$` prompt).
 pub fn parse(source: &Source) -> Result<Lab, Vec<Diagnostic>> {
     let lab = source.parse(false)?;
-    let (chapter_path, lab_path) = (&source.chapter_path, &source.lab_path);
     let nodes = lab.cluster.nodes();
+
     let mut diagnostics = Vec::new();
     for step in &lab.steps {
-        let shown = step.commands.iter().map(|command| (chapter_path, command));
-        let hidden = step.solution.iter().chain(&step.reset).map(|command| (lab_path, command));
-        for (file, command) in shown.chain(hidden).filter(|(_, command)| command.node == lab::LAB_NODE) {
-            let mut report = |found: String, expected: String| {
-                diagnostics.push(Diagnostic::new(file, command.source_line, found, expected));
-            };
-            match lab_cluster::host_command::parse(&command.line) {
-                Err(expected) => report(format!("invalid command `lab$ {}`", command.line), expected.to_string()),
-                Ok(action) => {
-                    for node in action.nodes().into_iter().filter(|node| !nodes.iter().any(|n| n == node)) {
-                        report(
-                            format!("unknown node `{node}` in `lab$ {}`", command.line),
-                            format!("one of {}", nodes.join(", ")),
-                        );
-                    }
-                }
-            }
+        for command in &step.commands {
+            diagnostics.extend(host_command_errors(&source.chapter_path, command, &nodes));
+        }
+        for command in step.solution.iter().chain(&step.reset) {
+            diagnostics.extend(host_command_errors(&source.lab_path, command, &nodes));
         }
     }
-    for check in lab
-        .steps
-        .iter()
-        .flat_map(|step| step.given.iter().chain(&step.checks))
-        .filter(|check| check.node == lab::LAB_NODE)
-    {
-        if let lab::Probe::Http { url, .. } = check.probe()
-            && let Some(why) = lab_cluster::host_http::port(url).err().map(|error| error.to_string())
-        {
-            diagnostics.push(Diagnostic::new(
-                lab_path,
-                check.line,
-                format!("a check with `node = \"lab\"` cannot use the URL `{url}`"),
-                why,
-            ));
-        }
+    for check in lab.steps.iter().flat_map(|step| step.given.iter().chain(&step.checks)) {
+        diagnostics.extend(host_check_error(&source.lab_path, check));
     }
 
     for diagnostic in &mut diagnostics {
         source.locate(diagnostic);
     }
     if diagnostics.is_empty() { Ok(lab) } else { Err(diagnostics) }
+}
+
+fn host_command_errors(file: &str, command: &Command, nodes: &[String]) -> Vec<Diagnostic> {
+    if command.node != lab::LAB_NODE {
+        return Vec::new();
+    }
+
+    let line = &command.line;
+    let error = |found: String, expected: String| Diagnostic::new(file, command.source_line, found, expected);
+    let action = match lab_cluster::host_command::parse(line) {
+        Ok(action) => action,
+        Err(expected) => return vec![error(format!("invalid command `lab$ {line}`"), expected.to_string())],
+    };
+
+    let unknown = action.nodes().into_iter().filter(|node| !nodes.iter().any(|known| known == node));
+    let expected = format!("one of {}", nodes.join(", "));
+    unknown.map(|node| error(format!("unknown node `{node}` in `lab$ {line}`"), expected.clone())).collect()
+}
+
+fn host_check_error(file: &str, check: &Check) -> Option<Diagnostic> {
+    if check.node == lab::LAB_NODE
+        && let lab::Probe::Http { url, .. } = check.probe()
+        && let Err(expected) = lab_cluster::host_http::port(url)
+    {
+        let found = format!("a check with `node = \"lab\"` cannot use the URL `{url}`");
+        return Some(Diagnostic::new(file, check.line, found, expected.to_string()));
+    }
+    None
 }
 
 impl Content {
@@ -128,10 +132,12 @@ impl Content {
                 false => Err(ContentError::NoLabs(folder.to_owned())),
             };
         }
+
         let cwd = std::env::current_dir().unwrap_or_default();
         if Self::is_handout(&cwd) {
             return Ok(Self::Assignment(cwd));
         }
+
         let checkout = cwd.ancestors().find(|f| f.join("labs").is_dir() && f.join("book/src/SUMMARY.md").is_file());
         match checkout {
             Some(folder) => Ok(Self::Folder(folder.to_owned())),
@@ -142,8 +148,8 @@ impl Content {
 
     /// Returns whether `folder` is a student's copy of an assignment.
     pub fn is_handout(folder: &Path) -> bool {
-        let text = fs::read_to_string(folder.join(ASSIGNMENT.0)).unwrap_or_default();
-        text.lines().any(|line| line == ASSIGNMENT.1)
+        let text = fs::read_to_string(folder.join(ASSIGNMENT)).unwrap_or_default();
+        text.lines().any(|line| line == HANDOUT_LINE)
     }
 
     /// Returns the chapters that a handout was made from. Other content has none.
@@ -179,19 +185,11 @@ impl Content {
             }
             Self::Folder(folder) => {
                 let labs = folder.join("labs");
-                let mut ids = Vec::new();
-                for entry in fs::read_dir(&labs).map_err(|why| ContentError::Io { path: labs.clone(), why })? {
-                    let entry = entry.map_err(|why| ContentError::Io { path: labs.clone(), why })?;
-                    if entry.path().join("lab.toml").is_file() {
-                        ids.extend(entry.file_name().into_string());
-                    }
-                }
-                ids
+                labs_in(&labs).map_err(|why| ContentError::Io { path: labs, why })?
             }
         };
-        ids.sort_by_key(|id| {
-            (id.rsplit('-').next().and_then(|n| n.parse::<u32>().ok()).unwrap_or(u32::MAX), id.clone())
-        });
+
+        ids.sort_by_key(|id| (chapter_number(id).unwrap_or(u32::MAX), id.clone()));
         ids.dedup();
         Ok(ids)
     }
@@ -199,23 +197,17 @@ impl Content {
     /// Reads the chapter and the `lab.toml` of the lab `id`, with its example answers and scripts inlined.
     pub fn source(&self, id: &str) -> Result<Source, ContentError> {
         if let Self::Assignment(folder) = self {
-            if !self.is_exercise(id) {
-                return self.handed_out()?.source(id).map_or_else(|| Self::Embedded.source(id), Ok);
+            if self.is_exercise(id) {
+                return exercise_source(folder, id);
             }
-            let exercise_dir = folder.join("exercises").join(id);
-            let read = |name: &str| {
-                let path = exercise_dir.join(name);
-                read_text(path)
+            return match self.handed_out()?.source(id) {
+                Some(source) => Ok(source),
+                None => Self::Embedded.source(id),
             };
-            return Ok(Source {
-                id: id.to_owned(),
-                chapter: read("chapter.md")?,
-                chapter_path: display_path(&exercise_dir.join("chapter.md")),
-                lab: read("lab.toml")?,
-                lab_path: display_path(&exercise_dir.join("lab.toml")),
-            });
         }
-        let (chapter_name, lab_name) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
+
+        let chapter_name = format!("book/src/{id}.md");
+        let lab_name = format!("labs/{id}/lab.toml");
         let path = |name: &str| self.folder().map_or_else(|| name.to_owned(), |f| display_path(&f.join(name)));
         self.assemble(Source {
             id: id.to_owned(),
@@ -270,10 +262,7 @@ impl Content {
                 let missing = || ContentError::Io { path: name.into(), why: io::ErrorKind::NotFound.into() };
                 text.map(str::to_owned).ok_or_else(missing)
             }
-            Self::Folder(folder) => {
-                let path = folder.join(name);
-                read_text(path)
-            }
+            Self::Folder(folder) => read_text(folder.join(name)),
         }
     }
 
@@ -297,6 +286,7 @@ impl Content {
             let lab = self.parse(&source)?;
             return Ok((source, lab));
         }
+
         let mut slugs = BTreeMap::new();
         for id in &ids {
             // Ignore malformed labs, so that they don't prevent finding the requested lab.
@@ -309,6 +299,7 @@ impl Content {
         if let Some(found) = slugs.remove(name) {
             return Ok(found);
         }
+
         let known: Vec<&str> = ids.iter().map(String::as_str).chain(slugs.keys().map(String::as_str)).collect();
         Err(ContentError::Unknown { name: name.to_owned(), help: lab::suggestion(name, &known) })
     }
@@ -337,18 +328,24 @@ impl Content {
             Self::Assignment(folder) if folder.join("exercises").join(id).is_dir() => {
                 folder.join("exercises").join(id).join("fixtures")
             }
-            Self::Embedded | Self::Assignment(_) => {
-                if let Some(files) = self.handed_out()?.fixtures(id) {
-                    let all = files.iter().map(|(path, content)| (Path::new(path), content));
-                    fixtures::write(all, dest).map_err(|why| ContentError::Io { path: dest.to_owned(), why })?;
-                    return Ok((!files.is_empty()).then(|| dest.to_owned()));
-                }
-                let prefix = format!("labs/{id}/fixtures/");
-                return Ok(extract(&prefix, dest)?.then(|| dest.to_owned()));
-            }
+            Self::Embedded | Self::Assignment(_) => return self.unpack_fixtures(id, dest),
         };
+
         let Some(dir) = dir.canonicalize().ok().filter(|dir| dir.is_dir()) else { return Ok(None) };
         fixtures::prepare(&dir, dest).map(Some).map_err(|why| ContentError::Io { path: dir, why })
+    }
+
+    /// Writes the fixtures of a chapter that is packed in a handout or in the binary.
+    fn unpack_fixtures(&self, id: &str, dest: &Path) -> Result<Option<PathBuf>, ContentError> {
+        let has_files = match self.handed_out()?.fixtures(id) {
+            Some(files) => {
+                let all = files.iter().map(|(path, content)| (Path::new(path), content));
+                fixtures::write(all, dest).map_err(|why| ContentError::Io { path: dest.to_owned(), why })?;
+                !files.is_empty()
+            }
+            None => extract(&format!("labs/{id}/fixtures/"), dest)?,
+        };
+        Ok(has_files.then(|| dest.to_owned()))
     }
 
     /// Returns a directory that contains the book and the labs, because mdBook can only read from disk. Content that is
@@ -362,6 +359,36 @@ impl Content {
             }
         }
     }
+}
+
+/// Returns the names of the subdirectories that have a `lab.toml`.
+fn labs_in(dir: &Path) -> io::Result<Vec<String>> {
+    let mut ids = Vec::new();
+    for entry in fs::read_dir(dir)? {
+        let entry = entry?;
+        if entry.path().join("lab.toml").is_file() {
+            ids.extend(entry.file_name().into_string());
+        }
+    }
+    Ok(ids)
+}
+
+fn chapter_number(id: &str) -> Option<u32> {
+    id.rsplit('-').next()?.parse().ok()
+}
+
+/// Reads one of the own labs of the handout in `folder`.
+fn exercise_source(folder: &Path, id: &str) -> Result<Source, ContentError> {
+    let dir = folder.join("exercises").join(id);
+    let chapter = dir.join("chapter.md");
+    let lab = dir.join("lab.toml");
+    Ok(Source {
+        id: id.to_owned(),
+        chapter_path: display_path(&chapter),
+        chapter: read_text(chapter)?,
+        lab_path: display_path(&lab),
+        lab: read_text(lab)?,
+    })
 }
 
 fn read_text(path: PathBuf) -> Result<String, ContentError> {

@@ -22,10 +22,12 @@ pub fn prepare(dir: &Path, scratch: &Path) -> io::Result<PathBuf> {
     if is_usable(dir)? {
         return Ok(dir.to_owned());
     }
+
     fs::create_dir_all(scratch)?;
     fs::set_permissions(scratch, Permissions::from_mode(0o700))?;
     let dest = scratch.join(COPY);
     create_dir(&dest)?;
+
     // Empty an earlier copy but keep its directory, which a running lab may have mounted.
     for entry in fs::read_dir(&dest)? {
         let entry = entry?;
@@ -72,10 +74,13 @@ fn for_nodes<'c>(path: &Path, content: &'c [u8]) -> Cow<'c, [u8]> {
 /// Returns a file's converted content, or `None` if it needs no conversion.
 fn converted(path: &Path) -> io::Result<Option<Vec<u8>>> {
     let mut content = Vec::new();
-    if fs::File::open(path)?.take(MAX_SCRIPT_BYTES + 1).read_to_end(&mut content)? as u64 > MAX_SCRIPT_BYTES {
+    fs::File::open(path)?.take(MAX_SCRIPT_BYTES + 1).read_to_end(&mut content)?;
+    if content.len() as u64 > MAX_SCRIPT_BYTES {
         return Ok(None);
     }
-    Ok(Some(for_nodes(path, &content).into_owned()).filter(|new| *new != content))
+
+    let new = for_nodes(path, &content).into_owned();
+    Ok((new != content).then_some(new))
 }
 
 fn is_usable(path: &Path) -> io::Result<bool> {
@@ -84,6 +89,7 @@ fn is_usable(path: &Path) -> io::Result<bool> {
     if !found.is_dir() {
         return Ok(!found.is_file() || (others_may(0o004) && converted(path)?.is_none()));
     }
+
     for entry in fs::read_dir(path)? {
         if !is_usable(&entry?.path())? {
             return Ok(false);
@@ -98,10 +104,17 @@ fn copy(from: &Path, to: &Path) -> io::Result<()> {
         symlink(fs::read_link(from)?, to)
     } else if found.is_dir() {
         create_dir(to)?;
-        fs::read_dir(from)?
-            .try_for_each(|entry| entry.and_then(|entry| copy(&entry.path(), &to.join(entry.file_name()))))
+        for entry in fs::read_dir(from)? {
+            let entry = entry?;
+            copy(&entry.path(), &to.join(entry.file_name()))?;
+        }
+        Ok(())
     } else if found.is_file() {
-        converted(from)?.map_or_else(|| fs::copy(from, to).map(drop), |content| fs::write(to, content))?;
+        if let Some(content) = converted(from)? {
+            fs::write(to, content)?;
+        } else {
+            fs::copy(from, to)?;
+        }
         fs::set_permissions(to, mode(found.permissions().mode() & 0o100 != 0))
     } else {
         Ok(())
@@ -117,7 +130,9 @@ mod tests {
     fn fixtures_are_copied_only_if_nodes_could_not_use_them() {
         let top = tempfile::tempdir().unwrap();
         // The scratch directory has other contents, which must survive.
-        let (scratch, dir, dest) = (top.path(), top.path().join("fixtures"), top.path().join(COPY));
+        let scratch = top.path();
+        let dir = scratch.join("fixtures");
+        let dest = scratch.join(COPY);
         let files = [("a/run", &b"#!/bin/sh\ntrue\n"[..]), ("data.csv", b"a,b\r\n")];
         write(files.iter().map(|(path, content)| (Path::new(path), *content)), &dir).unwrap();
         fs::set_permissions(dir.join("a/run"), mode(true)).unwrap();

@@ -25,9 +25,11 @@ pub fn assignment(explicit: Option<&Path>, search_from: &[&Path]) -> Result<Path
             ))),
         };
     }
+
     let canonical = search_from.iter().filter_map(|folder| folder.canonicalize().ok()).collect::<Vec<_>>();
-    let item = canonical.iter().flat_map(|folder| folder.ancestors()).find(|folder| folder.join(ASSIGNMENT).is_file());
-    item.map(Path::to_owned).ok_or_else(|| {
+    let nearest =
+        canonical.iter().flat_map(|folder| folder.ancestors()).find(|folder| folder.join(ASSIGNMENT).is_file());
+    nearest.map(Path::to_owned).ok_or_else(|| {
         CliError::usage(format!(
             "no `{ASSIGNMENT}` in this folder or its parents; pass the assignment folder, or create one with \
              `swarmlab class new`"
@@ -43,6 +45,7 @@ pub fn read(folder: &Path) -> Result<Files, CliError> {
             all.push((name.to_owned(), folder.join(name)));
         }
     }
+
     let mut exercise_files = Vec::new();
     walk(&folder.join("exercises"), "", 0, &mut exercise_files);
     all.extend(exercise_files.into_iter().map(|(path, file)| (format!("exercises/{path}"), file)));
@@ -67,7 +70,7 @@ fn validated(folder: &Path, all: Vec<(String, PathBuf)>) -> Result<Files, CliErr
             )));
         };
         let within = folder.display().to_string();
-        files.add(&within, &path, content).map_err(|item| CliError::usage(item.to_string()))?;
+        files.add(&within, &path, content).map_err(CliError::other)?;
     }
     Ok(files)
 }
@@ -96,6 +99,7 @@ fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, PathBu
         if all.len() >= limits::ENTRIES || name == ".git" {
             continue;
         }
+
         let path = format!("{prefix}{name}");
         if child.file_type().is_ok_and(|kind| kind.is_dir()) && depth < limits::DEPTH {
             walk(&child.path(), &format!("{path}/"), depth + 1, all);
@@ -110,18 +114,20 @@ fn walk(folder: &Path, prefix: &str, depth: usize, all: &mut Vec<(String, PathBu
 pub fn submission_files(folder: &Path, assignment: &str) -> Result<Files, CliError> {
     let mut all = Vec::new();
     walk(folder, "", 0, &mut all);
+
     let mut files = Files::new();
     for (path, file) in all {
         let packed = path.starts_with(&format!("{assignment}-")) && path.ends_with(".zip");
         if path.starts_with('.') || path == ASSIGNMENT || path.starts_with("exercises/") || packed {
             continue;
         }
+
         let Entry::File(content) = entry(&file) else {
             return Err(CliError::usage(format!(
                 "{path} is a symbolic link or can't be read; replace it with a regular file or remove it"
             )));
         };
-        files.add(&folder.display().to_string(), &path, content).map_err(|item| CliError::usage(item.to_string()))?;
+        files.add(&folder.display().to_string(), &path, content).map_err(CliError::other)?;
     }
     Ok(files)
 }

@@ -42,6 +42,7 @@ pub async fn connections<F: Future<Output = ()> + Send + 'static>(
             tokio::time::sleep(Duration::from_millis(100)).await;
             continue;
         };
+
         let served = serve(stream, from);
         tokio::spawn(async move {
             served.await;

@@ -73,11 +73,14 @@ pub fn outline(content: &Content) -> Result<Vec<ChapterOutline>, ContentError> {
     let Some(cache) = matches!(content, Content::Embedded).then(lab_sandbox::cache_dir).flatten() else {
         return parse();
     };
-    let (path, build) = (cache.join(CACHE), lab_sandbox::build_identity());
+
+    let path = cache.join(CACHE);
+    let build = lab_sandbox::build_identity();
     let cached = fs::read(&path).ok().and_then(|json| serde_json::from_slice::<(String, _)>(&json).ok());
     if let Some((_, chapters)) = cached.filter(|(cached_build, _)| cached_build == build) {
         return Ok(chapters);
     }
+
     let chapters = parse()?;
     // A cache that can't be written only costs time.
     let _ = serde_json::to_vec(&(build, &chapters)).map(|json| fs::write(path, json));

@@ -14,13 +14,14 @@ use crate::samples::Samples;
 pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Result<bool, ContentError> {
     let mut outputs = Vec::new();
     for step in report.steps.iter().filter(|s| s.kind == "demo") {
-        let new = |(command, done): (usize, &lab::report::CommandReport)| NewOutput {
-            step: step.id.clone(),
-            command,
-            ran: done.command.clone(),
-            output: done.output.clone(),
-        };
-        outputs.extend(step.commands.iter().enumerate().map(new));
+        for (command, done) in step.commands.iter().enumerate() {
+            outputs.push(NewOutput {
+                step: step.id.clone(),
+                command,
+                ran: done.command.clone(),
+                output: done.output.clone(),
+            });
+        }
     }
 
     let chapter =
@@ -31,6 +32,7 @@ pub fn update(folder: &Path, source: &Source, lab: &Lab, report: &Report) -> Res
         replace(&path, &rewritten.chapter).map_err(|why| ContentError::Io { path, why })?;
     }
 
+    // The samples must match the new recordings.
     let lab = content::parse(&rewritten).map_err(ContentError::Malformed)?;
     let before = Samples::read(&Content::Folder(folder.to_owned()), &lab.id)?;
     let samples = before.updated(&lab, &outputs);

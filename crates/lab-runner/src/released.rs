@@ -59,6 +59,7 @@ pub fn book_of_handout(folder: &Path) -> Result<Option<Book>, Diagnostic> {
         return Book::unpack(read(&folder.join(Book::FILE)).as_deref()).map(Some);
     }
 
+    // Earlier releases packed no book. The first line of the settings, or else the sheet, shows which release it was.
     let mut files = Files::new();
     files.add(name, name, bytes)?;
     let ids = Assignment::labs_named_in(&files);
@@ -68,10 +69,11 @@ pub fn book_of_handout(folder: &Path) -> Result<Option<Book>, Diagnostic> {
         return Ok(Some(book(release, &ids)));
     }
 
+    // Failing that, the edition is a digest of the exercises' texts, which may fit only one release's book.
     let books = RELEASES.into_iter().map(|release| book(release, &ids));
     let has_its_texts = |book: &Book| Assignment::draft(&files, book).is_ok_and(|draft| draft.is_named_after_texts());
     let mut fitting: Vec<Book> = books.filter(has_its_texts).collect();
-    Ok(fitting.pop().filter(|_| fitting.is_empty()))
+    Ok(if fitting.len() == 1 { fitting.pop() } else { None })
 }
 
 /// Reads the header of the sheet in a handout's folder.
@@ -82,7 +84,11 @@ pub(crate) fn stamp_in(folder: &Path) -> Option<Stamp> {
 
 /// Reads one byte past the limit, so that parsing refuses an oversized file.
 fn read(path: &Path) -> Option<Vec<u8>> {
-    let file = path.is_file().then(|| File::open(path))?.ok()?;
+    if !path.is_file() {
+        return None;
+    }
+
+    let file = File::open(path).ok()?;
     let mut bytes = Vec::new();
     file.take(limits::FILE_BYTES as u64 + 1).read_to_end(&mut bytes).ok()?;
     Some(bytes)

@@ -162,6 +162,7 @@ impl<'a> Replayer<'a> {
                 missing.join(" ")
             )));
         }
+
         Ok(Self {
             engine,
             content,
@@ -181,16 +182,24 @@ impl<'a> Replayer<'a> {
         replays: impl Iterator<Item = (&'e Exercise, Option<&'e Files>)>,
         jobs: Jobs,
     ) {
-        let mut groups = BTreeMap::new();
-        for (exercise, fixtures) in replays.filter(|(exercise, _)| is_worth_saving(exercise)) {
-            groups.entry(start_key(exercise, fixtures)).or_insert((exercise, fixtures, 0)).2 += 1;
+        if self.engine.name() != "embedded" {
+            return;
         }
-        groups.retain(|_, (_, _, count)| *count >= SHARED_BY && self.engine.name() == "embedded");
-        let (groups, mut starts) = (Vec::from_iter(groups), BTreeMap::new());
+
+        let mut groups: BTreeMap<String, Vec<_>> = BTreeMap::new();
+        for (exercise, fixtures) in replays.filter(|(exercise, _)| is_worth_saving(exercise)) {
+            groups.entry(start_key(exercise, fixtures)).or_default().push((exercise, fixtures));
+        }
+
+        // One replay stands for each group that is large enough.
+        groups.retain(|_, group| group.len() >= SHARED_BY);
+        let shared: Vec<_> = groups.into_iter().map(|(key, group)| (key, group[0])).collect();
+
+        let mut starts = BTreeMap::new();
         worker_pool::run_parallel(
             jobs,
-            &groups,
-            |(key, (exercise, fixtures, _))| self.save_start(key, exercise, *fixtures),
+            &shared,
+            |(key, (exercise, fixtures))| self.save_start(key, exercise, *fixtures),
             |(key, _), start| starts.extend(start.map(|start| (key.clone(), start))),
         );
         self.starts.append(&mut starts);
@@ -208,10 +217,14 @@ impl<'a> Replayer<'a> {
         // Strict mode limits untrusted commands, and only the lab author's commands run here.
         let (cluster, _) = self.boot(&ClusterSpec { strict: false, ..self.spec(exercise, fixtures).ok()? }).ok()?;
         let lacks = |feature: &str| self.engine.lacks(feature);
-        let (mut executor, before) = (Executor::for_grading(&*cluster, &lacks), exercise.before());
-        let prepared = executor.prepare(&before, Some(&snapshot_step(exercise)), &mut |_| {});
-        let take = || Snapshot::take(&*cluster, &before, &self.scratch.path().join(key)).ok().flatten();
-        let snapshot = prepared.is_ok().then(take).flatten();
+        let mut executor = Executor::for_grading(&*cluster, &lacks);
+        let before = exercise.before();
+
+        let snapshot = match executor.prepare(&before, Some(&snapshot_step(exercise)), &mut |_| {}) {
+            Ok(()) => Snapshot::take(&*cluster, &before, &self.scratch.path().join(key)).ok().flatten(),
+            Err(_) => None,
+        };
+
         let _ = cluster.shutdown();
         Some((snapshot?, executor.state()))
     }
@@ -219,7 +232,8 @@ impl<'a> Replayer<'a> {
     /// Runs and checks an answer on a fresh cluster, and tries again if a failure may be the grading machine's fault.
     /// Also returns the time taken.
     pub fn replay(&self, answer: &Answer<'_>) -> (Replayed, ReplayTiming) {
-        let (began, mut timing) = (Instant::now(), ReplayTiming::default());
+        let began = Instant::now();
+        let mut timing = ReplayTiming::default();
         let mut replayed = self.replay_until_reliable(answer, Pace::Quick, &mut timing.start);
 
         // The slower replay is closer to what the student did, so its result counts even if it's worse.
@@ -237,26 +251,18 @@ impl<'a> Replayer<'a> {
         let step = step_with_all_checks(answer.exercise);
         let blank = Replay { exercise: answer.exercise.id.clone(), commands: vec![], checks: vec![], trouble: None };
         let undoubted = |replay| Replayed { replay, doubt: None };
+
         let mut last = undoubted(blank.clone());
         for _ in 0..ATTEMPTS {
-            let attempt = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, timing| {
-                *start += timing;
+            let attempt = self.in_cluster(answer.exercise, answer.fixtures, |executor, cluster, setup_time| {
+                *start += setup_time;
                 copy_submitted_files(cluster, answer)?;
-                let answered = executor.answer(&step, answer.commands, pace);
-                let judged = executor.judge(&step, wait_policy(&step), &mut |_| {});
-                let passes = judged.checks.iter().all(|check| check.status == Status::Pass);
-                let reliable = passes || !(answered.has_unstarted || judged.slow);
-                Ok((answered, judged.checks, reliable))
+                Ok(attempt(executor, answer, &step, pace))
             });
+
             match attempt {
-                Ok((answered, checks, reliable)) => {
-                    let reliable = reliable && checks.iter().all(|check| check.status != Status::Error);
-                    let doubt = Doubt::of(answer.exercise, answer.commands, &checks, &answered.differences);
-                    last = Replayed { replay: Replay { commands: answered.commands, checks, ..blank.clone() }, doubt };
-                    if reliable {
-                        return last;
-                    }
-                }
+                Ok(Attempt::Reliable(replayed)) => return replayed,
+                Ok(Attempt::Unreliable(replayed)) => last = replayed,
                 Err(StartError::Unsupported(reason)) => {
                     let skipped = |check| CheckReport::new(check, CheckResult::skipped(check, &reason));
                     return undoubted(Replay { checks: step.checks.iter().map(skipped).collect(), ..blank });
@@ -264,10 +270,13 @@ impl<'a> Replayer<'a> {
                 Err(error) => last = undoubted(Replay { trouble: Some(error.to_string()), ..blank.clone() }),
             }
         }
+
         // The student's cluster is gone by now, so it can't be what slows the machine down.
         if let Some(note) = too_slow() {
             return undoubted(Replay { trouble: Some(note), ..blank });
         }
+
+        // A check that couldn't run in any attempt was broken by the answer.
         for check in last.replay.checks.iter_mut().filter(|check| check.status == Status::Error) {
             check.status = Status::Fail;
         }
@@ -289,39 +298,55 @@ impl<'a> Replayer<'a> {
         work: impl FnOnce(&mut Executor<'_>, &dyn Cluster, Duration) -> Result<T, EngineError>,
     ) -> Result<T, StartError> {
         let lacks = |feature: &str| self.engine.lacks(feature);
-        let before = exercise.before();
-        let saved = (!self.starts.is_empty()).then(|| self.starts.get(&start_key(exercise, fixtures))).flatten();
-        let restored = saved.and_then(|(snapshot, saved_state)| {
-            let spec = ClusterSpec { snapshot: Some(snapshot.disks()), ..self.spec(exercise, fixtures).ok()? };
-            let (cluster, began) = self.boot(&spec).ok()?;
-            let executor = Executor::for_grading(&*cluster, &lacks);
-            if let Err(why) = executor.await_restored(snapshot, before.last().copied(), Some(&snapshot_step(exercise)))
-            {
-                eprintln!(
-                    "{}: cannot restore the saved starting state ({why}); running the earlier steps instead",
-                    exercise.id
-                );
-                let _ = cluster.shutdown();
-                return None;
+        let (cluster, began, saved_state) = match self.boot_saved(exercise, fixtures) {
+            Some((cluster, began, saved_state)) => (cluster, began, Some(saved_state)),
+            None => {
+                let (cluster, began) = self.boot(&self.spec(exercise, fixtures)?)?;
+                (cluster, began, None)
             }
-            Some((cluster, began, Some(saved_state.clone())))
-        });
-        let (cluster, began, saved_state) = match restored {
-            Some(restored) => restored,
-            None => self.boot(&self.spec(exercise, fixtures)?).map(|(cluster, began)| (cluster, began, None))?,
         };
+
         let mut executor = Executor::for_grading(&*cluster, &lacks);
         let prepared = match saved_state {
             Some(saved_state) => {
                 executor.restore_state(saved_state);
                 Ok(())
             }
-            None => executor.prepare(&before, Some(exercise.step()), &mut |_| {}),
+            None => executor.prepare(&exercise.before(), Some(exercise.step()), &mut |_| {}),
         };
         let result = prepared.and_then(|()| work(&mut executor, &*cluster, began.elapsed()).map_err(StartError::from));
+
         // Ignore a failed shutdown: it doesn't affect the grade, and the next boot removes any leftovers.
         let _ = cluster.shutdown();
         result
+    }
+
+    /// Like [`boot`](Self::boot), but from the exercise's saved starting state, if there is one that can be restored.
+    fn boot_saved(
+        &self,
+        exercise: &Exercise,
+        fixtures: Option<&Files>,
+    ) -> Option<(Arc<dyn Cluster>, Instant, ExecutorState)> {
+        if self.starts.is_empty() {
+            return None;
+        }
+
+        let (snapshot, saved_state) = self.starts.get(&start_key(exercise, fixtures))?;
+        let spec = ClusterSpec { snapshot: Some(snapshot.disks()), ..self.spec(exercise, fixtures).ok()? };
+        let (cluster, began) = self.boot(&spec).ok()?;
+
+        let lacks = |feature: &str| self.engine.lacks(feature);
+        let executor = Executor::for_grading(&*cluster, &lacks);
+        let last = exercise.before().last().copied();
+        if let Err(why) = executor.await_restored(snapshot, last, Some(&snapshot_step(exercise))) {
+            eprintln!(
+                "{}: cannot restore the saved starting state ({why}); running the earlier steps instead",
+                exercise.id
+            );
+            let _ = cluster.shutdown();
+            return None;
+        }
+        Some((cluster, began, saved_state.clone()))
     }
 
     /// Returns the specification of a uniquely named cluster for this exercise.
@@ -352,17 +377,41 @@ impl<'a> Replayer<'a> {
         if let Some(cached) = cache.get(&key) {
             return Ok(cached.clone());
         }
+
         let folder = self.scratch.path().join(&key);
         let dir = match custom {
             Some(files) => {
                 fixtures::write(files.iter().map(|(path, content)| (Path::new(path), content)), &folder)?;
                 (!files.is_empty()).then_some(folder)
             }
-            None => self.content.fixtures(lab, &folder).map_err(|error| io::Error::other(error.to_string()))?,
+            None => self.content.fixtures(lab, &folder).map_err(io::Error::other)?,
         };
         cache.insert(key, dir.clone());
         Ok(dir)
     }
+}
+
+/// One run of an answer.
+enum Attempt {
+    Reliable(Replayed),
+    /// It didn't pass, and that may be the grading machine's fault.
+    Unreliable(Replayed),
+}
+
+/// Runs an answer's commands and then the checks, on a cluster that is in the exercise's starting state.
+fn attempt(executor: &mut Executor<'_>, answer: &Answer<'_>, step: &Step, pace: Pace) -> Attempt {
+    let answered = executor.answer(step, answer.commands, pace);
+    let judged = executor.judge(step, wait_policy(step), &mut |_| {});
+
+    let passes = judged.checks.iter().all(|check| check.status == Status::Pass);
+    let has_error = judged.checks.iter().any(|check| check.status == Status::Error);
+    let was_disturbed = has_error || answered.has_unstarted || judged.slow;
+
+    let doubt = Doubt::of(answer.exercise, answer.commands, &judged.checks, &answered.differences);
+    let exercise = answer.exercise.id.clone();
+    let replay = Replay { exercise, commands: answered.commands, checks: judged.checks, trouble: None };
+    let replayed = Replayed { replay, doubt };
+    if was_disturbed && !passes { Attempt::Unreliable(replayed) } else { Attempt::Reliable(replayed) }
 }
 
 /// Writes files under `folder`. The paths in [`Files`] can't escape it.
@@ -380,6 +429,7 @@ fn copy_submitted_files(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<()
     if answer.files.is_empty() {
         return Ok(());
     }
+
     let mut archive = tar::Builder::new(Vec::new());
     for (path, content) in answer.files.iter() {
         let mut header = tar::Header::new_gnu();
@@ -389,6 +439,7 @@ fn copy_submitted_files(cluster: &dyn Cluster, answer: &Answer<'_>) -> Result<()
         let _ = archive.append_data(&mut header, path, content);
     }
     let archive = archive.into_inner().unwrap_or_default();
+
     for node in cluster.nodes() {
         if answer.commands.iter().any(|command| command.node == node.name) {
             let options = ExecOptions { stdin: Some(archive.clone()), ..ExecOptions::default() };

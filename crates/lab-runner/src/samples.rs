@@ -82,7 +82,11 @@ impl Samples {
                 let Some(recording) = &command.recording else { continue };
                 let key = key(&step.id, index);
                 let fits = |sample: &String| illustrates(sample, &recording.text, step.recording);
-                kept.extend(self.0.get(&key).cloned().filter(fits).map(|sample| (key.clone(), sample)));
+                if let Some(sample) = self.0.get(&key)
+                    && fits(sample)
+                {
+                    kept.insert(key.clone(), sample.clone());
+                }
 
                 // The rest of the chapter refers to objects by their recorded ids.
                 let Some(ran) = outputs.iter().find(|ran| ran.step == step.id && ran.command == index) else {

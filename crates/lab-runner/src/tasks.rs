@@ -54,23 +54,33 @@ impl<'a> Tasks<'a> {
             let basis = if book.is_some() { Basis::Frozen } else { Basis::Draft };
             return Ok((self.draft(&book.unwrap_or_default())?, basis));
         }
+
         if let Some(frozen) = self.frozen_file()? {
             let assignment =
                 Assignment::read_frozen(&self.files, &frozen).map_err(|found| in_folder(self.folder, found))?;
             return Ok((assignment, Basis::Frozen));
         }
+        self.infer(sheets)
+    }
 
+    /// Works out which book an assignment without a frozen copy was handed out with.
+    fn infer(&self, sheets: &BTreeSet<Stamp>) -> Result<(Assignment, Basis), CliError> {
         let current = self.draft(&Book::default());
         if current.as_ref().is_ok_and(|draft| !draft.chapters().depends_on_release()) {
             return Ok((current?, Basis::Draft));
         }
+
         let mut earlier: Vec<_> =
             RELEASES.into_iter().filter_map(|release| Some((release, self.of_release(release).ok()?))).collect();
 
         let shown_by = |stamps: &BTreeSet<Stamp>| releases_shown_by(stamps, current.as_ref().ok(), &earlier);
         let shown = shown_by(&self.handouts()).or_else(|| shown_by(sheets)).or_else(|| shown_by(&self.last_graded()));
-        // Without a record, an assignment that doesn't fit today's book is from a release whose book it fits.
-        earlier.retain(|(release, _)| shown.as_ref().map_or(current.is_err(), |shown| shown.contains(release)));
+        match shown {
+            Some(shown) => earlier.retain(|(release, _)| shown.contains(release)),
+            None if current.is_ok() => earlier.clear(),
+            // Without a record, an assignment that doesn't fit today's book is from a release whose book it fits.
+            None => {}
+        }
 
         let releases: Vec<&str> = earlier.iter().map(|(release, _)| *release).collect();
         match earlier.into_iter().next() {
@@ -129,7 +139,7 @@ impl<'a> Tasks<'a> {
         match File::open(&path).and_then(|file| file.take(limits::FROZEN_BYTES as u64 + 1).read_to_end(&mut bytes)) {
             Ok(_) => Ok(Some(bytes)),
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
-            Err(error) => Err(CliError::usage(format!("{}: {error}", path.display()))),
+            Err(error) => Err(CliError::caused_by(path.display().to_string(), error)),
         }
     }
 
@@ -172,6 +182,7 @@ fn releases_shown_by(
     current: Option<&Assignment>,
     earlier: &[(&'static str, Assignment)],
 ) -> Option<Vec<&'static str>> {
+    // Each sheet votes for the releases that can have made it. A sheet of today's assignment abstains.
     let mut votes: Vec<Vec<&str>> = Vec::new();
     for stamp in stamps {
         let fits =
@@ -183,10 +194,13 @@ fn releases_shown_by(
         });
     }
     votes.retain(|vote| !vote.is_empty());
+    if votes.is_empty() {
+        return None;
+    }
 
     let agreed: Vec<&str> =
         RELEASES.into_iter().filter(|release| votes.iter().all(|vote| vote.contains(release))).collect();
-    (!votes.is_empty()).then(|| if agreed.is_empty() { votes.concat() } else { agreed })
+    Some(if agreed.is_empty() { votes.concat() } else { agreed })
 }
 
 /// Creates an error from problems whose paths are relative to `folder`.

@@ -15,33 +15,39 @@ pub fn columns() -> usize {
 
 /// Wraps Markdown text at word boundaries, preserving paragraphs, lists and code blocks.
 pub fn wrap(text: &str, columns: usize) -> Vec<String> {
-    // Don't break command-line options and paths across lines, so that they can be copied.
-    let layout = textwrap::Options::new(columns).break_words(false).word_splitter(NoHyphenation);
     let mut lines = Vec::new();
     let mut words: Vec<&str> = Vec::new();
-    let end_paragraph = |words: &mut Vec<&str>, lines: &mut Vec<String>| {
-        if !words.is_empty() {
-            let layout = layout.clone().subsequent_indent(if words[0] == "-" { "  " } else { "" });
-            lines.extend(textwrap::wrap(&std::mem::take(words).join(" "), &layout).into_iter().map(String::from));
-        }
-    };
-    let mut code = false;
+    let mut is_in_code = false;
+
     for line in text.lines() {
         let fence = line.trim_start().starts_with("```");
-        code ^= fence;
-        let verbatim = code || fence || line.trim().is_empty() || line.starts_with('|');
+        is_in_code ^= fence;
+
+        let verbatim = is_in_code || fence || line.trim().is_empty() || line.starts_with('|');
         let continues_item = words.first() == Some(&"-") && !line.trim_start().starts_with("- ");
         if verbatim || (line.starts_with(['-', '>', ' ']) && !continues_item) {
-            end_paragraph(&mut words, &mut lines);
+            lines.extend(wrap_paragraph(&std::mem::take(&mut words), columns));
         }
+
         if verbatim {
             lines.push(line.to_owned());
         } else {
             words.extend(line.split_whitespace());
         }
     }
-    end_paragraph(&mut words, &mut lines);
+
+    lines.extend(wrap_paragraph(&words, columns));
     lines
+}
+
+/// Wraps a paragraph or a list item, whose further lines are indented.
+fn wrap_paragraph(words: &[&str], columns: usize) -> Vec<String> {
+    let Some(first) = words.first() else { return Vec::new() };
+    let indent = if *first == "-" { "  " } else { "" };
+
+    // Don't break command-line options and paths across lines, so that they can be copied.
+    let layout = textwrap::Options::new(columns).break_words(false).word_splitter(NoHyphenation);
+    textwrap::wrap(&words.join(" "), layout.subsequent_indent(indent)).into_iter().map(String::from).collect()
 }
 
 #[cfg(test)]

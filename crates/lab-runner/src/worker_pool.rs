@@ -135,41 +135,50 @@ fn run_with_idle_test<T: Sync, R: Send>(
     work: impl Fn(&T) -> R + Sync,
     mut done: impl FnMut(&T, R),
 ) {
-    let (next, extra) = (AtomicUsize::new(0), AtomicUsize::new(0));
+    let next_item = &AtomicUsize::new(0);
+    let extra_jobs = &AtomicUsize::new(0);
     let (sender, receiver) = mpsc::channel();
-    let run_next = |sender: &mpsc::Sender<_>| {
-        let item = items.get(next.fetch_add(1, Ordering::SeqCst))?;
+    let run_next = &|sender: &mpsc::Sender<_>| {
+        let item = items.get(next_item.fetch_add(1, Ordering::SeqCst))?;
         sender.send((item, work(item))).ok()
     };
+
     std::thread::scope(|scope| {
+        // The base threads take items until there are none left.
         for _ in 0..jobs.base.min(items.len()) {
-            let (sender, run_next) = (sender.clone(), &run_next);
+            let sender = sender.clone();
             scope.spawn(move || while run_next(&sender).is_some() {});
         }
+
         // Keep a sender for threads that start later. It's dropped once every item has been started, so that the
         // channel closes when the last thread exits.
         let mut spare_sender = (jobs.max > jobs.base).then_some(sender);
         let mut last_poll = Instant::now();
         loop {
-            if next.load(Ordering::SeqCst) >= items.len() {
+            if next_item.load(Ordering::SeqCst) >= items.len() {
                 spare_sender = None;
             }
-            if let Some(sender) = spare_sender.as_ref().filter(|_| last_poll.elapsed() >= POLL_INTERVAL) {
-                if idle() && jobs.base + extra.load(Ordering::SeqCst) < jobs.max {
-                    extra.fetch_add(1, Ordering::SeqCst);
-                    let (sender, run_next, extra) = (sender.clone(), &run_next, &extra);
+
+            // An extra thread takes only one item, so the pool shrinks again when the machine gets busy.
+            if let Some(sender) = &spare_sender
+                && last_poll.elapsed() >= POLL_INTERVAL
+            {
+                if idle() && jobs.base + extra_jobs.load(Ordering::SeqCst) < jobs.max {
+                    extra_jobs.fetch_add(1, Ordering::SeqCst);
+                    let sender = sender.clone();
                     scope.spawn(move || {
                         run_next(&sender);
-                        extra.fetch_sub(1, Ordering::SeqCst);
+                        extra_jobs.fetch_sub(1, Ordering::SeqCst);
                     });
                 }
                 last_poll = Instant::now();
             }
-            match if spare_sender.is_some() {
-                receiver.recv_timeout(POLL_INTERVAL)
-            } else {
-                receiver.recv().map_err(Into::into)
-            } {
+
+            let received = match spare_sender {
+                Some(_) => receiver.recv_timeout(POLL_INTERVAL),
+                None => receiver.recv().map_err(Into::into),
+            };
+            match received {
                 Ok((item, result)) => done(item, result),
                 Err(mpsc::RecvTimeoutError::Timeout) => {}
                 Err(mpsc::RecvTimeoutError::Disconnected) => break,
@@ -185,7 +194,9 @@ mod tests {
 
     #[test]
     fn each_item_runs_once_and_the_semaphore_limits_concurrency() {
-        let (semaphore, active, peak) = (Semaphore::new(2), AtomicUsize::new(0), AtomicUsize::new(0));
+        let semaphore = Semaphore::new(2);
+        let active = AtomicUsize::new(0);
+        let peak = AtomicUsize::new(0);
         let items: Vec<usize> = (0..100).collect();
         let mut seen = Vec::new();
         let work = |item: &usize| {
@@ -195,10 +206,12 @@ mod tests {
             active.fetch_sub(1, Ordering::SeqCst);
             item * 2
         };
+
         run_parallel(Jobs { base: 8, max: 8 }, &items, work, |item, twice| {
             assert_eq!(item * 2, twice);
             seen.push(*item);
         });
+
         seen.sort_unstable();
         assert_eq!(seen, items);
         assert!(peak.load(Ordering::SeqCst) <= 2);
@@ -222,8 +235,8 @@ mod tests {
     #[test]
     fn iowait_and_steal_time_are_not_idle() {
         let at = |stat| CpuTimes::read(stat).unwrap();
-        let (before, after) =
-            (at("cpu  10 0 10 100 5 0 0 5 0 0\ncpu0 1"), at("cpu  20 0 20 160 15 0 0 15 7 0\ncpu0 1"));
+        let before = at("cpu  10 0 10 100 5 0 0 5 0 0\ncpu0 1");
+        let after = at("cpu  20 0 20 160 15 0 0 15 7 0\ncpu0 1");
         assert!((after.idle_since(before) - 0.6).abs() < 1e-9);
         assert_eq!(CpuTimes::read("intr 1 2 3"), None);
     }

@@ -82,18 +82,45 @@ impl Bindings {
         self.values.retain(|word, _| word.len() >= 4 && Shape::of(word) != Some(Shape::Address));
 
         let mentions = mentions(&command.line);
+        let unbound = self.resolve(&mentions, command, facts, inventory);
+
+        // Replace from the end, so that the earlier ranges stay valid.
+        let mut line = command.line.clone();
+        for mention in mentions.iter().rev() {
+            if let Some(value) = self.values.get(mention.word) {
+                line.replace_range(mention.range.clone(), abbreviate(value, mention));
+            }
+        }
+        Bound { line, unbound }
+    }
+
+    /// Finds values for the words that have none yet. Returns the first word that is left without one.
+    fn resolve(
+        &mut self,
+        mentions: &[Mention<'_>],
+        command: &Command,
+        facts: &Facts,
+        inventory: &Inventory,
+    ) -> Option<Unbound> {
         let mut unbound = None;
         let mut words_by_candidates: BTreeMap<BTreeSet<String>, BTreeSet<&str>> = BTreeMap::new();
-        for mention in &mentions {
+        for mention in mentions {
             if self.values.contains_key(mention.word) {
                 continue;
             }
             match facts.meanings.get(mention.word) {
+                // The student's lab recorded what the word names.
                 Some(Some(description)) => match inventory.described_as(description) {
-                    Some(object) => drop(self.values.insert(mention.word.to_owned(), object.value.clone())),
-                    None => drop(unbound.get_or_insert(Unbound::Missing(description.clone()))),
+                    Some(object) => {
+                        self.values.insert(mention.word.to_owned(), object.value.clone());
+                    }
+                    None => {
+                        unbound.get_or_insert(Unbound::Missing(description.clone()));
+                    }
                 },
+                // It recorded that the word names nothing.
                 Some(None) => {}
+                // There is no record, so look for other evidence.
                 None => {
                     if let Some(candidates) = self.candidates(mention, command, facts, inventory) {
                         words_by_candidates.entry(candidates).or_default().insert(mention.word);
@@ -111,17 +138,11 @@ impl Bindings {
                 unbound = unbound.or(words.first().map(|word| Unbound::Unknown((*word).to_owned())));
             }
         }
-
-        let mut line = command.line.clone();
-        for mention in mentions.iter().rev() {
-            if let Some(value) = self.values.get(mention.word) {
-                line.replace_range(mention.range.clone(), abbreviate(value, mention));
-            }
-        }
-        Bound { line, unbound }
+        unbound
     }
 
-    /// Returns the values that an unrecorded word could stand for, or `None` if it's ordinary text.
+    /// Returns the values that an unrecorded word could stand for, or `None` if it's ordinary text. An empty set means
+    /// that the word looks copied, but nothing shows which value it is.
     fn candidates(
         &self,
         mention: &Mention<'_>,
@@ -150,30 +171,40 @@ impl Bindings {
         if mention.kinds.is_empty() {
             let printed: BTreeSet<_> = self.printed.iter().filter(|value| Shape::of(value) == shape).cloned().collect();
             let was_replaced = facts.is_from_earlier_release && shape != Some(Shape::Address);
-            return (!printed.is_empty()).then(|| if was_replaced { printed } else { BTreeSet::new() });
+            if printed.is_empty() {
+                return None;
+            }
+            return Some(if was_replaced { printed } else { BTreeSet::new() });
         }
 
-        let mut objects: Vec<&Object> =
-            inventory.objects().filter(|object| object.fits(mention, &command.node)).collect();
+        // A word that resembles the name of an object is a typo.
+        let objects: Vec<&Object> = inventory.objects().filter(|object| object.fits(mention, &command.node)).collect();
         let names = objects.iter().map(|object| object.name.as_str()).filter(|name| !name.is_empty());
         if !lab::nearest(word, names).is_empty() {
             return None;
         }
+
         // `nginx2` could be a prefix or a wrong name.
         if shape.is_none() && !word.bytes().all(|byte| byte.is_ascii_hexdigit()) {
             return Some(BTreeSet::new());
         }
 
+        Some(self.narrow_down(objects, word, command, facts))
+    }
+
+    /// Returns the values of those `objects` that the student is likely to have meant by `word`.
+    fn narrow_down(&self, mut objects: Vec<&Object>, word: &str, command: &Command, facts: &Facts) -> BTreeSet<String> {
         objects.retain(|object| is_alike(object, word));
         if objects.iter().any(|object| self.was_printed(object)) {
             objects.retain(|object| self.was_printed(object));
         }
+
         // Earlier releases recorded no exit codes, and gave the points if the command could succeed.
         let succeeded = facts.status == Some(0) || facts.is_from_earlier_release;
-        if let Some(is_up) = classify::needs_operands_up(&command.line).filter(|_| succeeded) {
+        if succeeded && let Some(is_up) = classify::needs_operands_up(&command.line) {
             objects.retain(|object| object.is_up == is_up);
         }
-        Some(objects.into_iter().map(|object| object.value.clone()).collect())
+        objects.into_iter().map(|object| object.value.clone()).collect()
     }
 
     /// Returns the candidates according to the most telling pasted output that has the word.

@@ -62,37 +62,47 @@ pub fn edits(call: &Call) -> bool {
 /// Returns whether a command line only displays something. Such lines are left out of answers, because running them
 /// during grading would waste time.
 pub fn only_displays(line: &str) -> bool {
-    let displays = |call: &Call| match call.argv().as_slice() {
+    !line.contains("$(") && shell::calls(line).iter().all(displays)
+}
+
+fn displays(call: &Call) -> bool {
+    match call.argv().as_slice() {
         _ if !call.outputs.is_empty() => false,
         ["bash" | "sh"] => !call.has_input,
         ["docker", "service" | "container", "logs", ..]
         | ["docker", "logs" | "events" | "stats" | "top" | "info", ..] => true,
         argv => VIEWERS.contains(&call.program()) || argv.last() == Some(&"--help"),
-    };
-    !line.contains("$(") && shell::calls(line).iter().all(displays)
+    }
 }
 
 /// Returns whether a line is known not to modify the cluster or its files.
 pub fn only_reads(line: &str) -> bool {
-    let reads = |call: &Call| match call.argv().as_slice() {
+    (only_displays(line) && !line.starts_with("swarmlab")) || shell::calls(line).iter().all(reads)
+}
+
+fn reads(call: &Call) -> bool {
+    match call.argv().as_slice() {
         _ if !call.outputs.is_empty() => false,
         ["docker", verbs @ ..] => verbs.iter().take(2).any(|verb| DOCKER_READS.contains(verb)),
         _ => READERS.contains(&call.program()),
-    };
-    only_displays(line) && !line.starts_with("swarmlab") || shell::calls(line).iter().all(reads)
+    }
 }
 
 /// Returns whether a line runs until it is interrupted. Such programs often exit with 0 on Ctrl-C.
 pub fn never_ends(line: &str) -> bool {
-    shell::calls(line).iter().any(|call| {
-        let argv = call.argv();
-        let has = |words: &[&str]| argv.iter().any(|word| words.contains(word));
-        let detached = has(&["-d", "--detach", "create", "update"]);
-        ["watch", "top"].contains(&call.program())
-            || matches!(argv.as_slice(), ["docker", "events" | "stats", ..]) && !has(&["--until", "--no-stream"])
-            || has(&["logs", "tail"]) && has(&["-f", "--follow"]) && !detached
-            || has(&["ping"]) && !argv.iter().any(|word| word.starts_with("-c") || word.starts_with("-w")) && !detached
-    })
+    shell::calls(line).iter().any(is_endless)
+}
+
+fn is_endless(call: &Call) -> bool {
+    let argv = call.argv();
+    let has = |words: &[&str]| argv.iter().any(|word| words.contains(word));
+
+    let watches = ["watch", "top"].contains(&call.program());
+    let streams = matches!(argv.as_slice(), ["docker", "events" | "stats", ..]) && !has(&["--until", "--no-stream"]);
+    let follows = has(&["logs", "tail"]) && has(&["-f", "--follow"]);
+    let pings = has(&["ping"]) && !argv.iter().any(|word| word.starts_with("-c") || word.starts_with("-w"));
+    let detached = has(&["-d", "--detach", "create", "update"]);
+    watches || streams || ((follows || pings) && !detached)
 }
 
 /// Returns whether a line is one pipeline that [never ends](never_ends), so that stopping it early cuts nothing else short.

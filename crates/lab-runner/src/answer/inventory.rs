@@ -69,6 +69,7 @@ impl Inventory {
             let mut threads = Vec::new();
             for (name, socket) in &sockets {
                 let get = move |path: &str| api::call(socket, "GET", path, None, timeout);
+                // Any node may be a manager. The swarm's section has no node name.
                 threads.push((None, scope.spawn(move || Section::of_swarm(&get))));
                 threads.push((Some(*name), scope.spawn(move || Section::of_node(name, &get))));
             }
@@ -158,6 +159,7 @@ impl Section {
             object.name = name.to_owned();
             object.is_up = text(node, "/Status/State") != "down";
         }
+
         for (kind, noun, objects) in [(Kind::Secret, "secret", &secrets), (Kind::Config, "config", &configs)] {
             for object in list(objects) {
                 let name = text(object, "/Spec/Name");
@@ -192,6 +194,7 @@ impl Section {
             section.add(Kind::Image, digest(text(image, "/Id")), format!("the image {tag}"));
             section.add(Kind::Digest, digest(text(image, "/RepoDigests/0")), format!("the digest of {tag}"));
         }
+
         for volume in newest_first(&volumes["Volumes"]) {
             let name = text(volume, "/Name");
             if Shape::of(name) == Some(Shape::Id(64)) {
@@ -266,6 +269,7 @@ impl Section {
         for (network, endpoint) in container["NetworkSettings"]["Networks"].as_object().into_iter().flatten() {
             self.add(Kind::Address, text(endpoint, "/IPAddress"), format!("the address in {network} of {description}"));
         }
+
         let object = self.add(Kind::Container, text(container, "/Id"), description.clone());
         object.is_up = is_up;
         if has_own_name {
@@ -278,10 +282,15 @@ impl Section {
     fn add(&mut self, kind: Kind, value: &str, mut description: String) -> &mut Object {
         // A name can be missing, and a sheet doesn't keep trailing spaces.
         description.truncate(description.trim_end().len());
-        description.extend(self.node.as_ref().map(|node| format!(" on {node}")));
+        if let Some(node) = &self.node {
+            description += &format!(" on {node}");
+        }
+
         let count = self.counts.entry(description.clone()).or_default();
         *count += 1;
-        description.extend((*count > 1).then(|| format!(" #{count}")));
+        if *count > 1 {
+            description += &format!(" #{count}");
+        }
 
         let index = self.objects.len();
         let node = self.node.clone();

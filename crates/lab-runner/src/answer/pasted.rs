@@ -41,20 +41,24 @@ impl Listing {
             Shape::Id(_) => value.starts_with(word),
             _ => value == word,
         };
-        let meant: Vec<_> =
+        let occurrences: Vec<(&Row, &(Shape, String))> =
             self.pasted.iter().filter_map(|row| Some((row, row.values.iter().find(is_meant)?))).collect();
-        let (_, first @ (shape, value)) = *meant.first()?;
+        let (_, first) = *occurrences.first()?;
+        let (shape, value) = first;
 
         // A word that both clusters print, such as `datacenter01`, is no ID. Addresses come from a small pool, though.
         if *shape != Shape::Address && self.replayed.iter().any(|row| row.values.contains(first)) {
             return Some([word.to_owned()].into());
         }
-        if meant.iter().any(|(_, (_, other))| !other.starts_with(value) && !value.starts_with(other)) {
+
+        // A prefix of two different IDs is ambiguous.
+        if occurrences.iter().any(|(_, (_, other))| !other.starts_with(value) && !value.starts_with(other)) {
             return Some(BTreeSet::new());
         }
 
+        // Use the row that narrows the choice down the most.
         let sets =
-            meant.iter().take(MAX_OCCURRENCES).map(|(row, (shape, value))| self.counterparts(row, *shape, value));
+            occurrences.iter().take(MAX_OCCURRENCES).map(|(row, (shape, value))| self.counterparts(row, *shape, value));
         Some(sets.filter(|set| !set.is_empty()).min_by_key(BTreeSet::len).unwrap_or_default())
     }
 

@@ -24,6 +24,7 @@ struct Page {
 pub fn check(root: &Path) -> io::Result<LinkReport> {
     let mut pages = BTreeMap::new();
     read_pages(root, root, &mut pages)?;
+
     let mut report = LinkReport { pages: pages.len(), ..LinkReport::default() };
     for (path, page) in &pages {
         for link in &page.links {
@@ -36,6 +37,7 @@ pub fn check(root: &Path) -> io::Result<LinkReport> {
             }
         }
     }
+
     report.broken.sort();
     report.broken.dedup();
     Ok(report)
@@ -65,6 +67,7 @@ fn read_page(html: &str) -> Page {
             rest = comment.split_once("-->").map_or("", |(_, after)| after);
             continue;
         }
+
         let end = rest.find('>').unwrap_or(rest.len());
         let tag = rest.get(..end).unwrap_or_default();
         let name: String = tag.chars().take_while(char::is_ascii_alphanumeric).collect();
@@ -78,6 +81,7 @@ fn read_page(html: &str) -> Page {
             "img" | "script" | "source" | "object" => page.links.extend(attribute(tag, "src")),
             _ => {}
         }
+
         rest = rest.get(end..).unwrap_or_default();
         if name == "script" || name == "style" {
             // Skip the element's content, which may contain text that looks like tags.
@@ -102,7 +106,7 @@ fn is_external(link: &str) -> bool {
 }
 
 fn why_broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &str) -> Option<String> {
-    let (file, anchor) = link.split_once('#').map_or((link, None), |(f, a)| (f, Some(a)));
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
     let file = decode(file.split('?').next().unwrap_or_default());
     let target = if file.is_empty() {
         from.to_owned()
@@ -115,11 +119,16 @@ fn why_broken(root: &Path, pages: &BTreeMap<PathBuf, Page>, from: &Path, link: &
             None => return Some("the link points outside the book".to_owned()),
         }
     };
+
     let target = if root.join(&target).is_dir() { target.join("index.html") } else { target };
     if !root.join(&target).is_file() {
         return Some("no such file".to_owned());
     }
-    let anchor = decode(anchor.filter(|a| !a.is_empty())?);
+
+    if anchor.is_empty() {
+        return None;
+    }
+    let anchor = decode(anchor);
     match pages.get(&target) {
         Some(page) if !page.ids.contains(&anchor) => Some(format!("no `#{anchor}` in {}", target.display())),
         _ => None,
@@ -165,6 +174,7 @@ mod tests {
             "<p id=\"x\"></p><a href=\"../a.html#no\">a</a><img alt=\"\" src=\"p.png\"><a href=\"../../c\">o</a><a href=\"%C3%A9.html\">e</a>",
         );
         write("deep/é.html", "");
+
         let report = check(folder.path()).unwrap();
         assert_eq!((report.pages, report.links), (3, 6));
         let broken: Vec<&str> = report.broken.iter().map(String::as_str).collect();

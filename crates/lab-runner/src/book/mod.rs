@@ -17,20 +17,23 @@ pub fn build(content: &Content, dest: Option<&Path>, trusted: bool) -> Result<Pa
     let scratch = tempfile::tempdir().map_err(CliError::io("cannot create a temporary directory"))?;
     let root = content.tree(scratch.path())?;
     let to_error = |error: mdbook_driver::errors::Error| CliError::usage(format!("{error:#}"));
+
     let file = root.join("book.toml");
     let mut config = if file.exists() { Config::from_disk(file).map_err(to_error)? } else { Config::default() };
     if !trusted {
+        // Keep only the built-in HTML renderer.
         let html: Option<toml::Table> = config.get("output.html").map_err(to_error)?;
-        config
-            .set("output", toml::Table::from_iter([("html".to_owned(), html.unwrap_or_default().into())]))
-            .map_err(to_error)?;
+        let output = toml::Table::from_iter([("html".to_owned(), html.unwrap_or_default().into())]);
+        config.set("output", output).map_err(to_error)?;
         config.set("preprocessor", toml::Table::new()).map_err(to_error)?;
     }
+
     let mut book = MDBook::load_with_config(&root, config).map_err(to_error)?;
     if let Some(dest) = dest {
         let cwd = std::env::current_dir().map_err(CliError::io("cannot get the current directory"))?;
         book.config.build.build_dir = cwd.join(dest);
     }
+
     // Run swarmlab's preprocessor in-process, instead of as the external command that `book.toml` configures.
     book.with_preprocessor(Swarmlab);
     book.build().map_err(to_error)?;

@@ -126,6 +126,7 @@ impl Executor<'_> {
         let Ok(socket) = self.cluster.socket(&manager.name) else { return false };
         let call = |method, path: &str, body: Option<&Value>| api::call(&socket, method, path, body, API_TIMEOUT).ok();
         let Some(swarm) = call("GET", "/swarm", None) else { return false };
+
         let mut spec = swarm.get("Spec").cloned().unwrap_or_default();
         spec["Dispatcher"] = serde_json::json!({ "HeartbeatPeriod": HEARTBEAT.as_nanos() as u64 });
         let version = swarm.pointer("/Version/Index").and_then(Value::as_u64).unwrap_or_default();
@@ -161,7 +162,10 @@ impl Executor<'_> {
             }
 
             // After a fault, the node that knows a value may no longer answer.
-            let needs_inventory = bindings.needs_inventory(command, &facts) || uses_values && command.node == LAB_NODE;
+            let needs_inventory =
+                bindings.needs_inventory(command, &facts) || (uses_values && command.node == LAB_NODE);
+
+            // Replace the student's IDs with this cluster's. An object that they name may take a moment to appear.
             let mut bound = Bound { line: command.line.clone(), unbound: None };
             budget.wait(WAIT_MARGIN, || {
                 if needs_inventory {
@@ -184,7 +188,9 @@ impl Executor<'_> {
 
             answered.differences.extend(Difference::of(index, bound.unbound.as_ref(), &facts, &done));
             bindings.observe(command, &done.output);
-            self.saved.extend(command.save.clone().map(|name| (name, done.output.trim().to_owned())));
+            if let Some(name) = &command.save {
+                self.saved.insert(name.clone(), done.output.trim().to_owned());
+            }
             answered.commands.push(done);
             self.report_lost_nodes_after(commands, index);
         }
@@ -213,50 +219,60 @@ impl Executor<'_> {
         let pause = match Annotation::of(&command.line) {
             _ if bound.unbound.is_some() => None,
             Some(Annotation::Waited(pause)) => Some(pause),
-            _ => (facts.status == Some(0) && classify::can_be_repeated(&command.line)).then_some(facts.pause),
+            _ if facts.status == Some(0) && classify::can_be_repeated(&command.line) => Some(facts.pause),
+            _ => None,
         };
-        let patience = pause.map_or(Duration::ZERO, |pause| pause.saturating_add(WAIT_MARGIN).min(timeout));
+        let retry_for = pause.map_or(Duration::ZERO, |pause| pause.saturating_add(WAIT_MARGIN).min(timeout));
 
         let began = Instant::now();
         loop {
             let done = retry_transient(|| self.once(command, &bound.line, timeout), |done| &done.output)?;
-            if !matches!(done.end, End::Exit(1..)) || began.elapsed() + RETRY_DELAY >= patience {
+            if !matches!(done.end, End::Exit(1..)) || began.elapsed() + RETRY_DELAY >= retry_for {
                 return Ok(done);
             }
             std::thread::sleep(RETRY_DELAY);
         }
     }
 
+    /// Runs a command with the `lab$` prompt. If it's invalid, that is the student's mistake, so it counts as a failed
+    /// command and not as an infrastructure error.
+    fn once_on_host(&self, command: &Command, line: &str) -> Ran {
+        let result = host_command::parse(line).map_err(CliError::other).and_then(|known| Ok(known.run(self.cluster)?));
+        match result {
+            Ok(result) => {
+                ran(command, End::Exit(result.exit_code), String::from_utf8_lossy(&result.output).into_owned())
+            }
+            Err(reason) => ran(command, End::Exit(2), format!("lab: {reason}\n")),
+        }
+    }
+
+    /// Runs `line`, which is the text of `command` with this cluster's IDs.
     fn once(&self, command: &Command, line: &str, timeout: Duration) -> Result<Ran, EngineError> {
         if command.node == LAB_NODE {
-            // A command with the `lab$` prompt runs on the student's own machine. If such a command is invalid, that is
-            // the student's mistake, so report a failed command instead of an infrastructure error.
-            let result =
-                host_command::parse(line).map_err(CliError::other).and_then(|known| Ok(known.run(self.cluster)?));
-            let (code, output) = match result {
-                Ok(result) => (result.exit_code, String::from_utf8_lossy(&result.output).into_owned()),
-                Err(reason) => (2, format!("lab: {reason}\n")),
-            };
-            return Ok(ran(command, End::Exit(code), output));
+            return Ok(self.once_on_host(command, line));
         }
         if !self.cluster.nodes().iter().any(|node| node.name == command.node) {
             let known: Vec<&str> = self.cluster.nodes().iter().map(|node| node.name.as_str()).collect();
             let output = format!("no node `{}` in this cluster; the nodes are {}\n", command.node, known.join(", "));
             return Ok(ran(command, End::Exit(127), output));
         }
-        let env = self.saved.clone().into_iter().chain(monitor_env()).collect();
+
+        let env = self.saved.clone().into_iter().chain([monitor_env()]).collect();
         let interrupt = interrupt_after(line, timeout);
         let timeout = interrupt.map_or(timeout, |after| after + INTERRUPT_GRACE);
         let options =
             ExecOptions { timeout, env, output_limit: answer_shell::MAX_OUTPUT_BYTES + 1, ..ExecOptions::default() };
+
         let mut argv = vec!["swarmlab".to_owned(), answer_shell::MODE.to_owned()];
         if let Some(after) = interrupt {
             argv.extend([answer_shell::INTERRUPT.to_owned(), after.as_millis().to_string()]);
         }
         argv.push(line.to_owned());
+
         let result = self.cluster.exec(&command.node, &engine::Command::Argv(argv), &options);
         lab_cluster::interrupt::hold_if_stopping();
         let result = result?;
+
         let end =
             if interrupt.is_some() && result.timed_out { End::Exit(INTERRUPTED) } else { outcome(&result, timeout) };
         Ok(ran(command, end, answer_shell::plain_text(&result.output)))
@@ -311,8 +327,8 @@ pub(super) fn retry_transient<T>(
 
 /// Returns an environment variable that makes `docker service create` return sooner, by shortening its wait to see
 /// whether the tasks keep running. This is safe because the exercise's checks test that more reliably.
-pub(super) fn monitor_env() -> Option<(String, String)> {
-    Some((docker_cli::MONITOR.to_owned(), "500".to_owned()))
+pub(super) fn monitor_env() -> (String, String) {
+    (docker_cli::MONITOR.to_owned(), "500".to_owned())
 }
 
 fn ran(command: &Command, end: End, mut output: String) -> Ran {

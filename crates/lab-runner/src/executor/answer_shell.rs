@@ -11,7 +11,7 @@ use std::io::{Read, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
-use std::process::{Command, ExitCode};
+use std::process::{Child, Command, ExitCode};
 use std::time::{Duration, Instant};
 
 use classroom::sheet::annotation;
@@ -72,6 +72,7 @@ pub fn main(args: &[OsString]) -> ExitCode {
         },
         _ => Err(std::io::Error::other("this command is internal to swarmlab and isn't meant to be run by hand")),
     };
+
     match result {
         Ok(code) => ExitCode::from(code),
         Err(error) => {
@@ -81,7 +82,27 @@ pub fn main(args: &[OsString]) -> ExitCode {
     }
 }
 
+/// Runs a line in a shell on a new terminal, and returns the shell's exit code.
 fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8> {
+    limit_resources();
+
+    let mut terminal = Terminal::open()?;
+    let mut command = shell_command(line);
+    command.stdin(terminal.slave.try_clone()?).stdout(terminal.slave.try_clone()?).stderr(terminal.slave.try_clone()?);
+    if let Some(after) = interrupt_after {
+        interrupt_at(Instant::now() + after)?;
+    }
+
+    let mut child = command.spawn()?;
+    forward_output(&mut terminal, &mut child)?;
+    let _ = std::io::stdout().flush();
+
+    let status = child.wait()?;
+    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
+    Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+}
+
+fn limit_resources() {
     for (resource, limit) in [
         (Resource::RLIMIT_NPROC, MAX_PROCESSES),
         (Resource::RLIMIT_DATA, MAX_MEMORY_BYTES),
@@ -92,11 +113,13 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         // This call fails if the existing limit is already lower, which is fine.
         let _ = setrlimit(resource, limit, limit);
     }
+
     // The cluster's daemons take priority over the answer.
     // SAFETY: `nice` takes no pointers and only lowers the priority of this process and its children.
     unsafe { nix::libc::nice(10) };
+}
 
-    let mut terminal = Terminal::open()?;
+fn shell_command(line: &OsString) -> Command {
     let bash = ["/bin/bash", "/usr/bin/bash", "/sbin/bash"].into_iter().find(|path| Path::new(path).exists());
     let shell = std::fs::read_to_string(CURRENT_SHELL).unwrap_or_else(|_| "1".to_owned());
     let mut command = Command::new(bash.unwrap_or("/bin/sh"));
@@ -104,12 +127,11 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
         Some(_) => command.args(["-c", SHELL, "bash"]).arg(line).arg(shell),
         None => command.arg("-c").arg(line),
     };
-    command.stdin(terminal.slave.try_clone()?).stdout(terminal.slave.try_clone()?).stderr(terminal.slave.try_clone()?);
-    if let Some(after) = interrupt_after {
-        interrupt_at(Instant::now() + after)?;
-    }
-    let mut child = command.spawn()?;
+    command
+}
 
+/// Copies the terminal's output to standard output, until the shell has exited or has printed too much.
+fn forward_output(terminal: &mut Terminal, child: &mut Child) -> std::io::Result<()> {
     let mut bytes = [0u8; 16 << 10];
     let mut written = 0;
     let mut quiet_since = Instant::now();
@@ -121,6 +143,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
             Err(nix::errno::Errno::EINTR) => continue,
             ready => ready?,
         };
+
         if ready == 0 {
             if has_exited {
                 break;
@@ -144,10 +167,7 @@ fn run(line: &OsString, interrupt_after: Option<Duration>) -> std::io::Result<u8
             break;
         }
     }
-    let _ = std::io::stdout().flush();
-    let status = child.wait()?;
-    let code = status.code().or_else(|| status.signal().map(|signal| 128 + signal));
-    Ok(code.and_then(|code| u8::try_from(code).ok()).unwrap_or(1))
+    Ok(())
 }
 
 /// A pseudo-terminal with nobody at the keyboard.

@@ -85,8 +85,7 @@ pub fn boot(
     spec: &ClusterSpec,
     listen: &mut Listener<'_>,
 ) -> Result<Arc<dyn Cluster>, EngineError> {
-    let cluster: Arc<dyn Cluster> = engine.boot(spec, &mut |progress| listen(Event::Boot(progress)))?.into();
-    Ok(cluster)
+    Ok(engine.boot(spec, &mut |progress| listen(Event::Boot(progress)))?.into())
 }
 
 /// Runs a chapter. Infrastructure errors are returned in the report's `trouble` field.
@@ -95,6 +94,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     let began = Instant::now();
     listen(Event::Chapter(lab));
     let selected = options.steps(lab);
+
     let lifetime = if options.keep.is_some() { Lifetime::Detached } else { Lifetime::Foreground };
     let name = options.keep.clone().unwrap_or_else(|| unique_name(lab));
     let spec = ClusterSpec {
@@ -111,6 +111,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
     };
     let _guard = lab_cluster::interrupt::end_on_signal(&cluster, options.keep.is_some());
     let boot_ms = millis(began.elapsed());
+
     let lacks = |feature: &str| engine.lacks(feature);
     let mut executor = Executor::new(&*cluster, &lacks);
     if cluster.external_swarm().is_some() {
@@ -127,6 +128,7 @@ pub fn run_chapter(lab: &Lab, engine: &dyn Engine, options: &Options, listen: &m
             listen(Event::Placement(&placement));
         }
     });
+
     let mut report = Report::new(lab, engine.name(), started, boot_ms, millis(began.elapsed()), steps);
     if options.keep.is_none()
         && let Err(error) = cluster.shutdown()
@@ -154,18 +156,17 @@ pub fn run_steps(executor: &mut Executor<'_>, steps: &[&Step], listen: &mut List
         let report = match missing {
             None => executor.step(step, listen),
             Some(need) => {
-                let outcome = reports.iter().find(|r| r.id == *need).map_or("was not run", |r| match r.status {
-                    Status::Error => "could not be run",
-                    Status::Skip => "was skipped",
-                    _ => "failed",
-                });
-                StepReport::new(
-                    step,
-                    Status::Skip,
-                    Some(format!("this step depends on step `{need}`, which {outcome}")),
-                )
+                let outcome = match reports.iter().find(|report| report.id == *need).map(|report| report.status) {
+                    None => "was not run",
+                    Some(Status::Error) => "could not be run",
+                    Some(Status::Skip) => "was skipped",
+                    Some(Status::Pass | Status::Fail) => "failed",
+                };
+                let reason = format!("this step depends on step `{need}`, which {outcome}");
+                StepReport::new(step, Status::Skip, Some(reason))
             }
         };
+
         listen(Event::StepDone(&report));
         reports.push(report);
     }

@@ -72,13 +72,16 @@ impl Snapshot {
         while steps.last().is_some_and(|last| in_progress(cluster, last).is_some()) && Instant::now() < deadline {
             std::thread::sleep(POLL);
         }
+
         let Summary(before) = Summary::of(cluster, true);
         if !cluster.snapshot(&dir.join(DISKS))? {
             return Ok(None);
         }
+
         // Summarize the cluster again, and keep only the facts that were true both before and after the disks were
         // copied. A change during the copy may or may not be in the snapshot.
         let Summary(after) = Summary::of(cluster, true);
+
         // The book assumes that the first manager is the leader until a fault is injected. After that, any manager may
         // be the leader.
         let any_may_lead = steps.iter().flat_map(|step| step.commands_to_run()).any(|command| command.node == LAB_NODE);
@@ -114,6 +117,7 @@ impl Executor<'_> {
         // Query the managers only if the saved swarm had a leader. Managers without a quorum take seconds to refuse
         // each request.
         let has_leader = saved.lines().any(|fact| fact.starts_with(NODE));
+
         let began = Instant::now();
         // Wait first: a summary starts processes on every node, and can't match before the nodes route traffic.
         std::thread::sleep(GOSSIP);
@@ -128,6 +132,7 @@ impl Executor<'_> {
             }
             std::thread::sleep(POLL);
         }
+
         // Tell the managers which nodes are powered off. The snapshot may still list those nodes as ready, and a newly
         // elected leader would take 30 s to mark them as down.
         self.report_lost_nodes();
@@ -140,46 +145,67 @@ struct Summary(BTreeSet<String>);
 
 impl Summary {
     fn of(cluster: &dyn Cluster, with_swarm: bool) -> Self {
-        let mut facts = BTreeSet::new();
-        let view = with_swarm.then(|| View::of_any(cluster)).flatten().unwrap_or_default();
+        let view = if with_swarm { View::of_any(cluster).unwrap_or_default() } else { View::default() };
         let off = cluster.broken().unwrap_or_default().nodes;
         let is_on = |name: &str| off.iter().all(|off| off.name != name);
-        // Leave out nodes whose status is about to change. A new leader may not have heard from a node yet, or may not
-        // have noticed that a node is powered off.
-        let is_settled = |node: &&Value| match text(node, "/Status/State") {
-            "down" => true,
-            "unknown" => false,
-            _ => is_on(text(node, "/Description/Hostname")),
-        };
-        for node in list(&view.nodes).filter(is_settled) {
-            let (state, reachability) = (text(node, "/Status/State"), text(node, "/ManagerStatus/Reachability"));
-            facts.insert(format!("{NODE}{} is {state} {reachability}", text(node, "/Description/Hostname")));
-            if node["ManagerStatus"]["Leader"] == true {
-                facts.insert(format!("{}{LEADS}", text(node, "/Description/Hostname")));
-            }
+
+        let mut summary = Self(BTreeSet::new());
+        for node in list(&view.nodes) {
+            summary.add_node(node, is_on(text(node, "/Description/Hostname")));
         }
+
         // Leave out tasks in a crash loop, because they will have exited before a restored cluster is compared with the
         // summary.
-        let short_lived: Vec<&Value> = list(&view.tasks).filter(|task| view.is_crash_looping(task)).collect();
-        let is_long_lived = |id: &str| short_lived.iter().all(|task| task["ID"] != id);
-        let running = list(&view.tasks).filter(|task| text(task, "/Status/State") == "running");
-        facts.extend(
-            running.map(|task| text(task, "/ID")).filter(|id| is_long_lived(id)).map(|id| format!("task {id} runs")),
-        );
-        for node in cluster.nodes().iter().filter(|node| is_on(&node.name)) {
-            let open = open_ports(cluster, &node.name, &view.services);
-            facts.extend(open.lines().map(|port| format!("port {port} of {} is open", node.name)));
-            let Ok(socket) = cluster.socket(&node.name) else { continue };
-            let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
-            for container in
-                list(&containers).filter(|entry| is_long_lived(text(entry, "/Labels/com.docker.swarm.task.id")))
-            {
-                let (name, state) = (text(container, "/Names/0"), text(container, "/State"));
-                facts.insert(format!("{name} on {} is {state}", node.name));
-                facts.extend(text(container, "/Status").contains("(healthy)").then(|| format!("{name} is healthy")));
+        let crash_looping = list(&view.tasks).filter(|task| view.is_crash_looping(task));
+        let short_lived: Vec<&str> = crash_looping.filter_map(|task| task["ID"].as_str()).collect();
+        for task in list(&view.tasks) {
+            let id = text(task, "/ID");
+            if text(task, "/Status/State") == "running" && !short_lived.contains(&id) {
+                summary.0.insert(format!("task {id} runs"));
             }
         }
-        Self(facts)
+
+        for node in cluster.nodes().iter().filter(|node| is_on(&node.name)) {
+            for port in open_ports(cluster, &node.name, &view.services).lines() {
+                summary.0.insert(format!("port {port} of {} is open", node.name));
+            }
+            summary.add_containers(cluster, &node.name, &short_lived);
+        }
+        summary
+    }
+
+    fn add_node(&mut self, node: &Value, is_on: bool) {
+        // Leave out nodes whose status is about to change. A new leader may not have heard from a node yet, or may not
+        // have noticed that a node is powered off.
+        let state = text(node, "/Status/State");
+        if state == "unknown" || (!is_on && state != "down") {
+            return;
+        }
+
+        let name = text(node, "/Description/Hostname");
+        let reachability = text(node, "/ManagerStatus/Reachability");
+        self.0.insert(format!("{NODE}{name} is {state} {reachability}"));
+        if node["ManagerStatus"]["Leader"] == true {
+            self.0.insert(format!("{name}{LEADS}"));
+        }
+    }
+
+    /// Adds a node's containers, except those of the `short_lived` tasks.
+    fn add_containers(&mut self, cluster: &dyn Cluster, node: &str, short_lived: &[&str]) {
+        let Ok(socket) = cluster.socket(node) else { return };
+        let containers = api::call(&socket, "GET", "/containers/json", None, API_TIMEOUT).unwrap_or_default();
+
+        for container in list(&containers) {
+            if short_lived.contains(&text(container, "/Labels/com.docker.swarm.task.id")) {
+                continue;
+            }
+
+            let name = text(container, "/Names/0");
+            self.0.insert(format!("{name} on {node} is {}", text(container, "/State")));
+            if text(container, "/Status").contains("(healthy)") {
+                self.0.insert(format!("{name} is healthy"));
+            }
+        }
     }
 }
 
@@ -193,6 +219,7 @@ fn open_ports(cluster: &dyn Cluster, node: &str, services: &Value) -> String {
     if script.is_empty() {
         return script;
     }
+
     let options = ExecOptions { timeout: API_TIMEOUT, judges: true, ..ExecOptions::default() };
     let result = cluster.exec(node, &Command::Shell(script + "wait"), &options).unwrap_or_default();
     String::from_utf8_lossy(&result.stdout).into_owned()

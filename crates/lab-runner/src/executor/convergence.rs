@@ -36,9 +36,8 @@ pub fn has_converged(cluster: &dyn Cluster, step: &Step) -> bool {
 
 /// Returns whether all reachable managers have left the swarm.
 pub fn managers_have_left(cluster: &dyn Cluster) -> bool {
-    let info = |node: &str| api::call(&cluster.socket(node).ok()?, "GET", "/info", None, TIMEOUT).ok();
     let managers = cluster.nodes().iter().filter(|node| node.role != Role::Worker);
-    let all: Vec<Value> = managers.filter_map(|node| info(&node.name)).collect();
+    let all: Vec<Value> = managers.filter_map(|node| info(cluster, &node.name)).collect();
     !all.is_empty() && all.iter().all(|info| text(info, "/Swarm/LocalNodeState") == "inactive")
 }
 
@@ -58,7 +57,8 @@ pub fn await_leader(cluster: &dyn Cluster) {
     let deadline = Instant::now() + ELECTION_TIMEOUT;
     let mut announced = false;
     while nodes(cluster).is_none() && can_elect(cluster) && Instant::now() < deadline {
-        if !std::mem::replace(&mut announced, true) {
+        if !announced {
+            announced = true;
             eprintln!("Waiting for the managers to elect a leader ...");
         }
         std::thread::sleep(Duration::from_millis(100));
@@ -70,10 +70,9 @@ pub fn can_elect(cluster: &dyn Cluster) -> bool {
     if cluster.broken().is_ok_and(|broken| !broken.faults.is_empty()) {
         return false;
     }
-    let info = |node: &str| api::call(&cluster.socket(node).ok()?, "GET", "/info", None, TIMEOUT).ok();
-    let all = cluster.nodes().iter().filter_map(|node| info(&node.name));
-    let managers: Vec<Value> =
-        all.filter(|info| info.pointer("/Swarm/ControlAvailable") == Some(&true.into())).collect();
+
+    let all = cluster.nodes().iter().filter_map(|node| info(cluster, &node.name));
+    let managers: Vec<Value> = all.filter(acts_as_manager).collect();
     let known =
         managers.iter().filter_map(|info| info.pointer("/Swarm/RemoteManagers")?.as_array().map(Vec::len)).max();
     known.is_some_and(|known| managers.len() * 2 > known)
@@ -88,15 +87,26 @@ pub fn node_activity(cluster: &dyn Cluster) -> Option<String> {
 /// daemon refuses requests that need the new role.
 pub fn pending_role_change(cluster: &dyn Cluster) -> Option<String> {
     let (_, nodes) = nodes(cluster)?;
-    let ready = list(&nodes).filter(|node| text(node, "/Status/State") == "ready");
-    ready.map(|node| (text(node, "/Description/Hostname"), text(node, "/ID"), text(node, "/Spec/Role"))).find_map(
-        |(name, id, role)| {
-            let info = api::call(&cluster.socket(name).ok()?, "GET", "/info", None, TIMEOUT).ok()?;
-            let is_manager = info.pointer("/Swarm/ControlAvailable") == Some(&true.into());
-            (text(&info, "/Swarm/NodeID") == id && is_manager != (role == "manager"))
-                .then(|| format!("{name} is becoming a {role}"))
-        },
-    )
+    for node in list(&nodes).filter(|node| text(node, "/Status/State") == "ready") {
+        let name = text(node, "/Description/Hostname");
+        let role = text(node, "/Spec/Role");
+        let Some(info) = info(cluster, name) else { continue };
+
+        let is_same_node = text(&info, "/Swarm/NodeID") == text(node, "/ID");
+        if is_same_node && acts_as_manager(&info) != (role == "manager") {
+            return Some(format!("{name} is becoming a {role}"));
+        }
+    }
+    None
+}
+
+/// Returns a node's response to `GET /info`.
+fn info(cluster: &dyn Cluster, node: &str) -> Option<Value> {
+    api::call(&cluster.socket(node).ok()?, "GET", "/info", None, TIMEOUT).ok()
+}
+
+fn acts_as_manager(info: &Value) -> bool {
+    info["Swarm"]["ControlAvailable"] == true
 }
 
 /// A manager's view of the swarm, as returned by the Docker API.
@@ -135,10 +145,12 @@ impl View {
             if is_off && state == "ready" {
                 return Some("the managers haven't yet noticed that a node is down".to_owned());
             }
+
             // A node that is cut off by a network fault won't come back on its own.
             if !is_off && state != "ready" && broken.faults.is_empty() && is_member(cluster, name, text(node, "/ID")) {
                 return Some(format!("{name} is reconnecting"));
             }
+
             let is_manager = node.pointer("/ManagerStatus").is_some();
             match (text(node, "/Spec/Role"), is_manager) {
                 _ if state != "ready" => None,
@@ -164,34 +176,40 @@ impl View {
 
     /// Describes a service that hasn't converged. If the step mentions any services, only those are considered.
     fn services(&self, step: &Step) -> Option<String> {
-        let is_mentioned = |name: &str| step.checks.iter().any(|check| mentions(check, name));
-        let services: Vec<&Value> = list(&self.services).collect();
+        let is_mentioned =
+            |service: &Value| step.checks.iter().any(|check| mentions(check, text(service, "/Spec/Name")));
+        let mut services: Vec<&Value> = list(&self.services).filter(|service| is_mentioned(service)).collect();
+        if services.is_empty() {
+            services.extend(list(&self.services));
+        }
+
         let ready: Vec<&str> = list(&self.nodes)
             .filter(|node| text(node, "/Status/State") == "ready")
             .map(|node| text(node, "/ID"))
             .collect();
+        services.into_iter().find_map(|service| self.service_activity(service, &ready))
+    }
+
+    /// Describes what is still changing in a service. `ready` has the IDs of the nodes that are ready.
+    fn service_activity(&self, service: &Value, ready: &[&str]) -> Option<String> {
+        let name = text(service, "/Spec/Name");
+        let id = text(service, "/ID");
+        let tasks = list(&self.tasks).filter(|task| text(task, "/ServiceID") == id);
+
+        // A rolling update waits indefinitely if its next task can't be scheduled.
+        let is_blocked = tasks.clone().any(|task| text(task, "/DesiredState") != "shutdown" && is_stuck(task));
+        match text(service, "/UpdateStatus/State") {
+            "updating" if !is_blocked => return Some(format!("`{name}` is being updated")),
+            "rollback_started" if !is_blocked => return Some(format!("`{name}` is being rolled back")),
+            _ => {}
+        }
+
         // Ignore tasks on unreachable nodes, because their state is never updated again.
         let is_reachable = |task: &&Value| text(task, "/NodeID").is_empty() || ready.contains(&text(task, "/NodeID"));
-        let any_named = services.iter().any(|service| is_mentioned(text(service, "/Spec/Name")));
-        services.into_iter().find_map(|service| {
-            let name = text(service, "/Spec/Name");
-            if any_named && !is_mentioned(name) {
-                return None;
-            }
-            let id = text(service, "/ID");
-            let tasks = list(&self.tasks).filter(|task| text(task, "/ServiceID") == id);
-            // A rolling update waits indefinitely if its next task can't be scheduled.
-            let is_blocked = tasks.clone().any(|task| text(task, "/DesiredState") != "shutdown" && is_stuck(task));
-            match text(service, "/UpdateStatus/State") {
-                "updating" if !is_blocked => return Some(format!("`{name}` is being updated")),
-                "rollback_started" if !is_blocked => return Some(format!("`{name}` is being rolled back")),
-                _ => {}
-            }
-            tasks
-                .filter(is_reachable)
-                .filter(|task| !self.is_crash_looping(task))
-                .find_map(|task| task_activity(name, task))
-        })
+        tasks
+            .filter(is_reachable)
+            .filter(|task| !self.is_crash_looping(task))
+            .find_map(|task| task_activity(name, task))
     }
 }
 
@@ -209,8 +227,7 @@ fn is_stuck(task: &Value) -> bool {
 
 /// Describes a task that is moving towards its desired state. Unschedulable and finished tasks don't count.
 fn task_activity(service: &str, task: &Value) -> Option<String> {
-    let (desired, state) = (text(task, "/DesiredState"), text(task, "/Status/State"));
-    match (desired, state) {
+    match (text(task, "/DesiredState"), text(task, "/Status/State")) {
         ("running" | "ready", "new" | "pending" | "assigned" | "accepted" | "preparing" | "ready" | "starting")
             if !is_stuck(task) =>
         {
@@ -235,16 +252,14 @@ fn mentions(check: &Check, service: &str) -> bool {
         Probe::File { path, .. } => path,
         _ => "",
     };
-    let whole_word = |text: &str| {
-        text.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_').any(|word| word == service)
-    };
-    check.words.contains(&quoted) || whole_word(target)
+
+    let mut words = target.split(|c: char| !c.is_ascii_alphanumeric() && c != '-' && c != '_');
+    check.words.contains(&quoted) || words.any(|word| word == service)
 }
 
 /// Returns whether the node is still a swarm member with this id. A node that leaves and rejoins gets a new id.
 fn is_member(cluster: &dyn Cluster, node: &str, id: &str) -> bool {
-    let info = cluster.socket(node).ok().and_then(|socket| api::call(&socket, "GET", "/info", None, TIMEOUT).ok());
-    info.is_some_and(|info| text(&info, "/Swarm/NodeID") == id)
+    info(cluster, node).is_some_and(|info| text(&info, "/Swarm/NodeID") == id)
 }
 
 #[cfg(test)]
@@ -261,6 +276,7 @@ mod tests {
         )
         .map(|lab| lab.steps[0].clone())
         .unwrap_or_else(|found| panic!("{found:?}"));
+
         let is_active = |error: &str| {
             let view = View {
                 nodes: serde_json::json!([]),
@@ -271,6 +287,7 @@ mod tests {
             };
             view.services(&step).is_some()
         };
+
         assert!(is_active(""));
         assert!(!is_active("no suitable node (host-mode port already in use on 1 node)"));
     }

@@ -9,7 +9,7 @@ use lab::{Check, CheckResult, Round, Standing, Status, Step, StepJudge, StepKind
 use lab_cluster::speed;
 
 use super::observe::Observer;
-use super::{Event, Executor, Listener, convergence, names};
+use super::{Event, Executor, Listener, Purpose, convergence, names};
 
 /// The wait policy for checking a learner's work. A wrong answer is reported promptly once the swarm has converged.
 /// Until then, the checks might still pass, so the wait continues up to `limit`.
@@ -65,21 +65,25 @@ impl Executor<'_> {
             if round.results.iter().any(|result| !matches!(result.status, Status::Pass | Status::Skip)) {
                 judge.stretch(speed::stretch());
             }
+
             match judge.observe(round) {
                 Standing::Passed => break None,
                 Standing::Failed => break activity,
                 Standing::Confirming | Standing::Waiting => {}
             }
+
             let results = judge.results();
             let pending = step.checks.iter().zip(&results).find(|(_, result)| result.status != Status::Pass);
             listen(match &activity {
                 Some(activity) => Event::Converging(activity),
                 None => Event::Check(pending.map_or("", |(check, _)| &check.words)),
             });
+
             // Sleep and poll again, because there is no event to wait for. Poll less often when grading, because many
             // clusters then share the CPUs.
-            std::thread::sleep(judge.interval() * if self.grades { 2 } else { 1 });
+            std::thread::sleep(judge.interval() * if self.is_grading() { 2 } else { 1 });
         };
+
         let mut results = judge.results();
         self.excuse_slow_machine(step, &mut results);
         let checks = self.reports(&step.checks, results);
@@ -91,7 +95,7 @@ impl Executor<'_> {
     /// then prove nothing. The grader decides that for itself: there, the student's commands may be the cause.
     pub(super) fn excuse_slow_machine(&self, step: &Step, results: &mut [CheckResult]) {
         let failed = |result: &CheckResult| result.status == Status::Fail;
-        if !self.grades
+        if !self.is_grading()
             && results.iter().any(failed)
             && speed::slowdown() > speed::MAX_STRETCH
             && let Some(activity) = convergence::in_progress(self.cluster, step)
@@ -125,13 +129,15 @@ impl Executor<'_> {
 
     /// Observes all of a judge's checks once.
     pub fn round(&self, judge: &mut StepJudge, step: &Step) -> Round {
-        let activity = || {
+        let timed_activity = || {
             let started = Instant::now();
             (convergence::in_progress(self.cluster, step), started.elapsed())
         };
+
         // For an exercise, find out first whether the swarm is still converging, and only then run the checks. Their
         // results only count if the swarm had already converged when they ran.
-        let before = (step.kind == StepKind::Exercise).then(activity);
+        let before = (step.kind == StepKind::Exercise).then(timed_activity);
+
         let observer = Observer::new(self.cluster);
         let results: Vec<CheckResult> =
             judge.checks().iter().map(|check| self.observe_with(&observer, check)).collect();
@@ -141,19 +147,27 @@ impl Executor<'_> {
             }
         }
 
-        let (activity, latency) = before.or_else(|| judge.needs_activity(&results).then(activity)).unwrap_or_default();
+        let (activity, latency) = match before {
+            Some(measured) => measured,
+            None if judge.needs_activity(&results) => timed_activity(),
+            None => (None, Duration::ZERO),
+        };
         Round { at: self.began.elapsed(), results, activity, latency }
     }
 
     /// Builds reports from these results. In failed checks, ids are replaced with names.
     pub fn reports(&self, checks: &[Check], results: Vec<CheckResult>) -> Vec<CheckReport> {
         let known = std::cell::OnceCell::new();
-        let report = |(check, mut result): (&Check, CheckResult)| {
+        let mut reports = Vec::new();
+        for (check, mut result) in checks.iter().zip(results) {
             if result.status != Status::Pass {
                 names::substitute(&mut result, &|| known.get_or_init(|| names::Names::of(self.cluster)));
             }
-            CheckReport::new(check, if self.conceals { result.concealed(check) } else { result })
-        };
-        checks.iter().zip(results).map(report).collect()
+            if self.purpose == Purpose::Learning {
+                result = result.concealed(check);
+            }
+            reports.push(CheckReport::new(check, result));
+        }
+        reports
     }
 }

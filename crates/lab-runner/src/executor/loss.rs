@@ -26,7 +26,7 @@ impl Executor<'_> {
     /// the heartbeat timeout.
     pub(super) fn report_lost_nodes_after(&self, commands: &[Command], index: usize) {
         let is_host_command = |index: usize| commands.get(index).is_some_and(|command| command.node == LAB_NODE);
-        if self.grades && is_host_command(index) && !is_host_command(index + 1) {
+        if self.is_grading() && is_host_command(index) && !is_host_command(index + 1) {
             self.report_lost_nodes();
         }
     }
@@ -39,6 +39,8 @@ impl Executor<'_> {
             if broken.nodes.is_empty() {
                 return;
             }
+
+            // Wait for a leader.
             let Some((manager, nodes)) = convergence::nodes(self.cluster) else {
                 if !convergence::can_elect(self.cluster) {
                     return;
@@ -47,6 +49,7 @@ impl Executor<'_> {
                 continue;
             };
             let Ok(socket) = self.cluster.socket(&manager) else { return };
+
             let is_off = |name: &str| broken.nodes.iter().any(|down| down.name == name);
             let unnoticed: Vec<&str> = convergence::list(&nodes)
                 .filter(|node| is_off(text(node, "/Description/Hostname")) && text(node, "/Status/State") != "down")
@@ -55,6 +58,7 @@ impl Executor<'_> {
             let result = unnoticed.iter().try_for_each(|id| {
                 api::call(&socket, "POST", &format!("/nodes/{id}/lost"), None, API_TIMEOUT).map(drop)
             });
+
             // A 404 means that the engine doesn't support the request, so give up. Retry after any other error, such as
             // one from a demoted manager.
             if unnoticed.is_empty() || matches!(result, Err(ApiError::Refused { status: 404, .. })) {

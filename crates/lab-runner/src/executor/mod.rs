@@ -85,6 +85,25 @@ pub struct ExecutorState {
     seen_values: Vec<(&'static str, String)>,
 }
 
+/// Whom an executor works for.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    /// Running or verifying a chapter. Results are shown in full.
+    Running,
+    /// Checking a learner's work. Values that would give away the answer to a `riddle` are hidden.
+    Learning,
+    /// Grading students' answers, while other executors run at the same time.
+    Grading,
+}
+
+/// The last run of one of a step's commands.
+struct Finished {
+    done: CommandReport,
+    timed_out: bool,
+    /// The comparison with the chapter's output, if there was one.
+    compared: Option<CheckResult>,
+}
+
 /// Runs steps on one cluster.
 ///
 /// It tracks the state that later commands need: saved variables, and a mapping from the ids and tokens shown in the
@@ -98,11 +117,7 @@ pub struct Executor<'a> {
     bindings: BTreeMap<String, String>,
     /// Ids and tokens that commands have printed, with the newest last.
     seen_values: Vec<(&'static str, String)>,
-    /// Whether results are shown to a learner. If so, expected and observed values that would give away the answer (in
-    /// checks marked `riddle`) are hidden.
-    conceals: bool,
-    /// Whether this executor is grading students' answers. During grading, other executors run at the same time.
-    grades: bool,
+    purpose: Purpose,
     /// If set, a failed command is retried only while the swarm is converging. This avoids keeping a learner waiting.
     fails_fast: bool,
     /// One result for each retry after a transient Docker error, kept until it's added to a report.
@@ -121,8 +136,7 @@ impl<'a> Executor<'a> {
             saved: BTreeMap::new(),
             bindings: BTreeMap::new(),
             seen_values: Vec::new(),
-            conceals: false,
-            grades: false,
+            purpose: Purpose::Running,
             fails_fast: false,
             retries: Vec::new(),
             refusal: None,
@@ -133,18 +147,22 @@ impl<'a> Executor<'a> {
     /// Creates an executor whose results are shown to a learner. It hides expected and observed values that would give
     /// away the answer (in checks marked `riddle`).
     pub fn for_learner(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
-        Self { conceals: true, ..Self::new(cluster, lacks) }
+        Self { purpose: Purpose::Learning, ..Self::new(cluster, lacks) }
     }
 
     /// Creates an executor for grading.
     pub fn for_grading(cluster: &'a dyn Cluster, lacks: &'a dyn Fn(&str) -> Option<String>) -> Self {
-        Self { grades: true, ..Self::new(cluster, lacks) }
+        Self { purpose: Purpose::Grading, ..Self::new(cluster, lacks) }
     }
 
     /// Makes the executor retry a failed command only while the swarm is converging. Use this when a learner is
     /// waiting.
     pub fn fail_fast(self) -> Self {
         Self { fails_fast: true, ..self }
+    }
+
+    fn is_grading(&self) -> bool {
+        self.purpose == Purpose::Grading
     }
 
     /// Returns the variables and id mappings collected so far.
@@ -167,12 +185,14 @@ impl<'a> Executor<'a> {
         if let Some(reason) = self.why_skipped(step) {
             return StepReport::new(step, Status::Skip, Some(reason));
         }
+
         let mut report = StepReport::new(step, Status::Pass, None);
         match self.run_commands(step, &mut report, listen) {
             Ok(true) => report.checks.extend(self.judge(step, WaitPolicy::Timeouts, listen).checks),
             Ok(false) => {}
             Err(error) => report.reason = Some(error.to_string()),
         }
+
         report.status = match &report.reason {
             Some(_) if report.status == Status::Skip => Status::Skip,
             Some(_) => Status::Error,
@@ -193,70 +213,89 @@ impl<'a> Executor<'a> {
         let last = step.commands_to_run().len();
         // Only the last command is repeated until it settles. The ones before it run once, so they must not see a swarm
         // that is still working on an earlier step.
-        if let Some(rule) = step.settle.filter(|_| last > 1) {
-            let began = Instant::now();
-            while let Some(activity) = convergence::in_progress(self.cluster, step)
-                && began.elapsed() < stretched(rule.timeout)
-            {
-                listen(Event::Converging(&activity));
-                std::thread::sleep(rule.interval);
-            }
+        if last > 1
+            && let Some(rule) = step.settle
+        {
+            self.await_convergence(step, rule, listen);
         }
+
         for (index, command) in step.commands_to_run().iter().enumerate() {
             let number = index + 1;
             let settle = step.settle.filter(|_| number == last);
-            let (done, timed_out, compared) = self.until_settled(step, command, settle, listen)?;
-            listen(Event::CommandDone(&done));
+            let finished = self.until_settled(step, command, settle, listen)?;
+            listen(Event::CommandDone(&finished.done));
 
-            let differs = compared.as_ref().is_some_and(|result| result.status != Status::Pass);
+            let differs = finished.compared.as_ref().is_some_and(|result| result.status != Status::Pass);
             let passed_so_far = report.checks.iter().all(|check| check.status == Status::Pass);
             if let Some(refusal) = self.refusal.take()
-                && (done.exit != command.exit || differs)
+                && (finished.done.exit != command.exit || differs)
                 && passed_so_far
             {
-                report.commands.push(done);
+                report.commands.push(finished.done);
                 report.status = Status::Skip;
                 report.reason = Some(refusal);
                 return Ok(false);
             }
 
-            for retry in std::mem::take(&mut self.retries) {
-                self.add_check(
-                    CheckReport::implied(&format!("{}/retry-{number}", step.id), "retry", RETRIED, retry),
-                    report,
-                    listen,
-                );
-            }
-            let mut exit = lab::judge_exit(command, done.exit, timed_out, stretched(step.timeout));
-            if let Some(note) = timed_out.then(too_slow).flatten() {
-                exit = CheckResult { status: Status::Error, seen: format!("{}; {note}", exit.seen), ..exit };
-            }
-            let exit_ok = exit.status == Status::Pass || (step.continue_on_error && !timed_out);
-            if let Some(recording) = &command.recording
-                && step.recording != RecordingMode::Ignored
-            {
-                self.bind_recorded(&recording.text, &done.output);
-            }
-            report.commands.push(done);
-            if !step.continue_on_error || timed_out {
-                let id = format!("{}/exit-{number}", step.id);
-                self.add_check(
-                    CheckReport::implied(&id, "exit", "The command exits as expected.", exit),
-                    report,
-                    listen,
-                );
-            }
-            if let Some(mut result) = compared.filter(|_| exit_ok) {
-                self.excuse_slow_machine(step, std::slice::from_mut(&mut result));
-                let id = format!("{}/recording-{number}", step.id);
-                let words = "The output matches the chapter.";
-                self.add_check(CheckReport::implied(&id, "recording", words, result), report, listen);
-            }
-            if !exit_ok {
+            if !self.report_command(step, index, finished, report, listen) {
                 return Ok(false);
             }
         }
         Ok(true)
+    }
+
+    fn await_convergence(&self, step: &Step, rule: lab::Eventually, listen: &mut Listener<'_>) {
+        let began = Instant::now();
+        while let Some(activity) = convergence::in_progress(self.cluster, step)
+            && began.elapsed() < stretched(rule.timeout)
+        {
+            listen(Event::Converging(&activity));
+            std::thread::sleep(rule.interval);
+        }
+    }
+
+    /// Adds the step's command at `index` to the report, with the checks of its exit code and output. Returns whether the
+    /// step can continue.
+    fn report_command(
+        &mut self,
+        step: &Step,
+        index: usize,
+        finished: Finished,
+        report: &mut StepReport,
+        listen: &mut Listener<'_>,
+    ) -> bool {
+        let Finished { done, timed_out, compared } = finished;
+        let command = &step.commands_to_run()[index];
+        let implied = |kind: &str, words: &str, result| {
+            CheckReport::implied(&format!("{}/{kind}-{}", step.id, index + 1), kind, words, result)
+        };
+
+        for retry in std::mem::take(&mut self.retries) {
+            add_check(implied("retry", RETRIED, retry), report, listen);
+        }
+
+        let mut exit = lab::judge_exit(command, done.exit, timed_out, stretched(step.timeout));
+        if timed_out && let Some(note) = too_slow() {
+            exit = CheckResult { status: Status::Error, seen: format!("{}; {note}", exit.seen), ..exit };
+        }
+        let accepts_any_exit = step.continue_on_error && !timed_out;
+        let exit_ok = accepts_any_exit || exit.status == Status::Pass;
+        if !accepts_any_exit {
+            add_check(implied("exit", "The command exits as expected.", exit), report, listen);
+        }
+
+        if let Some(recording) = &command.recording
+            && step.recording != RecordingMode::Ignored
+        {
+            self.bind_recorded(&recording.text, &done.output);
+        }
+        if exit_ok && let Some(mut result) = compared {
+            self.excuse_slow_machine(step, std::slice::from_mut(&mut result));
+            add_check(implied("recording", "The output matches the chapter.", result), report, listen);
+        }
+
+        report.commands.push(done);
+        exit_ok
     }
 
     /// Runs a command. If a retry `rule` is given, repeats the command until it prints the output that the chapter
@@ -267,36 +306,40 @@ impl<'a> Executor<'a> {
         command: &lab::Command,
         rule: Option<lab::Eventually>,
         listen: &mut Listener<'_>,
-    ) -> Result<(CommandReport, bool, Option<CheckResult>), EngineError> {
+    ) -> Result<Finished, EngineError> {
         let unrecorded = rule.is_some() && command.recording.as_ref().is_some_and(|r| r.text.is_empty());
         let rule = rule.map(|rule| lab::Eventually { timeout: stretched(rule.timeout), ..rule });
         let mut watch = Watch::new(rule);
-        let mut quiet_since = Instant::now();
+        let mut last_progress = Instant::now();
+
         loop {
             listen(Event::Command(&command.node, &self.line_to_run(command)));
             let checks_passed = unrecorded && step.checks.iter().all(|c| self.observe_once(c).status == Status::Pass);
+
+            // Discard any earlier refusal, so that only this command's counts.
             self.cluster.take_refusal();
             let (done, timed_out) = self.command(command, step.timeout)?;
             self.refusal = self.cluster.take_refusal();
+
             let Some(compared) = lab::judge_recording(command, step.recording, &done.output) else {
-                return Ok((done, timed_out, None));
+                return Ok(Finished { done, timed_out, compared: None });
             };
-            if done.exit == command.exit || !self.fails_fast || convergence::in_progress(self.cluster, step).is_some() {
-                quiet_since = Instant::now();
+
+            // When failing fast, give up on a command that keeps failing although the swarm has converged.
+            let is_stuck =
+                self.fails_fast && done.exit != command.exit && convergence::in_progress(self.cluster, step).is_none();
+            if !is_stuck {
+                last_progress = Instant::now();
             }
-            if checks_passed || self.refusal.is_some() || quiet_since.elapsed() >= lab::PROPAGATION {
-                return Ok((done, timed_out, Some(compared)));
+            if checks_passed || self.refusal.is_some() || last_progress.elapsed() >= lab::PROPAGATION {
+                return Ok(Finished { done, timed_out, compared: Some(compared) });
             }
+
             match watch.observe(self.began.elapsed(), compared) {
-                Verdict::Done(result) => return Ok((done, timed_out, Some(result))),
+                Verdict::Done(result) => return Ok(Finished { done, timed_out, compared: Some(result) }),
                 Verdict::Again(at) => self.wait_until(at),
             }
         }
-    }
-
-    fn add_check(&self, check: CheckReport, report: &mut StepReport, listen: &mut Listener<'_>) {
-        listen(Event::CheckDone(&check));
-        report.checks.push(check);
     }
 
     /// Runs commands without comparing their output with the chapter's, to reset a step or to redo an earlier step.
@@ -356,32 +399,15 @@ impl<'a> Executor<'a> {
             let invalid = |why| EngineError::Spec(format!("`lab$ {line}`: {why}"));
             host_command::parse(&line).map_err(invalid).and_then(|known| known.run(self.cluster))
         } else {
-            let options = ExecOptions {
-                timeout: stretched(timeout),
-                env: self.saved.iter().map(|(k, v)| (k.clone(), v.clone())).collect(),
-                output_limit: lab::limits::OUTPUT_BYTES,
-                ..ExecOptions::default()
-            };
-            let shell = engine::Command::Shell(line.clone());
-            let once = || self.cluster.exec(&command.node, &shell, &options);
-            let mut attempts = Vec::new();
-            let once = || once().inspect(|done| attempts.push(String::from_utf8_lossy(&done.output).trim().to_owned()));
-            let result = answer::retry_transient(once, |done| std::str::from_utf8(&done.output).unwrap_or_default());
-            attempts.pop();
-            let retry = |seen| CheckResult {
-                status: Status::Pass,
-                expected: "one attempt".to_owned(),
-                seen,
-                asked: line.clone(),
-            };
-            self.retries.extend(attempts.into_iter().map(retry));
-            result
+            self.exec_with_retries(&command.node, &line, timeout)
         };
         lab_cluster::interrupt::hold_if_stopping();
         let result = result?;
+
         if let Some(name) = &command.save {
             self.saved.insert(name.clone(), String::from_utf8_lossy(&result.stdout).trim().to_owned());
         }
+
         let mut output = String::from_utf8_lossy(&result.output).into_owned();
         if result.truncated {
             output.push_str("\n(output truncated)");
@@ -394,6 +420,38 @@ impl<'a> Executor<'a> {
             duration_ms: millis(result.duration),
         };
         Ok((report, result.timed_out))
+    }
+
+    /// Runs a line on a node, and records each attempt that Docker refused with a transient error.
+    fn exec_with_retries(
+        &mut self,
+        node: &str,
+        line: &str,
+        timeout: Duration,
+    ) -> Result<engine::ExecResult, EngineError> {
+        let options = ExecOptions {
+            timeout: stretched(timeout),
+            env: self.saved.iter().map(|(k, v)| (k.clone(), v.clone())).collect(),
+            output_limit: lab::limits::OUTPUT_BYTES,
+            ..ExecOptions::default()
+        };
+        let shell = engine::Command::Shell(line.to_owned());
+
+        let mut outputs = Vec::new();
+        let once = || {
+            let done = self.cluster.exec(node, &shell, &options)?;
+            outputs.push(String::from_utf8_lossy(&done.output).trim().to_owned());
+            Ok(done)
+        };
+        let result = answer::retry_transient(once, |done| std::str::from_utf8(&done.output).unwrap_or_default());
+
+        // Every attempt but the last was retried.
+        outputs.pop();
+        for seen in outputs {
+            let expected = "one attempt".to_owned();
+            self.retries.push(CheckResult { status: Status::Pass, expected, seen, asked: line.to_owned() });
+        }
+        result
     }
 
     /// Observes a check once.
@@ -466,6 +524,11 @@ impl<'a> Executor<'a> {
 /// Lengthens a timeout by as much as this machine is currently slower than labs assume.
 fn stretched(timeout: Duration) -> Duration {
     timeout * speed::stretch()
+}
+
+fn add_check(check: CheckReport, report: &mut StepReport, listen: &mut Listener<'_>) {
+    listen(Event::CheckDone(&check));
+    report.checks.push(check);
 }
 
 fn millis(duration: Duration) -> u64 {

@@ -12,6 +12,14 @@ use lab_cluster::engine::{Cluster, Role, api};
 const TIMEOUT: Duration = Duration::from_secs(2);
 /// The length of a swarm object's id.
 const ID_LENGTH: usize = 25;
+/// The API paths that list objects, each with the JSON pointer to an object's name.
+const LISTS: [(&str, &str); 5] = [
+    ("/nodes", "/Description/Hostname"),
+    ("/services", "/Spec/Name"),
+    ("/networks", "/Name"),
+    ("/secrets", "/Spec/Name"),
+    ("/configs", "/Spec/Name"),
+];
 
 /// The names of a swarm's objects, by id.
 #[derive(Debug, Default)]
@@ -23,21 +31,16 @@ impl Names {
         let mut names = BTreeMap::new();
         for manager in cluster.nodes().iter().filter(|node| node.role != Role::Worker) {
             let Ok(socket) = cluster.socket(&manager.name) else { continue };
-            for (path, name) in [
-                ("/nodes", "/Description/Hostname"),
-                ("/services", "/Spec/Name"),
-                ("/networks", "/Name"),
-                ("/secrets", "/Spec/Name"),
-                ("/configs", "/Spec/Name"),
-            ] {
+            for (path, name_pointer) in LISTS {
                 let response = api::call(&socket, "GET", path, None, TIMEOUT).unwrap_or_default();
                 for object in response.as_array().into_iter().flatten() {
                     let id = object.get("ID").or_else(|| object.get("Id")).and_then(Value::as_str);
-                    if let (Some(id), Some(name)) = (id, object.pointer(name).and_then(Value::as_str)) {
+                    if let (Some(id), Some(name)) = (id, object.pointer(name_pointer).and_then(Value::as_str)) {
                         names.insert(id.to_owned(), name.to_owned());
                     }
                 }
             }
+
             if !names.is_empty() {
                 break;
             }
@@ -49,6 +52,7 @@ impl Names {
     fn replace_ids(&self, text: &str) -> String {
         let mut out = String::with_capacity(text.len());
         let mut word = String::new();
+        // The added NUL ends the last word.
         for c in text.chars().chain(std::iter::once('\0')) {
             if c.is_ascii_alphanumeric() {
                 word.push(c);

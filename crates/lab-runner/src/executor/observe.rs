@@ -15,6 +15,7 @@ use lab_cluster::host_http;
 use lab_cluster::probe::{Answer, ask};
 
 use super::stretched;
+use crate::json::list;
 
 /// The timeout for one Docker API request.
 const API_TIMEOUT: Duration = Duration::from_secs(10);
@@ -51,6 +52,7 @@ impl<'c> Observer<'c> {
             ANY_MANAGER => self.manager(ANY_MANAGER),
             node => node,
         };
+
         let observation = match check.probe() {
             Probe::Object(object) => return self.object(check, object).unwrap_or_else(|refusal| refusal),
             Probe::Api { path, .. } => Ok(match self.get(node, path) {
@@ -167,14 +169,15 @@ fn runs(
     let mut all = Vec::new();
     for _ in 0..times {
         let result = shell(cluster, node, line, timeout)?;
-        let ok = !result.timed_out && exit.is_none_or(|expected| expected == result.exit_code);
+        let as_expected = !result.timed_out && exit.is_none_or(|expected| expected == result.exit_code);
         all.push(Ran {
             exit: result.exit_code,
             stdout: String::from_utf8_lossy(&result.stdout).into_owned(),
             stderr: String::from_utf8_lossy(&result.stderr).into_owned(),
             timed_out: result.timed_out,
         });
-        if !ok {
+
+        if !as_expected {
             break;
         }
     }
@@ -191,16 +194,19 @@ fn replies(
     if node == lab::LAB_NODE {
         return host_http::get(cluster, url, requests).map(Observation::Replies);
     }
-    let count = requests.to_string();
-    let mut args = vec!["http", url, &count];
-    let id = match from {
+
+    let container = match from {
         Location::Node => None,
         Location::Container(name) => match container_id(cluster, node, name)? {
             None => return Ok(missing(node, name)),
-            id => id,
+            Some(id) => Some(id),
         },
     };
-    args.extend(id.as_deref());
+
+    let count = requests.to_string();
+    let mut args = vec!["http", url, &count];
+    args.extend(container.as_deref());
+
     Ok(match ask(cluster, node, &args)? {
         Answer::Lines(replies) => Observation::Replies(replies),
         Answer::NoContainer => container_exited(node),
@@ -218,6 +224,7 @@ fn records(
     let Some(id) = container_id(cluster, node, container)? else {
         return Ok(missing(node, container));
     };
+
     Ok(match ask(cluster, node, &["dns", &id, record.name(), name])? {
         Answer::Lines(mut answers) => match answers.pop() {
             Some(answer) => Observation::Records(answer),
@@ -241,11 +248,13 @@ fn container_id(cluster: &dyn Cluster, node: &str, name: &str) -> Result<Option<
         what: format!("GET {path}"),
         why: error.to_string(),
     })?;
-    let has_name = |container: &&serde_json::Value| {
-        let names = container["Names"].as_array().into_iter().flatten().filter_map(|n| n.as_str());
-        names.map(|n| n.trim_start_matches('/')).any(|n| n.starts_with(name))
-    };
-    Ok(all.as_array().into_iter().flatten().find(has_name).and_then(|c| c["Id"].as_str()).map(str::to_owned))
+
+    let container = list(&all).find(|container| has_name_prefix(container, name));
+    Ok(container.and_then(|container| container["Id"].as_str()).map(str::to_owned))
+}
+
+fn has_name_prefix(container: &Value, prefix: &str) -> bool {
+    list(&container["Names"]).filter_map(Value::as_str).any(|name| name.trim_start_matches('/').starts_with(prefix))
 }
 
 fn missing(node: &str, container: &str) -> Observation {
@@ -260,22 +269,21 @@ fn file(cluster: &dyn Cluster, node: &str, source: &Location, path: &str) -> Res
             None => return Ok(Observation::File(None)),
         },
     };
+
     // `path` is safe to put in quotes, because the lab's parser rejects quotes in it. `test -f` rules out pipes and
     // devices, which could block, and `head` limits the size.
     let line = format!("{exec_prefix}test -f '{path}' && {exec_prefix}head -c {} '{path}'", lab::limits::OUTPUT_BYTES);
     let result = shell(cluster, node, &line, FILE_TIMEOUT)?;
+
     let stderr_text = String::from_utf8_lossy(&result.stderr).to_lowercase();
+    let container_is_gone = ["not running", "no such container"].iter().any(|gone| stderr_text.contains(gone));
     Ok(match result.exit_code {
         _ if result.timed_out => {
             Observation::Trouble(format!("{node}: timed out after {} s while reading {path}", FILE_TIMEOUT.as_secs()))
         }
         0 => Observation::File(Some(String::from_utf8_lossy(&result.stdout).into_owned())),
         // Treat the file as missing if the container exited after it was found but before the file was read.
-        _ if stderr_text.is_empty()
-            || ["not running", "no such container"].iter().any(|gone| stderr_text.contains(gone)) =>
-        {
-            Observation::File(None)
-        }
+        _ if stderr_text.is_empty() || container_is_gone => Observation::File(None),
         DOCKER_FAILED => Observation::Trouble(format!("{node}: {path}: {}", stderr_text.trim())),
         _ => Observation::Missing(format!("{path} on {node} cannot be read: {}", stderr_text.trim())),
     })

@@ -3,7 +3,7 @@
 
 use std::time::{Duration, Instant};
 
-use lab::report::{CheckReport, CommandReport};
+use lab::report::{CheckReport, CommandReport, StepReport};
 use lab::{LAB_NODE, Status, Step, StepKind, WaitPolicy};
 
 use super::{Executor, answer, convergence, stretched};
@@ -59,6 +59,16 @@ pub enum StepFailure {
     Aborted(String),
 }
 
+impl StepFailure {
+    fn of_report(report: &StepReport) -> Self {
+        let failed = report.checks.iter().find(|check| check.status != Status::Pass && check.kind != "recording");
+        match (&report.reason, failed) {
+            (None, Some(check)) => check.into(),
+            (reason, _) => StepFailure::Aborted(reason.clone().unwrap_or_default()),
+        }
+    }
+}
+
 impl From<&CheckReport> for StepFailure {
     fn from(check: &CheckReport) -> Self {
         Self::Check(Box::new(check.clone()))
@@ -77,23 +87,29 @@ impl Executor<'_> {
         started: &mut dyn FnMut(&Step),
     ) -> Result<(), StartError> {
         let mut steps = before.iter().copied().chain(step);
-        if let Some(reason) =
-            steps.find_map(|earlier| self.skip_reason(&earlier.skip, &earlier.requires)).filter(|_| self.grades)
+        if self.is_grading()
+            && let Some(reason) = steps.find_map(|step| self.skip_reason(&step.skip, &step.requires))
         {
             return Err(StartError::Unsupported(reason));
         }
-        self.saved.extend(answer::monitor_env());
+
+        self.saved.extend([answer::monitor_env()]);
         // Shorten the heartbeat only when grading, because a learner would see the change in `docker info`.
-        let mut loses_nodes = self.grades
+        let mut must_shorten_heartbeat = self.is_grading()
             && before.iter().flat_map(|earlier| earlier.commands_to_run()).any(|command| command.node == LAB_NODE);
+
         let unavailable = self.capabilities().unavailable(before.iter().copied());
         for earlier in before {
             started(earlier);
-            loses_nodes = loses_nodes && !self.shorten_heartbeat();
+            // This can only succeed once a step has created the swarm.
+            if must_shorten_heartbeat && self.shorten_heartbeat() {
+                must_shorten_heartbeat = false;
+            }
             if !unavailable.contains_key(&earlier.id) {
                 self.redo(earlier)?.map_err(|cause| StartError::EarlierStep { step: earlier.id.clone(), cause })?;
             }
         }
+
         step.map_or(Ok(()), |step| self.await_start(step))
     }
 
@@ -103,27 +119,25 @@ impl Executor<'_> {
         if let Some(last) = last.filter(|last| self.skip_reason(&last.skip, &last.requires).is_none()) {
             self.await_checks(&brief(last))?;
         }
-        next.and_then(|step| self.await_given(step, START_WAIT)).map_or(Ok(()), |missing| Err((&missing).into()))
+
+        match next.and_then(|step| self.await_given(step, START_WAIT)) {
+            Some(missing) => Err(StepFailure::from(&missing)),
+            None => Ok(()),
+        }
     }
 
     /// Runs a prerequisite step and waits for its checks to pass. The inner `Result` says whether the step failed, and
     /// why.
     fn redo(&mut self, step: &Step) -> Result<Result<(), StepFailure>, EngineError> {
         let brief = brief(step);
+
         // The step's checks normally show that it has taken effect. If they aren't enough, run the step in full,
         // including the comparison with the output that the chapter shows.
         if step.checks.is_empty() || step.settle.is_some() || step.continue_on_error {
             let report = self.step(&brief, &mut |_| {});
-            let failed = report.checks.iter().find(|check| check.status != Status::Pass && check.kind != "recording");
-            return Ok(if report.holds() {
-                Ok(())
-            } else {
-                Err(match (&report.reason, failed) {
-                    (None, Some(check)) => check.into(),
-                    (reason, _) => StepFailure::Aborted(reason.clone().unwrap_or_default()),
-                })
-            });
+            return Ok(if report.holds() { Ok(()) } else { Err(StepFailure::of_report(&report)) });
         }
+
         if let Err(done) = self.commands(step.commands_to_run(), step.timeout)? {
             return Ok(Err(StepFailure::Command(done.into())));
         }
@@ -135,16 +149,23 @@ impl Executor<'_> {
     }
 
     fn await_start(&self, step: &Step) -> Result<(), StartError> {
-        let mut missing = self.await_given(step, START_WAIT).map(|check| check.words);
+        if let Some(missing) = self.await_given(step, START_WAIT) {
+            return Err(StartError::NotReached(missing.words));
+        }
+        if step.kind != StepKind::Exercise {
+            return Ok(());
+        }
+
         // Wait for promotions and demotions to finish. A person works slowly enough that they would be finished before
         // the exercise starts.
         let deadline = Instant::now() + stretched(STARTING_STATE_TIMEOUT);
-        while missing.is_none() && step.kind == StepKind::Exercise {
-            let Some(activity) = convergence::node_activity(self.cluster) else { break };
-            missing = (Instant::now() > deadline).then_some(activity);
+        while let Some(activity) = convergence::node_activity(self.cluster) {
+            if Instant::now() > deadline {
+                return Err(StartError::NotReached(activity));
+            }
             std::thread::sleep(POLL_INTERVAL);
         }
-        missing.map_or(Ok(()), |missing| Err(StartError::NotReached(missing)))
+        Ok(())
     }
 }
 

@@ -41,30 +41,8 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
 
     let commands = step.commands_to_run().iter().map(|command| (command.node.as_str(), command.line.as_str()));
     let check_commands = step.checks.iter().map(|check| (check.node.as_str(), line_of(check)));
-    for (node, line) in commands.chain(check_commands) {
-        if node == LAB_NODE {
-            return Some(
-                "the step acts on the lab's own machines and network, which a remote swarm doesn't have".to_owned(),
-            );
-        }
-        if node != "manager1" && node != lab::ANY_MANAGER {
-            return Some(format!(
-                "the step needs a shell on {node}, but only a manager's API is accessible on a remote swarm"
-            ));
-        }
-        if let Some(command) = machine_command(line) {
-            return Some(format!(
-                "`docker {command}` needs access to a node, but only a manager's API is accessible on a remote swarm"
-            ));
-        }
-        if let Some(program) = network_tool(line) {
-            return Some(format!(
-                "`{program}` needs access to a node's network, but only a manager's API is accessible on a remote swarm"
-            ));
-        }
-        if line.contains("--mount") && !line.contains("type=tmpfs") {
-            return Some("the step's containers would store files on machines that don't belong to the lab".to_owned());
-        }
+    if let Some(reason) = commands.chain(check_commands).find_map(|(node, line)| forbidden_command(node, line)) {
+        return Some(reason);
     }
 
     let mut checks = step.checks.iter().filter(|check| !check.skip.contains_key("remote") && check.requires.is_empty());
@@ -78,6 +56,7 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
                 .to_owned(),
         );
     }
+
     (!swarm.same_machines && counts_machines(step)).then(|| {
         "the step depends on the number or names of the lab's nodes, but the remote swarm has different nodes"
             .to_owned()
@@ -86,6 +65,35 @@ pub fn remote_skip_reason(step: &Step, swarm: ExternalSwarm) -> Option<String> {
 
 fn inspects_containers(check: &Check) -> bool {
     matches!(check.probe(), Probe::Http { .. } | Probe::Dns { .. } | Probe::File { source: Location::Container(_), .. })
+}
+
+/// Returns why a command line needs more than a manager's API.
+fn forbidden_command(node: &str, line: &str) -> Option<String> {
+    if node == LAB_NODE {
+        return Some(
+            "the step acts on the lab's own machines and network, which a remote swarm doesn't have".to_owned(),
+        );
+    }
+    if node != "manager1" && node != lab::ANY_MANAGER {
+        return Some(format!(
+            "the step needs a shell on {node}, but only a manager's API is accessible on a remote swarm"
+        ));
+    }
+
+    if let Some(command) = machine_command(line) {
+        return Some(format!(
+            "`docker {command}` needs access to a node, but only a manager's API is accessible on a remote swarm"
+        ));
+    }
+    if let Some(program) = network_tool(line) {
+        return Some(format!(
+            "`{program}` needs access to a node's network, but only a manager's API is accessible on a remote swarm"
+        ));
+    }
+    if line.contains("--mount") && !line.contains("type=tmpfs") {
+        return Some("the step's containers would store files on machines that don't belong to the lab".to_owned());
+    }
+    None
 }
 
 /// Returns why the proxy would refuse the requests of an API check.
@@ -132,7 +140,8 @@ fn line_of(check: &Check) -> &str {
 fn machine_command(line: &str) -> Option<String> {
     line.split("docker ").skip(1).find_map(|rest| {
         let mut words = rest.split_whitespace();
-        let (noun, verb) = (words.next()?, words.next().unwrap_or_default());
+        let noun = words.next()?;
+        let verb = words.next().unwrap_or_default();
         let subcommand = format!("{noun} {verb}");
         if NODE_COMMANDS.contains(&subcommand.as_str()) {
             return Some(subcommand);
@@ -141,11 +150,14 @@ fn machine_command(line: &str) -> Option<String> {
     })
 }
 
+/// Returns whether a step depends on the number or names of the nodes.
 fn counts_machines(step: &Step) -> bool {
-    let commands = step.commands_to_run().iter().flat_map(|command| {
-        [Some(command.line.as_str()), command.recording.as_ref().map(|recording| recording.text.as_str())]
-    });
-    let mut texts: Vec<String> = commands.flatten().map(str::to_owned).collect();
+    let mut texts = Vec::new();
+    for command in step.commands_to_run() {
+        texts.push(command.line.clone());
+        texts.extend(command.recording.as_ref().map(|recording| recording.text.clone()));
+    }
+
     for check in step.checks.iter().filter(|check| !check.skip.contains_key("remote")) {
         match check.probe() {
             Probe::Object(object) if object.is_node() => return true,
@@ -153,12 +165,15 @@ fn counts_machines(step: &Step) -> bool {
             probe => texts.push(format!("{probe:?} {:?}", check.expect)),
         }
     }
+    texts.iter().any(|text| refers_to_nodes(text))
+}
+
+fn refers_to_nodes(text: &str) -> bool {
     let digit = |c: char| c.is_ascii_digit();
-    let names =
-        |text: &str| NODE_PREFIXES.iter().any(|stem| text.split(stem).skip(1).any(|rest| rest.starts_with(digit)));
+    let names_one = NODE_PREFIXES.iter().any(|stem| text.split(stem).skip(1).any(|rest| rest.starts_with(digit)));
     // Matches text such as "on 5 nodes".
-    let counts = |text: &str| text.match_indices(" nodes").any(|(at, _)| text[..at].ends_with(digit));
-    texts.iter().any(|text| names(text) || counts(text) || NODE_REFERENCES.iter().any(|word| text.contains(word)))
+    let counts_them = text.match_indices(" nodes").any(|(at, _)| text[..at].ends_with(digit));
+    names_one || counts_them || NODE_REFERENCES.iter().any(|word| text.contains(word))
 }
 
 #[cfg(test)]
@@ -182,19 +197,20 @@ mod tests {
     #[test]
     fn remote_swarm_runs_only_the_steps_that_need_no_node_access() {
         let root = concat!(env!("CARGO_MANIFEST_DIR"), "/../../");
-        let read = |path: &str| std::fs::read_to_string(format!("{root}{path}")).unwrap();
-        let (chapter, file) = ("book/src/chapter-3.md", "labs/chapter-3/lab.toml");
-        let lab = lab::parse(chapter, &read(chapter), file, &read(file)).unwrap();
+        let (_, lab) = crate::content::Content::Folder(root.into()).lab("chapter-3").unwrap();
         let skip_reason = |id: &str, same_machines| {
             remote_skip_reason(lab.step(id).unwrap(), ExternalSwarm { same_machines, lab_forms_swarm: false })
         };
+
         for id in ["create", "ls", "inspect", "logs", "scale", "restart-never", "tidy"] {
             assert_eq!(skip_reason(id, false), None, "{id}");
         }
+
         for id in ["spread", "global", "ready", "pending"] {
             assert!(skip_reason(id, false).unwrap().contains("number or names"), "{id}");
             assert_eq!(skip_reason(id, true), None, "{id}");
         }
+
         for (id, reason) in
             [("kill-one", "a shell on worker1"), ("kill-node", "own machines"), ("granted", "`docker node update`")]
         {

@@ -38,6 +38,7 @@ impl Executor<'_> {
             api::call(&socket, "GET", "/swarm", None, TIMEOUT).ok()
         });
         let Some(swarm) = responses.into_iter().next() else { return };
+
         let token = |role: &str| Some(swarm.pointer(&format!("/JoinTokens/{role}"))?.as_str()?.to_owned());
         let (Some(worker), Some(manager)) = (token("Worker"), token("Manager")) else { return };
         for (recorded, for_managers) in tokens_at(lab, step) {
@@ -60,7 +61,7 @@ mod tests {
     #[test]
     fn rotated_tokens_are_not_mapped() {
         let digits = |digit: &str| format!("SWMTKN-1-{}-{}", digit.repeat(50), digit.repeat(25));
-        let (old, new, of_managers) = (digits("a"), digits("b"), digits("c"));
+        let [old, new, of_managers] = ["a", "b", "c"].map(digits);
         let step =
             |id: &str, line: &str, output: &str| format!("```console {{step={id}}}\nmanager1$ {line}\n{output}\n```\n");
         let chapter = [
@@ -73,6 +74,7 @@ mod tests {
         let steps = ["first", "managers", "rotate", "refused"].map(|id| format!("[[step]]\nid = \"{id}\"\n")).concat();
         let text = format!("format_version = 1\ntitle = \"T\"\n[cluster]\nmanagers = 1\n{steps}");
         let lab = lab::parse("c.md", &chapter.concat(), "labs/t/lab.toml", &text).unwrap();
+
         let valid = |id: &str| tokens_at(&lab, lab.step(id).unwrap());
         assert_eq!(valid("managers"), [(old, false), (of_managers.clone(), true)]);
         assert_eq!(valid("refused"), [(of_managers, true), (new, false)]);

@@ -50,6 +50,7 @@ pub fn verify_chapter(
     spec.images.source = lab_cluster::engine::ImageSource::Cache;
     let cluster = boot(engine, &spec, listen)?;
     let _guard = lab_cluster::interrupt::end_on_signal(&cluster, false);
+
     let lacks = |feature: &str| engine.lacks(feature);
     let mut executor = Executor::new(&*cluster, &lacks);
     let mut proofs = Vec::new();
@@ -59,6 +60,7 @@ pub fn verify_chapter(
         proofs.extend(detector.before(&executor, lab, step));
         proofs.extend(verify_step(&mut executor, step, listen));
     }
+
     drop(executor);
     cluster.shutdown()?;
     Ok(proofs)
@@ -78,36 +80,39 @@ impl EarlyPassDetector {
     fn before(&mut self, executor: &Executor<'_>, lab: &Lab, current: &Step) -> Vec<Proof> {
         let mut proofs = Vec::new();
         for step in lab.steps.iter().filter(|s| s.number >= current.number && s.kind == StepKind::Exercise) {
-            let is_ready = || match step.id == current.id {
-                // Wait for the starting state, which may take time to appear. For example, the managers may still have
-                // to mark a node as down.
-                true => executor.await_given(step, WaitPolicy::Timeouts).is_none(),
-                false => executor.first_failing(&step.given).is_none(),
-            };
-            if !self.begun.contains(&step.id) && is_ready() {
-                self.begun.insert(step.id.clone());
-            }
-            let reason = if !self.begun.contains(&step.id) {
-                (step.id == current.id)
-                    .then(|| "the exercise's starting state wasn't reached: a [[step.given]] check fails".to_owned())
-            } else if !self.reported.contains(&step.id) && passes(executor, step) {
-                let when = if current.number == 1 {
-                    "as soon as the lab starts".to_owned()
-                } else {
-                    format!("before step `{}`", current.id)
-                };
-                Some(format!(
-                    "the exercise's checks already pass {when}; describe the starting state in [[step.given]]"
-                ))
-            } else {
-                None
-            };
-            if let Some(reason) = reason {
+            if let Some(reason) = self.problem(executor, step, current) {
                 self.reported.insert(step.id.clone());
                 proofs.push(problem_row(step, "the exercise starts out unsolved", Status::Fail, reason));
             }
         }
         proofs
+    }
+
+    /// Describes what is wrong with the exercise `step` just before `current` starts.
+    fn problem(&mut self, executor: &Executor<'_>, step: &Step, current: &Step) -> Option<String> {
+        if !self.begun.contains(&step.id) {
+            if step.id == current.id {
+                // Wait for the starting state, which may take time to appear. For example, the managers may still have
+                // to mark a node as down.
+                if executor.await_given(step, WaitPolicy::Timeouts).is_some() {
+                    return Some("the exercise's starting state wasn't reached: a [[step.given]] check fails".into());
+                }
+            } else if executor.first_failing(&step.given).is_some() {
+                return None;
+            }
+            self.begun.insert(step.id.clone());
+        }
+
+        if self.reported.contains(&step.id) || !passes(executor, step) {
+            return None;
+        }
+
+        let when = if current.number == 1 {
+            "as soon as the lab starts".to_owned()
+        } else {
+            format!("before step `{}`", current.id)
+        };
+        Some(format!("the exercise's checks already pass {when}; describe the starting state in [[step.given]]"))
     }
 }
 
@@ -123,9 +128,11 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     // task while it's running.
     let stable_for = |check: &Check| check.eventually.map(|eventually| eventually.stable_for).unwrap_or_default();
     let before: Vec<Status> = step.checks.iter().map(|c| until_it_fails(executor, c, stable_for(c))).collect();
+
     let report = executor.step(step, listen);
     let repeated: Vec<Status> =
         executor.judge(step, WaitPolicy::Timeouts, &mut |_| {}).checks.iter().map(|c| c.status).collect();
+
     let mut proofs: Vec<Proof> = Vec::new();
     for (index, check) in step.checks.iter().enumerate() {
         let after = report.checks.iter().find(|r| r.id == check.id).map_or(Status::Skip, |r| r.status);
@@ -140,8 +147,9 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
             wrong: None,
         });
     }
+
     if step.checks.is_empty() || report.status != Status::Pass {
-        proofs.extend(step_summary_row(step, &report));
+        proofs.push(step_summary_row(step, &report));
     }
     if !step.reset.is_empty()
         && report.status == Status::Pass
@@ -149,17 +157,17 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
     {
         proofs.push(problem_row(step, "reset", report.status, reason.to_string()));
     }
-    let retried = report
-        .checks
-        .iter()
-        .filter(|check| check.kind == "retry")
-        .map(|check| (check.command.clone(), check.seen.clone()));
-    for (command, refusal) in retried.chain(executor.retries.drain(..).map(|retry| (retry.asked, retry.seen))) {
-        let what = format!("retried `{command}` after: {refusal}");
-        proofs.push(Proof { wrong: None, ..problem_row(step, &what, Status::Skip, String::new()) });
+
+    // List the commands that were retried, during the step and then during its reset.
+    for check in report.checks.iter().filter(|check| check.kind == "retry") {
+        proofs.push(retry_row(step, &check.command, &check.seen));
     }
-    for proof in &mut proofs {
-        proof.wrong = proof.wrong.take().or_else(|| find_problem(proof));
+    for retry in executor.retries.drain(..) {
+        proofs.push(retry_row(step, &retry.asked, &retry.seen));
+    }
+
+    for proof in proofs.iter_mut().filter(|proof| proof.wrong.is_none()) {
+        proof.wrong = find_problem(proof);
     }
     listen(Event::StepDone(&report));
     proofs
@@ -167,16 +175,19 @@ pub fn verify_step(executor: &mut Executor<'_>, step: &Step, listen: &mut Listen
 
 /// Returns a row for the `verify` table that says whether the step's commands had the expected exit codes and output.
 /// The row is used if the step failed or has no checks.
-fn step_summary_row(step: &Step, report: &lab::report::StepReport) -> Option<Proof> {
+fn step_summary_row(step: &Step, report: &lab::report::StepReport) -> Proof {
     let failed = report.checks.iter().find(|c| !matches!(c.status, Status::Pass | Status::Skip));
     let wrong = match (report.status, failed) {
         (Status::Pass | Status::Skip, _) => None,
         (_, Some(check)) => Some(format!("{}: expected {}, got {}", check.command, check.expected, check.seen)),
         (_, None) => Some(report.reason.clone().unwrap_or_else(|| "the step failed".to_owned())),
     };
-    let mut proof = problem_row(step, "the step's commands and their output", report.status, String::new());
-    proof.wrong = wrong;
-    Some(proof)
+    Proof { wrong, ..problem_row(step, "the step's commands and their output", report.status, String::new()) }
+}
+
+fn retry_row(step: &Step, command: &str, refusal: &str) -> Proof {
+    let what = format!("retried `{command}` after: {refusal}");
+    Proof { wrong: None, ..problem_row(step, &what, Status::Skip, String::new()) }
 }
 
 fn problem_row(step: &Step, what: &str, status: Status, reason: String) -> Proof {
@@ -211,11 +222,13 @@ fn undo_and_redo(executor: &mut Executor<'_>, step: &Step, proofs: &mut [Proof])
         ran.map_err(|done| ResetError::Command(what, done.into()))
     };
     run(executor, &step.reset, "reset")?;
+
     for (check, proof) in step.checks.iter().zip(proofs.iter_mut()) {
         if check.always.is_none() {
             proof.reset = Some(until_it_fails(executor, check, RESET_WAIT));
         }
     }
+
     let what = if step.kind == StepKind::Exercise {
         "rerun of the solution after the reset"
     } else {
@@ -247,12 +260,14 @@ fn find_problem(proof: &Proof) -> Option<String> {
     if proof.after == Status::Skip {
         return None;
     }
+
     if proof.after != Status::Pass {
         return Some("the check doesn't pass after the step".to_owned());
     }
     if proof.again != Status::Pass {
         return Some("the check passed after the step, but didn't pass when it was run a second time".to_owned());
     }
+
     if proof.before == Status::Pass && proof.always.is_none() {
         return Some(
             "the check already passes before the step; if that's intended, add `always = \"REASON\"`".to_owned(),

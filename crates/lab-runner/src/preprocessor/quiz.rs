@@ -15,21 +15,32 @@ const CLOSE: &str = "</details>";
 struct Question {
     /// Where both are in the chapter.
     range: Range<usize>,
+    /// The letter of the right choice.
     key: char,
-    /// Each choice's letter, text and explanation.
-    choices: Vec<(char, String, Option<String>)>,
+    choices: Vec<Choice>,
 }
 
-/// Returns the offset, letter and text of each item in a list of choices.
-fn items(list: &str) -> Vec<(usize, char, String)> {
-    let (mut items, mut offset) = (Vec::<(usize, char, String)>::new(), 0);
+struct Choice {
+    letter: char,
+    text: String,
+    reason: Option<String>,
+}
+
+/// An item such as `- a) ...`, with its continuation lines.
+struct Item {
+    offset: usize,
+    letter: char,
+    text: String,
+}
+
+fn items(list: &str) -> Vec<Item> {
+    let mut items: Vec<Item> = Vec::new();
+    let mut offset = 0;
     for line in list.split_inclusive('\n') {
-        match (line.as_bytes(), items.last_mut()) {
-            ([b'-', b' ', letter @ b'a'..=b'h', b')', b' ', ..], _) => {
-                items.push((offset, char::from(*letter), line[5..].to_owned()))
-            }
-            (_, Some((.., text))) => text.push_str(line.trim_start_matches(' ')),
-            _ => {}
+        if let [b'-', b' ', letter @ b'a'..=b'h', b')', b' ', ..] = line.as_bytes() {
+            items.push(Item { offset, letter: char::from(*letter), text: line[5..].to_owned() });
+        } else if let Some(item) = items.last_mut() {
+            item.text.push_str(line.trim_start_matches(' '));
         }
         offset += line.len();
     }
@@ -37,30 +48,46 @@ fn items(list: &str) -> Vec<(usize, char, String)> {
 }
 
 fn questions(chapter: &str) -> Vec<Question> {
-    let question = |(open, _): (usize, &str)| {
-        let start = chapter[..open].rfind("\n- a) ").filter(|start| !chapter[*start..open].contains(CLOSE))? + 1;
-        let (answer, _) = chapter[open + OPEN.len()..].split_once(CLOSE)?;
-        let (key, _) = answer.trim_start().strip_prefix("**")?.split_once(".**")?;
-        let (key, mut reasons) = (key.parse::<char>().ok()?, items(answer));
-        let right = answer[..reasons.first().map_or(answer.len(), |(at, ..)| *at)].split_once(".**")?.1;
-        reasons.push((0, key, right.to_owned()));
-        let reason =
-            |letter| reasons.iter().find(|(_, own, _)| *own == letter).map(|(.., text)| text.trim().to_owned());
-        let choices = items(&chapter[start..open])
-            .into_iter()
-            .map(|(_, letter, text)| (letter, text.trim().to_owned(), reason(letter)));
-        Some(Question { range: start..open + OPEN.len() + answer.len() + CLOSE.len(), key, choices: choices.collect() })
-    };
-    chapter.match_indices(OPEN).filter_map(question).collect()
+    chapter.match_indices(OPEN).filter_map(|(open, _)| question(chapter, open)).collect()
+}
+
+/// Parses the question whose answer starts at the offset `open`.
+fn question(chapter: &str, open: usize) -> Option<Question> {
+    // The choices are the last list before the answer, unless that belongs to an earlier question.
+    let start = chapter[..open].rfind("\n- a) ")? + 1;
+    let list = &chapter[start..open];
+    if list.contains(CLOSE) {
+        return None;
+    }
+
+    let (answer, _) = chapter[open + OPEN.len()..].split_once(CLOSE)?;
+    let (key, _) = answer.trim_start().strip_prefix("**")?.split_once(".**")?;
+    let key: char = key.parse().ok()?;
+
+    // The answer's list explains the wrong choices, and the paragraph before it explains the right one.
+    let mut reasons = items(answer);
+    let paragraph_end = reasons.first().map_or(answer.len(), |first| first.offset);
+    let (_, right) = answer[..paragraph_end].split_once(".**")?;
+    reasons.push(Item { offset: 0, letter: key, text: right.to_owned() });
+
+    let mut choices = Vec::new();
+    for Item { letter, text, .. } in items(list) {
+        let reason = reasons.iter().find(|reason| reason.letter == letter).map(|reason| reason.text.trim().to_owned());
+        choices.push(Choice { letter, text: text.trim().to_owned(), reason });
+    }
+
+    let end = open + OPEN.len() + answer.len() + CLOSE.len();
+    Some(Question { range: start..end, key, choices })
 }
 
 /// Turns each choice into a `<details>` element with its verdict and explanation, which needs no script for the mouse or the
 /// keyboard. A question that doesn't explain every choice is left as it is.
 pub fn render(chapter: &str) -> String {
     let mut out = chapter.to_owned();
+    // Replace from the end, so that the earlier ranges stay valid.
     for (number, question) in questions(chapter).iter().enumerate().rev() {
         let mut html = String::new();
-        for (letter, text, reason) in &question.choices {
+        for Choice { letter, text, reason } in &question.choices {
             let (class, verdict) =
                 if *letter == question.key { ("lab-right", "✓ Correct.") } else { ("lab-wrong", "✗ Not quite.") };
             let reason = reason.as_deref().unwrap_or_default();
@@ -70,7 +97,8 @@ pub fn render(chapter: &str) -> String {
                 "<details class=\"lab-choice {class}\" name=\"quiz-{number}\"><summary>{choice}</summary>\n\n**{verdict}** {reason}\n\n</details>\n"
             );
         }
-        if question.choices.iter().all(|(.., reason)| reason.is_some()) {
+
+        if question.choices.iter().all(|choice| choice.reason.is_some()) {
             out.replace_range(question.range.clone(), &html);
         }
     }
@@ -79,17 +107,21 @@ pub fn render(chapter: &str) -> String {
 
 /// Returns what is wrong with a chapter's quiz.
 pub fn problems(chapter: &str) -> Vec<String> {
-    let (questions, mut problems) = (questions(chapter), Vec::new());
+    let questions = questions(chapter);
+    let mut problems = Vec::new();
+
     for (number, question) in (1..).zip(&questions) {
-        let unexplained = question.choices.iter().filter(|(.., reason)| reason.is_none());
-        problems.extend(unexplained.map(|(letter, ..)| {
+        let unexplained = question.choices.iter().filter(|choice| choice.reason.is_none());
+        problems.extend(unexplained.map(|Choice { letter, .. }| {
             format!("question {number} doesn't explain choice {letter}; add `- {letter}) ...` to its answer")
         }));
-        if question.choices.iter().all(|(letter, ..)| *letter != question.key) {
+        if question.choices.iter().all(|choice| choice.letter != question.key) {
             problems
                 .push(format!("the answer to question {number} is {}, which isn't one of its choices", question.key));
         }
     }
+
+    // No letter may be right more often than an even spread requires.
     let fewest_choices = questions.iter().map(|question| question.choices.len()).min().unwrap_or(1);
     let most = questions.len().div_ceil(fewest_choices);
     for letter in 'a'..='h' {

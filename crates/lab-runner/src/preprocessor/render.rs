@@ -64,6 +64,7 @@ fn exercise(lab: &Lab, step: &Step, head: Markup) -> String {
             details.lab-solution { summary { "One solution" } (terminal(&step.solution)) }
         }
     };
+
     let section = html! {
         section.lab-step.lab-exercise id={ "step-" (step.id) } data-chapter=(lab.id) {
             (PreEscaped(hide_from_markdown(head)))
@@ -109,14 +110,19 @@ fn terminal(commands: &[Command]) -> Markup {
                     div.lab-note { "saved as " code { "$" (save) } " for later commands" }
                 }
                 @if let Some(recording) = command.recording.as_ref().filter(|recording| !recording.text.is_empty()) {
-                    @let is_yaml = yaml::is_printed_by(&command.line);
-                    @let wraps = !is_yaml && !has_columns(&recording.text);
-                    pre.lab-out.lab-yaml[is_yaml].lab-wrap[wraps] tabindex="0" role="group" aria-label="Output" {
-                        (elided(&recording.text))
-                    }
+                    (output(&command.line, &recording.text))
                 }
             }
         }
+    }
+}
+
+/// Renders what `command` printed.
+fn output(command: &str, text: &str) -> Markup {
+    let is_yaml = yaml::is_printed_by(command);
+    let wraps = !is_yaml && !has_columns(text);
+    html! {
+        pre.lab-out.lab-yaml[is_yaml].lab-wrap[wraps] tabindex="0" role="group" aria-label="Output" { (elided(text)) }
     }
 }
 

@@ -17,6 +17,7 @@ pub fn document(reports: &Reports) -> Result<String, quick_junit::SerializeError
         if let Some(trouble) = &chapter.trouble {
             suite.set_system_err(trouble.as_str());
         }
+
         for step in &chapter.steps {
             let mut case = TestCase::new(step.id.as_str(), status(step));
             case.set_classname(chapter.chapter.as_str());
@@ -42,14 +43,14 @@ fn status(step: &StepReport) -> TestCaseStatus {
         Status::Fail => NonSuccessKind::Failure,
         Status::Error => NonSuccessKind::Error,
     };
-    let mut status = TestCaseStatus::non_success(kind);
-    let failures: Vec<String> = step
-        .checks
-        .iter()
-        .filter(|c| matches!(c.status, Status::Fail | Status::Error))
+
+    let failed = || step.checks.iter().filter(|check| matches!(check.status, Status::Fail | Status::Error));
+    let first = failed().next().map(|check| check.words.clone());
+    let failures: Vec<String> = failed()
         .map(|c| format!("{}\nasked: {}\nexpected: {}\nseen: {}", c.words, c.command, c.expected, c.seen))
         .collect();
-    let first = step.checks.iter().find(|c| matches!(c.status, Status::Fail | Status::Error)).map(|c| c.words.clone());
+
+    let mut status = TestCaseStatus::non_success(kind);
     status.set_message(step.reason.clone().or(first).unwrap_or_default());
     status.set_description(failures.join("\n\n"));
     status

@@ -31,14 +31,7 @@ impl Live {
         let to_stdout = matches!(format, Format::Pretty | Format::Plain);
         let terminal = if to_stdout { io::stdout().is_terminal() } else { io::stderr().is_terminal() };
         let animated = terminal && format != Format::Plain && io::stderr().is_terminal();
-        let spinner = animated.then(|| {
-            let bar = ProgressBar::new_spinner();
-            if let Ok(style) = ProgressStyle::with_template("  {spinner} {elapsed} {wide_msg}") {
-                bar.set_style(style);
-            }
-            bar.enable_steady_tick(Duration::from_millis(120));
-            bar
-        });
+        let spinner = animated.then(start_spinner);
         let paint = if format == Format::Plain { Paint::never() } else { Paint::when(terminal) };
         Self { to_stdout, paint, brief: false, spinner, captured: None }
     }
@@ -193,26 +186,33 @@ impl Live {
                 self.line(&format!("    {mark} {text}"));
             }
             Status::Skip => self.line(&format!("    {mark} {}  {}", check.words, check.seen)),
-            Status::Fail | Status::Error => {
-                // A check's description states the goal, as in "five tasks are running". Label a failing check "not
-                // yet:" for learners, because "FAIL five tasks are running" would read as if the five tasks were the
-                // problem.
-                let not_yet =
-                    if self.brief && check.status == Status::Fail { self.paint("not yet:", "1;33") } else { mark };
-                self.line(&format!("    {not_yet} {}", check.words));
-                if !self.brief {
-                    self.line(&format!("          asked     {}", check.command));
-                }
-                let (expected_label, actual_label) =
-                    if self.brief { ("wanted  ", "now     ") } else { ("expected", "seen    ") };
-                self.line(&format!("          {expected_label}  {}", check.expected));
-                self.line(&format!("          {actual_label}  {}", check.seen.replace('\n', "\n            ")));
-                let hint = lab::HintParts::of(check.hint.as_deref().unwrap_or_default());
-                for (label, text) in [("why ", hint.advice), ("look", hint.command)] {
-                    if let Some(text) = text {
-                        self.line(&format!("          {label}      {text}"));
-                    }
-                }
+            Status::Fail | Status::Error => self.failed_check(check),
+        }
+    }
+
+    fn failed_check(&mut self, check: &CheckReport) {
+        // A check's description states the goal, as in "five tasks are running". Label a failing check "not
+        // yet:" for learners, because "FAIL five tasks are running" would read as if the five tasks were the
+        // problem.
+        let mark = if self.brief && check.status == Status::Fail {
+            self.paint("not yet:", "1;33")
+        } else {
+            self.mark(check.status)
+        };
+        self.line(&format!("    {mark} {}", check.words));
+
+        if !self.brief {
+            self.line(&format!("          asked     {}", check.command));
+        }
+        let expected_label = if self.brief { "wanted  " } else { "expected" };
+        let actual_label = if self.brief { "now     " } else { "seen    " };
+        self.line(&format!("          {expected_label}  {}", check.expected));
+        self.line(&format!("          {actual_label}  {}", check.seen.replace('\n', "\n            ")));
+
+        let hint = lab::HintParts::of(check.hint.as_deref().unwrap_or_default());
+        for (label, text) in [("why ", hint.advice), ("look", hint.command)] {
+            if let Some(text) = text {
+                self.line(&format!("          {label}      {text}"));
             }
         }
     }
@@ -234,13 +234,12 @@ impl Live {
 
     /// Prints the summary line of a chapter.
     pub fn summary(&mut self, report: &Report) {
-        if let Some(bar) = &self.spinner {
-            bar.finish_and_clear();
-        }
-        self.spinner = None;
+        self.end();
+
         let count_with = |status: Status| report.steps.iter().filter(|s| s.status == status).count();
         let checks: usize =
             report.steps.iter().map(|s| s.checks.iter().filter(|c| c.status == Status::Pass).count()).sum();
+
         let mut text = vec![format!("{} of {} passed", count_with(Status::Pass), count(report.steps.len(), "step"))];
         for (status, word) in [(Status::Fail, "failed"), (Status::Error, "with errors"), (Status::Skip, "skipped")] {
             if count_with(status) > 0 {
@@ -251,6 +250,7 @@ impl Live {
         if report.points.possible > 0 {
             text.push(format!("{} of {} points", report.points.earned, report.points.possible));
         }
+
         if let Some(trouble) = &report.trouble {
             self.line(&format!("\n  {} {trouble}", self.mark(Status::Error)));
         }
@@ -264,6 +264,15 @@ impl Live {
             bar.finish_and_clear();
         }
     }
+}
+
+fn start_spinner() -> ProgressBar {
+    let bar = ProgressBar::new_spinner();
+    if let Ok(style) = ProgressStyle::with_template("  {spinner} {elapsed} {wide_msg}") {
+        bar.set_style(style);
+    }
+    bar.enable_steady_tick(Duration::from_millis(120));
+    bar
 }
 
 /// Says what the executor is waiting for.

@@ -57,12 +57,12 @@ pub fn document(format: Format, reports: Reports, many: bool) -> io::Result<()> 
     out.flush()
 }
 
-fn json(mut reports: Reports, many: bool) -> io::Result<String> {
-    let text = match (many, reports.chapters.len()) {
-        (false, 1) => reports.chapters.pop().map(|item: Report| serde_json::to_string_pretty(&item)),
-        _ => Some(serde_json::to_string_pretty(&reports)),
+fn json(reports: Reports, many: bool) -> io::Result<String> {
+    let text = match reports.chapters.as_slice() {
+        [only] if !many => serde_json::to_string_pretty::<Report>(only)?,
+        _ => serde_json::to_string_pretty(&reports)?,
     };
-    Ok(text.transpose()?.unwrap_or_default())
+    Ok(text)
 }
 
 /// Formats milliseconds as `850 ms` or `12.3 s`.

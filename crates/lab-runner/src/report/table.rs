@@ -9,6 +9,7 @@ use crate::executor::Proof;
 pub fn proofs(proofs: &[Proof]) -> String {
     let step_width = proofs.iter().map(|p| p.step.len()).max().unwrap_or(0).max(4);
     let mut out = format!("{:step_width$}  before  after  again  reset  check\n", "step");
+
     for proof in proofs {
         let before = match (proof.before, &proof.always) {
             (Status::Pass, Some(_)) => "always",
@@ -24,6 +25,7 @@ pub fn proofs(proofs: &[Proof]) -> String {
         );
         out.push_str(line.trim_end());
         out.push('\n');
+
         if let Some(wrong) = &proof.wrong {
             out.push_str(&format!("{:step_width$}  WRONG: {}\n", "", wrong.replace('\n', "\n    ")));
         }

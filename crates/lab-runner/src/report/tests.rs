@@ -64,6 +64,7 @@ fn failed_check_shows_the_query_and_the_expected_and_seen_values() {
     live.event(&Event::CheckDone(&report.steps[0].checks[0]));
     live.event(&Event::StepDone(&report.steps[1]));
     live.summary(report);
+
     let text = live.lines().join("\n");
     for want in [
         "FAIL  Both nodes are ready.",
