@@ -1,21 +1,11 @@
 //! Static checks on every exercise of the book. `swarmlab verify` runs the example answers; these tests only read them.
 #![allow(clippy::unwrap_used)]
 
-use std::fs;
-use std::path::Path;
-
 use lab::{CheckResult, ExampleKind, Examples, Source, Step, StepKind};
+use lab_runner::content::Content;
 
 fn sources() -> Vec<Source> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
-    let mut all = Vec::new();
-    for entry in fs::read_dir(root.join("labs")).unwrap().map(Result::unwrap).filter(|entry| entry.path().is_dir()) {
-        let id = entry.file_name().into_string().unwrap();
-        let (chapter_path, lab_path) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
-        let read = |path: &str| fs::read_to_string(root.join(path)).unwrap();
-        all.push(Source { chapter: read(&chapter_path), lab: read(&lab_path), id, chapter_path, lab_path });
-    }
-    all
+    lab_runner::assignment::book(&Content::Folder(env!("CARGO_MANIFEST_DIR").into())).unwrap()
 }
 
 /// Returns every exercise, with a name to use in failure messages.

@@ -50,7 +50,7 @@ chapter_inputs() {
   built=$("$release" --version | sed 's/.*(\(.*\))$/\1/')
   {
     git ls-tree -r "$built" -- Cargo.toml Cargo.lock build.rs src crates | grep -vE "$unused" &&
-      git ls-files -z -co --exclude-standard -- "labs/$1/" "book/src/$1.md" tests/oracle/ | xargs -0 sha256sum
+      git ls-files -z -co --exclude-standard -- "labs/$1/" labs/checks/ "book/src/$1.md" tests/oracle/ | xargs -0 sha256sum
   } | sha256sum | cut -c 1-16
 }
 

@@ -1,9 +1,9 @@
 //! Loads the book's exercises for the benchmarks that run them.
 
-use std::fs;
 use std::path::Path;
 
-use lab::{Example, Source, Step, StepKind};
+use lab::{Example, Step, StepKind};
+use lab_runner::content::Content;
 
 use super::BenchResult;
 
@@ -17,10 +17,9 @@ pub fn chosen_chapters() -> Vec<String> {
 pub fn exercises(chapter: &str) -> BenchResult<Vec<(Step, Vec<Example>)>> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR"));
     let id = format!("chapter-{chapter}");
-    let (chapter_path, lab_path) = (format!("book/src/{id}.md"), format!("labs/{id}/lab.toml"));
-    let (chapter, lab) = (fs::read_to_string(root.join(&chapter_path))?, fs::read_to_string(root.join(&lab_path))?);
-    let source = Source { id, chapter_path, chapter, lab_path, lab };
-    let (lab, examples) = (source.parse(false).map_err(|errors| format!("{errors:?}"))?, source.examples());
+    let source = Content::Folder(root.to_owned()).source(&id)?;
+    let lab = source.parse(false).map_err(|errors| format!("{errors:?}"))?;
+    let examples = source.examples();
     let with_answers = |step: Step| {
         let answers = examples.get(&step.id).map(|listed| listed.with_solution(&step)).unwrap_or_default();
         (step, answers)

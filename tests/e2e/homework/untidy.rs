@@ -2,13 +2,13 @@
 //! pauses. Whether the answer is right or wrong, the grader must give the verdict that the lab gave, or ask the teacher.
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 use std::sync::Mutex;
 use std::time::Duration;
 
 use fastrand::Rng;
 use lab::{Example, ExampleKind, StepKind};
+use lab_runner::content::Content;
 
 use super::Student;
 use crate::support::{CommandResult, Terminal};
@@ -75,16 +75,7 @@ fn trials(seed: u64) -> Vec<Trial> {
     let mut trials = Vec::new();
     for chapter in (1..).map(|number| format!("chapter-{number}")).take_while(|id| root.join("labs").join(id).is_dir())
     {
-        let chapter_path = format!("book/src/{chapter}.md");
-        let lab_path = format!("labs/{chapter}/lab.toml");
-        let read = |path: &str| fs::read_to_string(root.join(path)).unwrap();
-        let source = lab::Source {
-            id: chapter.clone(),
-            chapter: read(&chapter_path),
-            lab: read(&lab_path),
-            chapter_path,
-            lab_path,
-        };
+        let source = Content::Folder(root.to_owned()).source(&chapter).unwrap();
         let lab = source.parse(false).unwrap();
         let examples = source.examples();
 

@@ -5,7 +5,7 @@
 
 use std::time::{Duration, Instant, SystemTime};
 
-use lab::{Check, CheckKind};
+use lab::Check;
 
 use crate::progress_file::ProgressFile;
 use lab_cluster::engine::Cluster;
@@ -81,7 +81,7 @@ impl Pace {
 /// Returns the maximum polling interval for these checks. Checks of files, HTTP responses and command output need more
 /// frequent polling, because Docker events don't report such changes.
 pub fn max_interval_for<'c>(checks: impl IntoIterator<Item = &'c Check>) -> Duration {
-    if checks.into_iter().all(|check| matches!(check.kind, CheckKind::Api { .. })) {
+    if checks.into_iter().all(Check::reads_api) {
         MAX_INTERVAL_WITH_EVENTS
     } else {
         MAX_INTERVAL_WITHOUT_EVENTS

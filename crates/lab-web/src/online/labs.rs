@@ -7,6 +7,7 @@ use std::{fs, io};
 use flate2::Compression;
 use flate2::read::GzDecoder;
 use flate2::write::GzEncoder;
+use lab_runner::content::Content;
 
 use super::Tree;
 use crate::files::read_tree;
@@ -22,6 +23,11 @@ pub fn select(source: &Path) -> io::Result<Tree> {
             [id, "lab.toml"] => {
                 let chapter = format!("book/src/{id}.md");
                 selected.insert(chapter.clone(), fs::read(source.join(chapter))?);
+
+                // The machine gets the lab with its answers and scripts inlined.
+                let assembled = Content::Folder(source.to_owned()).source(id).map_err(io::Error::other)?;
+                selected.insert(format!("labs/{path}"), assembled.lab.into_bytes());
+                continue;
             }
             [_, "picture.toml"] | [_, "fixtures", ..] => {}
             _ => continue,
